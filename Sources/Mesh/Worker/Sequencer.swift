@@ -9,6 +9,7 @@ final class Sequencer: Sendable {
         var queue: RequestQueue
         var executor: FunctionExecutor?
         var obstacle: RequestQueue.Obstacle?
+        var sentNotes = 0
     }
 
     /// How long the closure of a canceled step may delay the other outcomes.
@@ -74,9 +75,15 @@ final class Sequencer: Sendable {
     }
     func skip(_ scope: String) { self.change { $0.positions.skip(scope) } }
 
+    var sentNotes: Int { self.state.withLock { $0.sentNotes } }
+
     /// Records the chunks that the function has read. Call it before each frame that may depend on them.
     func sendNote() {
-        let events = self.state.withLock { $0.queue.positions.takeNote() }
+        let events = self.state.withLock { state in
+            let events = state.queue.positions.takeNote()
+            if !events.isEmpty { state.sentNotes += 1 }
+            return events
+        }
         if !events.isEmpty { self.send(.note(events)) }
     }
 

@@ -32,6 +32,8 @@ final class WorkerConnection: Sendable {
         var welcomed: ContinuousClock.Instant?
         var features: [String] = []
         var isDraining = false
+        /// No step may begin without asking, since a drain has been announced.
+        var mustAsk = false
         var hasEnded = false
     }
 
@@ -59,7 +61,9 @@ final class WorkerConnection: Sendable {
             }
         } catch { return endings.add(Ending(reason: AgentError(thrown: error))) }
         let worker = WorkerConnection(connection, setup, endings)
-        do { try worker.writer.send(setup.hello) } catch { return worker.end(error, isFinal: true) }
+        var hello = setup.hello
+        hello["clock"] = .integer(Int(HeldGrant.clock))
+        do { try worker.writer.send(hello) } catch { return worker.end(error, isFinal: true) }
         await withGracefulShutdownHandler {
             await worker.serve()
         } onGracefulShutdown: {
@@ -109,10 +113,14 @@ final class WorkerConnection: Sendable {
         struct Header: Decodable {
             var type: String
             var id: Int?
+            var until: Int64?
+            var after: Int?
         }
         let header = try JSON.decode(Header.self, from: line)
         let id = header.id ?? -1
+        let term = header.until.map { StepGrant.Term(until: $0, after: header.after) }
         if let entry = self.state.withLock({ $0.work[id] }) {
+            if let term { (entry.work as? WorkerRun)?.state.withLock { $0.grant.term = term } }
             guard header.type == "stop" else { return entry.work.receive(line, type: header.type) }
             entry.work.stop()
             return entry.task.cancel()
@@ -121,7 +129,9 @@ final class WorkerConnection: Sendable {
             let (start, features) = (
                 try JSON.decode(NodeFrame.Run.self, from: line), self.state.withLock { $0.features }
             )
-            return self.begin(id, WorkerRun(id, start, features: features, writer: self.writer, setup: self.setup))
+            let run = WorkerRun(id, start, features: features, writer: self.writer, setup: self.setup)
+            run.state.withLock { $0.grant.term = term }
+            return self.begin(id, run)
         }
         let frame = (try? JSON.decode(Frame.self, from: line)) ?? [:]
         switch header.type {
@@ -151,6 +161,7 @@ final class WorkerConnection: Sendable {
     /// The node cancels each piece of work separately, which a task group cannot do. `serve` waits for these tasks.
     private func begin(_ id: Int, _ work: some Work) {
         self.state.withLock { state in
+            if state.mustAsk { Self.revokeGrant(of: work) }
             let task = Task {
                 await work.serve()
                 self.state.withLock { $0.work[id] = nil }
@@ -160,7 +171,15 @@ final class WorkerConnection: Sendable {
         }
     }
 
+    private static func revokeGrant(of work: any Work) {
+        (work as? WorkerRun)?.state.withLock { $0.grant.isRevoked = true }
+    }
+
     private func drain() {
+        self.state.withLock { state in
+            state.mustAsk = true
+            for entry in state.work.values { Self.revokeGrant(of: entry.work) }
+        }
         let loop = self.connection.channel.eventLoop
         // The node may have sent work before it saw the drain.
         loop.scheduleTask(in: .milliseconds(50)) {

@@ -3,7 +3,7 @@ internal import MeshAPI
 internal import MeshRuns
 internal import Synchronization
 
-/// One execution of a run in a worker. It asks the node about each step.
+/// One execution of a run in a worker. It tells the node of each step, and asks it unless it has a grant.
 final class WorkerRun: AgentHost, StepOutput, Work {
     struct State {
         /// The node's frames for each step in progress.
@@ -25,6 +25,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         var received: [String] = []
         /// The keys of the journal's steps that the function has asked for, and canceled.
         var abandoned: [String] = []
+        var grant = HeldGrant()
     }
 
     let start: NodeFrame.Run
@@ -74,6 +75,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         // The node may not have matched these steps yet, and would stall a run that ends without them.
         for key in self.state.withLock({ $0.abandoned }) { self.skip(key) }
         let wasStopped = self.state.withLock { exchange(&$0.isStopped, with: true) }
+        last.clock = HeldGrant.clock
         try? self.writer.send(wasStopped ? .stopped : .finish(last), id: self.number)
         for task in self.state.withLock({ $0.patches.values.map(\.task) }) {
             task.cancel()
@@ -162,6 +164,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
                 self.state.withLock { $0.changes.record(files.keys) }
             }
             end.usage = running.usage.map(FrameUsage.init)
+            end.clock = HeldGrant.clock
             try self.send(.end(key: step.key, end))
             _ = try await Self.answer(&answers)
             return try result.get()
@@ -347,7 +350,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         defer { self.state.withLock { $0.answers[key] = nil } }
         var isSent = false
         func answer() async throws -> Value {
-            try self.send(frame)
+            if case .step(_, let step) = frame { try self.begin(step, key: key, answers) } else { try self.send(frame) }
             isSent = true
             var reader = Inbox.Reader(answers)
             return try await read(&reader)
@@ -370,6 +373,20 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             self.cancel(frame, key: key, isSent: isSent)
             throw (error as? AgentError)?.thrown(by: key) ?? error
         }
+    }
+
+    /// Sends a step's frame. Under a grant, it answers in place of the node.
+    private func begin(_ step: WorkerFrame.Step, key: String, _ answers: Inbox<NodeFrame.Answer>) throws {
+        if !self.isOver { self.sequencer?.sendNote() }
+        let isNew = self.sequencer.map { !$0.open.contains(key) && !$0.ended.contains(key) } ?? false
+        let notes = self.sequencer?.sentNotes ?? 0
+        let order = self.state.withLock {
+            isNew ? $0.grant.execute(step, key: key, of: self.start, open: $0.answers.count - 1, notes: notes) : nil
+        }
+        var step = step
+        (step.begun, step.clock) = (order == nil ? nil : true, HeldGrant.clock)
+        try self.send(.step(key: key, step))
+        if let order { answers.add(.execute(order)) }
     }
 
     /// The node ignores this for a step that has ended, except that it takes back a signal.
@@ -401,6 +418,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         case .step, .request, .cancel: self.sequencer?.sendNote()
         default: break
         }
+        if case .cancel = frame { self.state.withLock { $0.grant.cancels += 1 } }
         try self.writer.send(frame, id: self.number)
     }
 

@@ -5,7 +5,7 @@ internal import Synchronization
 
 // How an attempt takes a step: it returns the recorded end, or executes the step and records it.
 extension Attempt {
-    package enum StepMode {
+    package enum StepMode: Equatable {
         /// Its start is recorded before it executes.
         case plain
         /// Like `plain`, and it is not executed again after an interruption.
@@ -14,6 +14,8 @@ extension Attempt {
         case lazy
         /// Like `lazy`, and it does not keep the run from parking.
         case background
+        /// Like `lazy`, and its worker has begun it under a grant. A drain lets it end.
+        case begun(ContinuousClock.Instant)
     }
 
     /// A lazy step shows in its run within this time.
@@ -39,6 +41,9 @@ extension Attempt {
         if mode == .background {
             self.observer.mark(&start)
             return try await self.executeLazily(start, body)
+        }
+        if case .begun(let since) = mode {
+            return try await self.inTurn(start, hasBegun: true) { try await self.executeLazily($0, since: since, body) }
         }
         return try await self.inTurn(start) { start in
             try await self.enforceBudgets(before: start)
@@ -112,9 +117,12 @@ extension Attempt {
         }
     }
 
-    private func executeLazily(_ start: StepStart, _ body: (RunStep) async throws -> JSONValue) async throws -> StepEnd
-    {
-        let (ordinal, since) = (self.nextOrdinal(), ContinuousClock.now)
+    /// - Parameter begun: when a worker has begun the step, with an idempotency key that it has derived itself.
+    private func executeLazily(
+        _ start: StepStart, since begun: ContinuousClock.Instant? = nil, _ body: (RunStep) async throws -> JSONValue
+    ) async throws -> StepEnd {
+        let (ordinal, since) = (self.nextOrdinal(), begun ?? .now)
+        let idempotencyKey = begun == nil ? self.idempotencyKey(of: start) : ""
         let step = await self.withLiveStep(start) { live in
             // The run actor ignores this command if it arrives after the step's end.
             let announcer = DeferredTask(within: Self.announceAfter) {
@@ -122,9 +130,7 @@ extension Attempt {
                     .begin(attempt: self.number, ordinal: ordinal, step: self.belated(start), wait: nil))
             }
             defer { announcer.cancel() }
-            let step = RunStep(key: start.key, idempotencyKey: self.idempotencyKey(of: start), live: live) {
-                announcer.start()
-            }
+            let step = RunStep(key: start.key, idempotencyKey: idempotencyKey, live: live) { announcer.start() }
             return await self.observer.observe(start, of: self) {
                 await self.end(of: step, kind: start.kind, live, body)
             }
@@ -207,13 +213,17 @@ extension Attempt {
     private func leaveQueue(_ key: String) { self.state.withLock { $0.queue.leave(key) }.map(self.inbox.wake) }
 
     /// Like `whileBusy`, once there is room for the step.
-    private func inTurn(_ start: StepStart, _ body: (StepStart) async throws -> StepEnd) async throws -> StepEnd {
+    private func inTurn(_ start: StepStart, hasBegun: Bool = false, _ body: (StepStart) async throws -> StepEnd)
+        async throws -> StepEnd
+    {
         defer { self.leaveQueue(start.key) }
-        return try await self.whileBusy(with: try await self.queue(start, in: nil), body)
+        return try await self.whileBusy(with: try await self.queue(start, in: nil), hasBegun: hasBegun, body)
     }
 
     /// On a node or a worker that is being drained, an attempt that has made progress begins no further step.
-    private func whileBusy<Result>(with start: StepStart, _ body: (StepStart) async throws -> Result) async throws
+    private func whileBusy<Result>(
+        with start: StepStart, hasBegun: Bool = false, _ body: (StepStart) async throws -> Result
+    ) async throws
         -> Result
     {
         try Task.checkCancellation()
@@ -224,17 +234,20 @@ extension Attempt {
             state.queue.admitted.remove(start.key)
             if state.busy + state.awaited.count > 0 { start.isBeside = true }
             if state.order != nil { start.isOrdered = true }
-            if isDraining && state.ordinal > 0 || state.shouldYield { state.isYielding = true }
             state.busyKeys.append(start.key)
+            guard !hasBegun else { return false }
+            if isDraining && state.ordinal > 0 || state.shouldYield { state.isYielding = true }
             if state.stall != nil { state.stoppedKeys.append(start.key) }
             return state.isYielding || state.stall != nil
         }
         do {
             defer {
-                self.change { state in
+                let wakes = self.state.withLock { state in
                     if let index = state.busyKeys.firstIndex(of: start.key) { state.busyKeys.remove(at: index) }
                     state.changed = .now
+                    return state.awaitsStepEnd
                 }
+                if wakes || self.actors.mesh.isDraining { self.inbox.signal.fire() }
             }
             if !stops { return try await body(start) }
         }

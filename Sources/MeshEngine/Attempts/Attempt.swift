@@ -69,6 +69,8 @@ package final class Attempt: Sendable {
         var history: RunHistory
         /// Until then no other attempt can have taken the run.
         var leaseEnd: ContinuousClock.Instant
+        /// Until then the worker may begin steps without asking.
+        var termEnd: ContinuousClock.Instant?
         var queue: StepQueue
         /// The latest progress, unless the run actor has it.
         var progress: JSONValue?
@@ -142,6 +144,12 @@ package final class Attempt: Sendable {
         /// The keys that steps around the waiting and the queued ones would have.
         private var aroundWaits: Set<String> {
             Set(self.awaited.union(self.queue.waiting).union(self.restartable).flatMap(StepKey.outerKeys))
+        }
+
+        /// The end of a step may change what the supervisor does, or release a step that waits for the replay.
+        var awaitsStepEnd: Bool {
+            self.isYielding || self.shouldYield || self.stall != nil || self.held > 0 || self.progress != nil
+                || !self.awaited.isEmpty || !self.throttled.isEmpty
         }
 
         /// Nothing executes, so the attempt may end.
@@ -218,6 +226,8 @@ package final class Attempt: Sendable {
     package var record: RunRecord { self.state.withLock { $0.history.record } }
     package var isStopping: Bool { self.state.withLock { $0.history.record.open?.stop != nil } }
 
+    private var hasTerm: Bool { self.state.withLock { $0.termEnd.map { $0 > .now } ?? false } }
+
     /// Returns nil if the run has ended, is parked or has another attempt.
     func run(_ body: @escaping @Sendable (RunContext) async throws -> JSONValue) async throws -> RunActor.Release? {
         // Not a child task: a cancel of this turn must not look like a cancel of the run, which steps would record.
@@ -242,7 +252,7 @@ package final class Attempt: Sendable {
                 await self.refresh()
                 lastRead = .now
             }
-            if self.isStopping { function.cancel() }
+            if self.isOver { function.cancel() }
             let decision = self.state.withLock { self.decide($0) }
             let pause: Duration = if case .wait = decision { Self.progressPause } else { .zero }
             if .now - lastProgress >= pause, await self.storeProgress() {
@@ -252,6 +262,10 @@ package final class Attempt: Sendable {
             }
             switch decision {
             case .wait: try await self.inbox.signal.wait(after: version)
+            // No other attempt may take the run while the worker may still begin a step.
+            case .leave(.some) where self.hasTerm, .park where self.hasTerm:
+                Alarm.set(within: .milliseconds(20)) { self.inbox.signal.fire() }
+                try await self.inbox.signal.wait(after: version)
             case .leave(let reason): return reason
             case .reportDrain(let token):
                 self.state.withLock { $0.isDraining = true }
@@ -336,7 +350,7 @@ package final class Attempt: Sendable {
     func send(_ command: RunActor.Command, entries: [[UInt8]] = []) async throws -> RunActor.Verdict {
         try await self.charge(command)
         return try await self.actors.call(
-            run: self.id, command, entries: entries, hasParent: self.record.parent != nil,
+            run: self.id, command, entries: entries, hasParent: self.state.withLock { $0.history.record.parent != nil },
             holding: self.service.engine.commands.force()
         ).answer
     }

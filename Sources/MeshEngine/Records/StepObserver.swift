@@ -48,7 +48,7 @@ final class StepObserver: Sendable {
     /// Gives the step's requests its trace context, and collects what they report.
     func observe(_ start: StepStart, of attempt: Attempt, _ body: () async -> StepEnd) async -> Telemetry.Step {
         let activity = StepActivity(
-            traceparent: attempt.record.trace?.traceparent(of: start.key),
+            traceparent: attempt.state.withLock { $0.history.record.trace }?.traceparent(of: start.key),
             keepsContent: attempt.service.telemetry?.capturesContent == true)
         let began = wallClock()
         let step =

@@ -45,6 +45,9 @@ struct ReplayCheck: Sendable {
     /// The function has taken a step, so it has accepted its input.
     var hasMatched: Bool { self.reached > 0 }
 
+    /// No new step has to wait, and none can stall the run.
+    var isOver: Bool { self.expected.isEmpty && self.swaps.isEmpty }
+
     /// An earlier execution has come further.
     var isBehind: Bool { self.reached < self.lastExecuted }
 

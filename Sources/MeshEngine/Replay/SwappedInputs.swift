@@ -7,6 +7,8 @@ struct SwappedInputs: Sendable {
     private var recorded: [[String?]: String] = [:]
     private var asked: [[String?]: String] = [:]
 
+    var isEmpty: Bool { self.recorded.isEmpty }
+
     /// - Parameter known: what the journal has under the step's key.
     mutating func stall(at start: StepStart, known: StepStart?) -> RunStall? {
         guard known?.digest != start.digest, known?.copy == nil, known != nil || !self.recorded.isEmpty else {

@@ -14,7 +14,8 @@ package final class WorkerExecution: Sendable {
 
     /// A step, a wait or the body, in a task of its own.
     private struct Open {
-        var task: Task<Void, Never>
+        /// Nil until it first suspends.
+        var task: Task<Void, Never>?
         /// Only of a step that the worker executes.
         var frames: AsyncStream<StepFrame>.Continuation?
     }
@@ -43,6 +44,7 @@ package final class WorkerExecution: Sendable {
     let run: RunContext
     let attempt: Attempt
     let channel: WorkerChannel
+    let granting = Mutex(Granting())
     private let contract: AgentContract
     private let state = Mutex(State())
 
@@ -96,7 +98,7 @@ package final class WorkerExecution: Sendable {
 
     @discardableResult
     func cancelSteps() -> [Task<Void, Never>] {
-        let tasks = self.state.withLock { $0.open.values.map(\.task) }
+        let tasks = self.state.withLock { $0.open.values.compactMap(\.task) }
         for task in tasks { task.cancel() }
         return tasks
     }
@@ -111,14 +113,15 @@ package final class WorkerExecution: Sendable {
     }
 
     /// A worker that cannot be reached ends the attempt, so that no step records this as its error.
-    func send(_ frame: NodeFrame) async throws {
-        do { try await self.channel.send(JSON.encode(frame)) } catch {
+    func send(_ frame: NodeFrame, term: StepGrant.Term? = nil) async throws {
+        let bytes = JSON.encode(frame)
+        do { try await self.channel.send(term?.added(to: bytes) ?? bytes) } catch {
             if !Task.isCancelled, !self.isEphemeral { self.attempt.abandon() }
             throw error
         }
     }
 
-    private var wantsArguments: Bool {
+    var wantsArguments: Bool {
         self.attempt.service.settings.recordsArguments && self.contract.recordsSteps != false
     }
 
@@ -143,14 +146,35 @@ package final class WorkerExecution: Sendable {
         start.diagnostics = self.channel.hasDiagnostics ? true : nil
         (start.ephemeral, start.files) = (self.isEphemeral, self.attempt.frameFiles)
         self.state.withLock { [undo = start.undo] in $0.undo = undo }
-        if self.attempt.service.engine.directCall(of: self.run.id) == nil { try await self.send(.run(start)) }
+        start.grant = self.makeGrant()
+        if self.attempt.service.engine.directCall(of: self.run.id) == nil {
+            try await self.send(.run(start), term: self.nextTerm())
+        }
         for note in notes { try await self.send(.note(note.events)) }
         while case let lines = try await self.channel.incoming.receive(), !lines.isEmpty {
+            // A short step comes with its end, and its task then need not wait for that.
+            var begun: (key: String, step: WorkerFrame.Step)?
             for line in lines {
                 do {
-                    switch try WorkerLine(line) {
-                    case .frame(.finish(let outcome)): return outcome
-                    case .frame(.note(let events)): guard await self.record(events) else { return nil }
+                    let parsed = try WorkerLine(line)
+                    if let (key, step) = begun.take() {
+                        if case .frame(.end(key, let outcome)) = parsed {
+                            self.beginStep(step, key: key, end: outcome)
+                            continue
+                        }
+                        self.beginStep(step, key: key)
+                    }
+                    switch parsed {
+                    case .frame(.step(let key, let step)) where step.begun == true:
+                        try self.checkIsFree(key)
+                        try self.checkGrant(covers: step)
+                        begun = (key, step)
+                    case .frame(.finish(let outcome)):
+                        self.attempt.state.withLock { $0.termEnd = nil }
+                        return outcome
+                    case .frame(.note(let events)):
+                        guard await self.record(events) else { return nil }
+                        self.granting.withLock { $0.barriers += 1 }
                     case .frame(let frame): try await self.handle(frame)
                     case .refused(let key, let error):
                         try self.checkIsFree(key)
@@ -169,6 +193,7 @@ package final class WorkerExecution: Sendable {
                     return nil
                 }
             }
+            if let begun { self.beginStep(begun.step, key: begun.key) }
             await self.updateSlot()
         }
         return nil
@@ -194,7 +219,8 @@ package final class WorkerExecution: Sendable {
         switch frame {
         case .output where self.attempt.isDryRun, .cancel where self.attempt.isDryRun: break
         case .drain: self.attempt.change { $0.shouldYield = !self.isEphemeral }
-        case .stopped, .finish, .note: break
+        case .stopped: self.attempt.state.withLock { $0.termEnd = nil }
+        case .finish, .note: break
         case .output(let key, let output):
             let open = self.state.withLock { $0.open[key] }
             let frames = open == nil && key == WorkerFrame.body ? self.beginBody() : open?.frames
@@ -203,10 +229,13 @@ package final class WorkerExecution: Sendable {
             self.attempt.noteActivity()
         case .end(let key, let outcome):
             if key == WorkerFrame.body { try self.checkIsFree(key) }
+            self.note(clock: outcome.clock)
             self.state.withLock { $0.open[key] }?.frames?.yield(.end(outcome))
         case .busy: self.attempt.noteActivity()
         case .readID: self.attempt.state.withLock { $0.copied.hasReadID = true }
-        case .cancel(let key): await self.cancel(key)
+        case .cancel(let key):
+            await self.cancel(key)
+            self.granting.withLock { $0.barriers += 1 }
         case .warn(let key, let message): await self.attempt.warn(message, at: key)
         case .described(_, let description): self.attempt.change { $0.description = description }
         case .skip(let key): self.attempt.change { $0.replay?.skip(prefix: key) }
@@ -276,7 +305,8 @@ package final class WorkerExecution: Sendable {
         {}
     }
 
-    private func beginStep(_ frame: WorkerFrame.Step, key: String) {
+    private func beginStep(_ frame: WorkerFrame.Step, key: String, end: WorkerFrame.Outcome? = nil) {
+        let since = self.note(clock: frame.clock)
         var start = StepStart(frame, key: key)
         start.node = self.channel.node
         // An order implies that every member keeps these fields.
@@ -289,19 +319,26 @@ package final class WorkerExecution: Sendable {
         }
         if frame.parks == true { self.attempt.change { $0.parkingKeys.insert(key) } }
         let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
+        if let end {
+            self.note(clock: end.clock)
+            continuation.yield(.end(end))
+        }
+        let asked: Attempt.StepMode = frame.once == true ? .once : frame.eager == true ? .plain : .lazy
+        let mode = frame.begun == true ? .begun(since) : asked
         self.spawn(key, frames: continuation) { [start] in
             if let end = try await self.attempt.substitute(for: start) { return NodeFrame.Answer(end) }
             if start.kind == .undo { try await ChildUndo(self.attempt)?.undoChildren(before: start.of ?? key) }
             var outcome: StepEnd?
-            let mode: Attempt.StepMode = frame.once == true ? .once : frame.eager == true ? .plain : .lazy
             let end = try await self.attempt.execute(start, mode: mode) { step in
-                var order = NodeFrame.Execute(
-                    idempotencyKey: step.idempotencyKey, traceparent: StepActivity.current?.traceparent)
-                if self.wantsArguments { order.wantsInput = true }
                 self.order?.note(key, mayEnd: false)
                 defer { self.order?.note(key, mayEnd: true) }
-                try await self.send(.answer(key: key, .execute(order)))
-                let began = wallClock()
+                if frame.begun != true {
+                    var order = NodeFrame.Execute(
+                        idempotencyKey: step.idempotencyKey, traceparent: StepActivity.current?.traceparent)
+                    if self.wantsArguments { order.wantsInput = true }
+                    try await self.send(.answer(key: key, .execute(order)))
+                }
+                let began = wallClock() - (frame.begun == true ? (ContinuousClock.now - since).wholeMilliseconds : 0)
                 let end = try await self.follow(frames, of: step, values: start.values == true)
                 step.files.withLock { $0 = end.files }
                 // An order implies that every member keeps the field.
@@ -349,9 +386,9 @@ package final class WorkerExecution: Sendable {
         guard let body = self.state.withLock({ $0.open[WorkerFrame.body] }) else { return }
         body.frames?.yield(.end(WorkerFrame.Outcome(usage: usage)))
         await withTaskCancellationHandler {
-            await body.task.value
+            await body.task?.value
         } onCancel: {
-            body.task.cancel()
+            body.task?.cancel()
         }
     }
 
@@ -373,35 +410,34 @@ package final class WorkerExecution: Sendable {
         throw CancellationError()
     }
 
-    /// Runs `answer` in a task, and sends the frame that it returns.
+    /// Runs `answer` in a task, and sends the frame that it returns. The task starts before the next frame is read.
     private func spawn(
         _ key: String, frames: AsyncStream<StepFrame>.Continuation?, hasPosition: Bool = true,
         _ answer: @escaping @Sendable () async throws -> NodeFrame.Answer?
     ) {
         let (wasRecorded, order) = (self.attempt.recordedEnd(of: key) != nil, hasPosition ? self.order : nil)
         order?.note(key, mayEnd: true)
-        self.state.withLock { state in
-            let task = Task {
-                defer { order?.close(key) }
-                var frame: NodeFrame.Answer?
-                do { frame = try await answer() } catch {
-                    self.attempt.abandon(ifMeshFailed: error)
-                    guard !self.attempt.state.withLock({ $0.isOver }) else { return }
-                    frame = NodeFrame.Answer(StepEnd(key: key, error: AgentError(wrapping: error)))
-                    if order != nil, frame != nil { await self.recordRefusal(error, of: key) }
-                }
-                if wasRecorded { frame = frame?.replayed ?? .canceled }
-                if let order, !Task.isCancelled, !self.attempt.isDryRun {
-                    frame = (try? await order.announce(key, of: self.attempt)).map { frame ?? .canceled }
-                }
-                if self.attempt.isDryRun { self.attempt.noteActivity() }
-                frames?.finish()
-                self.state.withLock { $0.set(nil, at: key) }
-                await self.updateSlot()
-                if let frame, !Task.isCancelled { try? await self.send(.answer(key: key, frame)) }
+        self.state.withLock { $0.set(Open(frames: frames), at: key) }
+        let task = Task.immediate {
+            defer { order?.close(key) }
+            var frame: NodeFrame.Answer?
+            do { frame = try await answer() } catch {
+                self.attempt.abandon(ifMeshFailed: error)
+                guard !self.attempt.state.withLock({ $0.isOver }) else { return }
+                frame = NodeFrame.Answer(StepEnd(key: key, error: AgentError(wrapping: error)))
+                if order != nil, frame != nil { await self.recordRefusal(error, of: key) }
             }
-            state.set(Open(task: task, frames: frames), at: key)
+            if wasRecorded { frame = frame?.replayed ?? .canceled }
+            if let order, !Task.isCancelled, !self.attempt.isDryRun {
+                frame = (try? await order.announce(key, of: self.attempt)).map { frame ?? .canceled }
+            }
+            if self.attempt.isDryRun { self.attempt.noteActivity() }
+            frames?.finish()
+            self.state.withLock { $0.set(nil, at: key) }
+            await self.updateSlot()
+            if let frame, !Task.isCancelled { try? await self.send(.answer(key: key, frame), term: self.nextTerm()) }
         }
+        self.state.withLock { $0.open[key]?.task = task }
     }
 
     /// Gives the slot back while the function waits and executes no step.

@@ -37,6 +37,8 @@ package enum NodeFrame: Sendable {
         package var order: RecordedOrder?
         /// The worker has the feature `diagnostics`, and the node that executes the run has it too.
         package var diagnostics: Bool?
+        /// Only with an exact `order`.
+        package var grant: StepGrant?
 
         package init(_ agent: String, run: String, input: JSONValue, context: [String: JSONValue]) {
             (self.agent, self.run, self.attempt) = (agent, run, 1)

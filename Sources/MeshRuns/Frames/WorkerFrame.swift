@@ -2,7 +2,7 @@ package import MeshAPI
 
 /// A frame that a worker sends about a run (docs/reference/worker-protocol.md).
 package enum WorkerFrame: Sendable {
-    /// Asks whether to execute a step.
+    /// Asks whether to execute a step, or says that it has begun.
     case step(key: String, Step)
     case end(key: String, Outcome)
     case output(key: String, Output)
@@ -44,6 +44,10 @@ package enum WorkerFrame: Sendable {
         /// Its start is recorded before it executes, since a replay takes its key from the journal.
         package var eager: Bool?
         package var purpose: StepPurpose?
+        /// The worker executes it under its grant, and expects no `execute`.
+        package var begun: Bool?
+        /// The worker's clock, in milliseconds.
+        package var clock: Int64?
 
         package init(_ step: StepIdentity, once: Bool) {
             (self.kind, self.name, self.digest, self.once) = (step.kind.rawValue, step.name, step.inputDigest, once)
@@ -69,13 +73,15 @@ package enum WorkerFrame: Sendable {
         package var input: JSONValue?
         /// Only of a step: the earlier calls of its function, which have failed.
         package var tries: [FailedTry]?
+        /// The worker's clock, in milliseconds.
+        package var clock: Int64?
 
         package init(error: AgentError? = nil, usage: FrameUsage? = nil) {
             (self.error, self.usage) = (error.map(FrameFailure.init), usage)
         }
 
         private enum CodingKeys: String, CodingKey {
-            case value, output, error, usage, files, changes, step, location, input, tries
+            case value, output, error, usage, files, changes, step, location, input, tries, clock
             case next = "continue"
         }
     }

@@ -18,6 +18,8 @@ public struct WorkerChannel: Sendable {
     public let hasDiagnostics: Bool
     /// The worker's frames. A `drain` frame says that it takes no new work. The queue ends when the worker has gone.
     public let incoming: MessageQueue
+    /// The latest reading, if the worker is on this node and reports its clock.
+    public fileprivate(set) var clock: WorkerClock?
     private let deliver: @Sendable ([UInt8]) async throws -> Void
 
     init(
@@ -66,8 +68,6 @@ final class WorkerSlot: Sendable {
         var isClosed = false
     }
 
-    private struct Head: Decodable { var type: String }
-
     let id: Int
     let incoming = MessageQueue(bytesMax: 4 << 20)
     let target: WorkerTarget
@@ -82,11 +82,13 @@ final class WorkerSlot: Sendable {
     }
 
     var channel: WorkerChannel {
-        WorkerChannel(
+        var channel = WorkerChannel(
             node: self.connection.node, instance: self.connection.instance, versions: self.connection.versions,
             isOrdered: self.connection.isOrdered, hasDiagnostics: self.connection.hasDiagnostics,
             incoming: self.incoming
         ) { try await self.send($0) }
+        channel.clock = self.connection.clock
+        return channel
     }
 
     /// The execution has no more use for the worker.
@@ -124,7 +126,9 @@ final class WorkerSlot: Sendable {
         case nil:
             try await self.connection.outgoing.send(Array("{\"id\":\(self.id),".utf8) + message.dropFirst())
             // The frame may have come through a pipe, so only the frame itself can say what it is. A stop is short.
-            let isStop = message.count <= 1_024 && (try? JSON.decode(Head.self, from: message))?.type == "stop"
+            let isStop =
+                message.count <= 1_024
+                && jsonMembers(of: message)?["type"].map { message[$0].elementsEqual(#""stop""#.utf8) } == true
             self.state.withLock { ($0.hasStarted, $0.wasStopped) = (true, $0.wasStopped || isStop) }
         }
     }

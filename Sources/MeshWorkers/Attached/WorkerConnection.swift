@@ -21,6 +21,7 @@ final class WorkerConnection: Sendable {
         var isOrdered = false
         var hasDiagnostics = false
         var contracts: [JSONValue] = []
+        var clock: WorkerClock?
     }
 
     private static let version = 1
@@ -55,6 +56,7 @@ final class WorkerConnection: Sendable {
     var versions: [String: WorkerVersion] { self.state.withLock { $0.versions } }
     var isOrdered: Bool { self.state.withLock { $0.isOrdered } }
     var hasDiagnostics: Bool { self.state.withLock { $0.hasDiagnostics } }
+    var clock: WorkerClock? { self.state.withLock { $0.clock } }
     var contracts: [JSONValue] { self.state.withLock { $0.contracts } }
 
     func run(_ purpose: Purpose) async {
@@ -179,6 +181,9 @@ final class WorkerConnection: Sendable {
                     throw Self.violation("a frame is not a JSON object with a 'type': \(start)")
                 }
                 let type = Self.word(frame[range])
+                if let clock = WorkerClock(members["clock"].flatMap { Int64(Self.word(frame[$0])) }) {
+                    self.state.withLock { $0.clock = clock }
+                }
                 if wasGreeted {
                     try await self.route(frame, type: type, id: members["id"].flatMap { Int(Self.word(frame[$0])) })
                     continue

@@ -1,0 +1,68 @@
+internal import MeshAPI
+internal import MeshRuns
+internal import MeshStore
+internal import MeshWorkers
+internal import Synchronization
+
+// Lets a worker begin new steps without asking, while the node would answer each with `execute` at once.
+extension WorkerExecution {
+    struct Granting {
+        /// Nil if the worker must ask throughout this execution.
+        var grant: StepGrant?
+        var clock: WorkerClock?
+        /// The `note` and `cancel` frames that have taken effect.
+        var barriers = 0
+    }
+
+    /// A term cannot be taken back from a worker that does not read, so the attempt waits it out before it leaves the run.
+    private static let termMax = Duration.milliseconds(250)
+
+    /// Call it after `beginOrder`, since the order tells the worker which steps are new.
+    func makeGrant() -> StepGrant? {
+        guard !self.attempt.isDryRun, self.attempt.interceptor == nil, self.order?.isExact == true else { return nil }
+        var grant = self.attempt.state.withLock { state -> StepGrant? in
+            let record = state.history.record
+            // A retry may answer a new key with an earlier step, or give it another idempotency key.
+            guard record.open?.isScheduled == true, record.open?.undoing == nil, state.history.undoKeys == nil,
+                record.lineage?.steps == nil, record.lineage?.undone?.isEmpty != false, state.history.spares.isEmpty
+            else { return nil }
+            // Budgets may refuse the first two kinds, and an undo waits for those of children.
+            var grant = StepGrant(
+                seed: record.identity(of: self.attempt.id), ask: [.model, .memory, .undo],
+                openMax: AgentLimits.openStepsMax)
+            if record.trace?.span != nil { grant.spans = true }
+            return grant
+        }
+        if self.wantsArguments { grant?.wantsInput = true }
+        self.granting.withLock { [grant] in $0 = Granting(grant: grant, clock: self.channel.clock) }
+        return grant
+    }
+
+    /// Nil while the node might hold or refuse a step.
+    func nextTerm() -> StepGrant.Term? {
+        let (clock, barriers) = self.granting.withLock { ($0.grant == nil ? nil : $0.clock, $0.barriers) }
+        guard let clock, !self.attempt.actors.mesh.isDraining else { return nil }
+        let now = ContinuousClock.now
+        return self.attempt.state.withLock { state in
+            let end = min(state.leaseEnd, now + Self.termMax)
+            guard end > now, !state.isOver, !state.shouldYield, !state.isYielding, state.stall == nil,
+                state.history.record.open?.stop == nil, state.replay?.isOver == true, state.queue.waiting.isEmpty,
+                let until = clock.reading(at: end)
+            else { return nil }
+            state.termEnd = max(state.termEnd ?? end, end)
+            return StepGrant.Term(until: until, after: barriers == 0 ? nil : barriers)
+        }
+    }
+
+    /// Returns about when the worker read its clock.
+    @discardableResult
+    func note(clock milliseconds: Int64?) -> ContinuousClock.Instant {
+        guard let clock = WorkerClock(milliseconds) else { return .now }
+        return self.granting.withLock { exchange(&$0.clock, with: clock) }?.instant(of: clock) ?? .now
+    }
+
+    func checkGrant(covers step: WorkerFrame.Step) throws {
+        guard self.granting.withLock({ $0.grant?.covers(step) }) != true else { return }
+        throw AgentError(.invalidArgument, "the step has begun without a grant for it")
+    }
+}
