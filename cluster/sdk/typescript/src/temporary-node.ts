@@ -12,7 +12,7 @@ export interface TemporaryNodeOptions {
   env?: Record<string, string>;
 }
 
-/** A real node with data of its own. It can be passed wherever `url` and `token` are options. */
+/** A real node with data of its own. Clients and workers find it by `{ data }`, or by `{ url, token }`. */
 export interface TemporaryNode {
   readonly url: string;
   readonly token: string;

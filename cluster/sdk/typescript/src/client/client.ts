@@ -1,0 +1,224 @@
+import { MeshError } from "../errors.ts";
+import type { NodeOptions } from "../nodes.ts";
+import { encode } from "../values.ts";
+import type { Agent } from "../worker/agent.ts";
+import { checkOptions } from "../worker/options.ts";
+import { Deadline, type WaitOptions } from "./deadline.ts";
+import { idempotencyKey } from "./keys.ts";
+import { chunksOf, outcome, pathOf, Run, type StreamOptions } from "./run.ts";
+import { type Request, segment, Transport } from "./transport.ts";
+import type { AgentInfo, RunInfo, RunStatus } from "./types.ts";
+
+export interface CallOptions extends WaitOptions {
+  /** Runs of one session take turns, and share its history. */
+  session?: string;
+  /** What a run does if its session is busy. */
+  onBusy?: "queue" | "interrupt" | "reject";
+  context?: Record<string, unknown>;
+  /** A limit for the run and all its children. */
+  budget?: { tokens?: number; cost?: number };
+  /** Images and documents, with 20 MiB in all. */
+  files?: Iterable<Blob>;
+  labels?: Record<string, string>;
+  priority?: number;
+  /** The end user for whom the run works. */
+  user?: string;
+  /** Requests with the same key share one run. */
+  idempotencyKey?: string;
+}
+
+export interface StartOptions extends CallOptions {
+  /** The run begins after this time, of up to a year. */
+  delayMs?: number;
+  /** A URL that gets the run when it ends or needs input. */
+  webhook?: string;
+  webhookSecret?: string;
+}
+
+/** A run must match all that are given. */
+export interface RunFilter {
+  agent?: string | { readonly name: string };
+  session?: string;
+  status?: RunStatus;
+  open?: boolean;
+  stalled?: boolean;
+  labels?: Record<string, string>;
+  owner?: string;
+  user?: string;
+  version?: string;
+  namespace?: string;
+  /** The id of a run, or "none" for top-level runs. */
+  parent?: string;
+  since?: Date | string;
+  until?: Date | string;
+  /** Words of the input, the output or the error. */
+  q?: string;
+}
+
+/** An agent's name, or its definition, whose types then reach the caller. */
+export type Target<Input, Output, Chunk> = string | Agent<Input, Output, Chunk>;
+
+const WAITING = "signal timeoutMs";
+const FIELDS = "session onBusy context budget labels priority user";
+const START_FIELDS = "delayMs webhook webhookSecret";
+const CALLING = `${WAITING} ${FIELDS} files idempotencyKey`;
+const IN_BODY = new Set(`${FIELDS} ${START_FIELDS}`.split(" "));
+const FILTERS = "agent session status open stalled labels owner user version namespace parent since until q";
+const FILE_BYTES_MAX = 20 << 20;
+const CALL_MS = 300_000;
+
+/**
+ * Calls agents, from a server or a browser. It moves on to the next node when one fails, and repeats a request only in
+ * ways that cannot start a second run.
+ *
+ * @example
+ * const mesh = new Client({ url: ["https://a.example:7950", "https://b.example:7950"], token });
+ * const summary = await mesh.call("summarizer", { text });
+ */
+export class Client {
+  readonly #transport: Transport;
+
+  constructor(options: NodeOptions = {}) {
+    checkOptions(options, "url token data", "a client");
+    this.#transport = new Transport(options);
+  }
+
+  /**
+   * Runs an agent, and returns its output. It waits for five minutes unless `timeoutMs` is given. If the run asks a
+   * person, the error's code is `input_required`.
+   */
+  async call<Output = unknown, Input = unknown>(
+    agent: Target<Input, Output, unknown>,
+    input: NoInfer<Input>,
+    options: CallOptions = {},
+  ): Promise<Output> {
+    checkOptions(options, CALLING, "call");
+    const deadline = new Deadline(`the call of '${nameOf(agent)}'`, options, CALL_MS);
+    const request = await runRequest(agent, input, options);
+    const run = await this.#transport.json<RunInfo>({ ...request, waits: true }, deadline).catch((error) => {
+      throw attributed(error, agent, request);
+    });
+    return outcome(run) as Output;
+  }
+
+  /**
+   * Runs an agent, and yields each of its chunks once, also across crashes. It waits for five minutes unless
+   * `timeoutMs` is given.
+   *
+   * @example
+   * for await (const text of mesh.stream("writer", "a poem")) console.log(text);
+   */
+  async *stream<Chunk = unknown, Input = unknown>(
+    agent: Target<Input, unknown, Chunk>,
+    input: NoInfer<Input>,
+    options: CallOptions & StreamOptions = {},
+  ): AsyncGenerator<Chunk> {
+    checkOptions(options, `${CALLING} onReset onQuestion`, "stream");
+    const deadline = new Deadline(`the stream of '${nameOf(agent)}'`, options, CALL_MS);
+    const request = await runRequest(agent, input, options);
+    const run: { id?: string } = {};
+    const events = this.#transport.events(request, deadline, undefined, () => `${pathOf(run.id ?? "")}/events`);
+    try {
+      yield* chunksOf(this.#transport, events, run, deadline, options) as AsyncGenerator<Chunk>;
+    } catch (error) {
+      throw attributed(error, agent, request, run.id);
+    }
+  }
+
+  /** Starts a run, and returns as soon as it is durable. */
+  async start<Output = unknown, Chunk = unknown, Input = unknown>(
+    agent: Target<Input, Output, Chunk>,
+    input: NoInfer<Input>,
+    options: StartOptions = {},
+  ): Promise<Run<Output, Chunk>> {
+    checkOptions(options, `${CALLING} ${START_FIELDS}`, "start");
+    const deadline = new Deadline(`the start of '${nameOf(agent)}'`, options);
+    const request = await runRequest(agent, input, options);
+    const headers = { ...request.headers, Prefer: "respond-async" };
+    const run = await this.#transport.json<RunInfo>({ ...request, headers }, deadline).catch((error) => {
+      throw attributed(error, agent, request);
+    });
+    return new Run(this.#transport, run.id);
+  }
+
+  /** A handle to an existing run. It makes no request. */
+  run<Output = unknown, Chunk = unknown>(id: string): Run<Output, Chunk> {
+    return new Run(this.#transport, id);
+  }
+
+  /** The runs that match, the newest first. `timeoutMs` applies to each page. */
+  async *runs(filter: RunFilter & WaitOptions = {}): AsyncGenerator<RunInfo> {
+    checkOptions(filter, `${FILTERS} ${WAITING}`, "runs");
+    const { signal, timeoutMs, labels = {}, agent, ...others } = filter;
+    const query = Object.entries(labels).map(([name, value]) => `label=${encodeURIComponent(`${name}=${value}`)}`);
+    for (const [name, value] of Object.entries({ ...others, agent: agent === undefined ? agent : nameOf(agent) })) {
+      if (value === undefined) continue;
+      query.push(`${name}=${encodeURIComponent(value instanceof Date ? value.toISOString() : value)}`);
+    }
+    for (let after: string[] | undefined = []; after; ) {
+      const path: string = `/v1/runs?${[...query, ...after].join("&")}`;
+      const deadline = new Deadline("the list of runs", { signal, timeoutMs });
+      const page = await this.#transport.json<{ runs: RunInfo[]; next: string | null }>({ path }, deadline);
+      yield* page.runs;
+      after = page.next === null ? undefined : [`after=${encodeURIComponent(page.next)}`];
+    }
+  }
+
+  /** The agents that this client may call, with their schemas. */
+  async agents(options: WaitOptions = {}): Promise<AgentInfo[]> {
+    checkOptions(options, WAITING, "agents");
+    const deadline = new Deadline("the list of agents", options);
+    return (await this.#transport.json<{ agents: AgentInfo[] }>({ path: "/v1/agents" }, deadline)).agents;
+  }
+}
+
+type Named = string | { readonly name: string };
+
+const nameOf = (agent: Named) => (typeof agent === "string" ? agent : agent?.name);
+
+async function runRequest(agent: Named, input: unknown, options: StartOptions): Promise<Request> {
+  const path = `/v1/agents/${segment(nameOf(agent), "an agent's name")}/run`;
+  const fields = [`"input":${encode(input, `the input for '${nameOf(agent)}'`)}`];
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined || !IN_BODY.has(name)) continue;
+    fields.push(`"${name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)}":${encode(value, name)}`);
+  }
+  if (options.files !== undefined) fields.push(`"files":${JSON.stringify(await encodeFiles(options.files))}`);
+  const headers = { "Idempotency-Key": idempotencyKey(options.idempotencyKey) };
+  return { method: "POST", path, body: `{${fields.join(",")}}`, headers };
+}
+
+async function encodeFiles(given: Iterable<Blob>): Promise<object[]> {
+  const files = Symbol.iterator in Object(given) ? [...given] : undefined;
+  if (!files?.every((file) => file instanceof Blob)) {
+    throw new TypeError('files is a list of File or Blob, such as [new File([bytes], "photo.jpg")]');
+  }
+  if (files.reduce((sum, { size }) => sum + size, 0) > FILE_BYTES_MAX) {
+    throw new MeshError("too_large", `the files of a run have at most ${FILE_BYTES_MAX >> 20} MiB in all`);
+  }
+  return Promise.all(
+    files.map(async (file) => {
+      const bytes = new Uint8Array(await file.arrayBuffer());
+      // A multiple of three bytes needs no padding.
+      const [pieces, size] = [[] as string[], 3 << 12];
+      for (let start = 0; start < bytes.length; start += size) {
+        pieces.push(btoa(String.fromCharCode(...bytes.subarray(start, start + size))));
+      }
+      return { name: (file as File).name, media_type: file.type || undefined, data: pieces.join("") };
+    }),
+  );
+}
+
+/** Adds the agent and the run to an error. If the client gave up, it also says how to find the run again. */
+function attributed(error: unknown, agent: Named, request: Request, run?: string): unknown {
+  if (!(error instanceof MeshError) || error.run) return error;
+  const key = request.headers?.["Idempotency-Key"];
+  let { hint, details } = error;
+  if (error.code === "timeout" && details.accepted === "no") {
+    hint = "no run was started; try again later, or with a longer timeoutMs";
+  } else if (error.code === "timeout") {
+    details = { ...details, idempotency_key: key };
+    hint = `the run may go on, and waits if no worker serves it; repeat the request with the idempotencyKey '${key}' to attach to it`;
+  }
+  return new MeshError(error.code, error.message, { agent: nameOf(agent), run, hint, details });
+}

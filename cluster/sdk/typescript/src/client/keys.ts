@@ -1,0 +1,14 @@
+/** The caller's idempotency key, or a random one, so that the client can repeat a request safely. */
+export function idempotencyKey(given: string | undefined): string {
+  if (given === undefined) {
+    // `crypto.randomUUID` is missing on pages without HTTPS.
+    return Array.from(crypto.getRandomValues(new Uint32Array(4)), (word) => word.toString(16).padStart(8, "0")).join(
+      "",
+    );
+  }
+  // `fetch` would strip spaces at the ends.
+  if (typeof given !== "string" || !/^[ -~]{1,128}$/.test(given) || given !== given.trim()) {
+    throw new TypeError("idempotencyKey is a string of 1 to 128 printable ASCII characters, with no space at its ends");
+  }
+  return given;
+}

@@ -1,0 +1,271 @@
+import { fromWire, MeshError } from "../errors.ts";
+import { encode, exact } from "../values.ts";
+import { checkOptions } from "../worker/options.ts";
+import { ChunkFilter, sequenceError } from "./chunks.ts";
+import { Deadline, type WaitOptions } from "./deadline.ts";
+import { idempotencyKey } from "./keys.ts";
+import { segment, type Transport } from "./transport.ts";
+import type { AgentInfo, Question, RunEvent, RunInfo, StepInfo } from "./types.ts";
+
+export interface StreamOptions extends WaitOptions {
+  /**
+   * Called if the agent streams something else after a crash than before, as a model does. The run's chunks then come
+   * again from the start. Without it, that is an error with the code `chunk_sequence_error`.
+   */
+  onReset?: () => unknown;
+  /** Returns the answer to a question. Without it, the stream waits until someone else answers. */
+  onQuestion?: (question: Question) => unknown;
+}
+
+export interface ResumeOptions extends WaitOptions {
+  /** Needed if several questions are open. It also keeps a late answer from going to the next question. */
+  question?: Question | string;
+  by?: string;
+  comment?: string;
+}
+
+export interface RetryOptions extends WaitOptions {
+  /** The key or the unique name of the first step to execute again. */
+  from?: string;
+  /** Keeps recorded results although their steps now have other arguments. */
+  acceptChanges?: boolean;
+}
+
+/**
+ * A handle to a durable run. Any process can make one from the id, with `mesh.run(id)`.
+ *
+ * @example
+ * const run = await mesh.start("refund", order);
+ * if ((await run.wait()).questions.length > 0) await run.resume(true, { by: "ann" });
+ * console.log(await run.result());
+ */
+export class Run<Output = unknown, Chunk = unknown> {
+  readonly id: string;
+  readonly #transport: Transport;
+  readonly #path: string;
+
+  /** @internal */
+  constructor(transport: Transport, id: string) {
+    this.id = id;
+    this.#transport = transport;
+    this.#path = pathOf(id);
+  }
+
+  /** The run as it is now. With `follow`, the latest run that continues it. */
+  async get(options: WaitOptions & { follow?: boolean } = {}): Promise<RunInfo<Output>> {
+    const deadline = this.#deadline(options, ["follow"]);
+    return this.#transport.json({ path: this.#path + (options.follow ? "?follow=true" : "") }, deadline);
+  }
+
+  /** One step with its input and output: `await run.step("chat#0/model#0")`. */
+  async step(key: string, options: WaitOptions = {}): Promise<StepInfo & { input?: unknown; output?: unknown }> {
+    return this.#transport.json(
+      { path: `${this.#path}/steps/${segment(key, "a step's key")}` },
+      this.#deadline(options),
+    );
+  }
+
+  /** A file of the run's input or of a tool's result, by its position in the run's `files`. */
+  async file(index: number, options: WaitOptions = {}): Promise<Blob> {
+    const path = `${this.#path}/files/${segment(String(index), "a file's position")}`;
+    return this.#transport.request({ path, waits: true }, this.#deadline(options, [], 300_000), (file) => file.blob());
+  }
+
+  /** The open questions of the run and its children. */
+  async questions(options: WaitOptions = {}): Promise<Question[]> {
+    return (await latest(this.#transport, this.id, this.#deadline(options))).questions;
+  }
+
+  /** Waits until the run has ended or needs input. */
+  async wait(options: WaitOptions = {}): Promise<RunInfo<Output>> {
+    return (await settle(this.#transport, this.id, this.#deadline(options, [], Infinity), true)) as RunInfo<Output>;
+  }
+
+  /** Waits until the run has ended, also while it needs input. Returns its output, or throws its error. */
+  async result(options: WaitOptions = {}): Promise<Output> {
+    return outcome(await settle(this.#transport, this.id, this.#deadline(options, [], Infinity), false)) as Output;
+  }
+
+  /** The events of the run and its children, until it ends. The stream survives the loss of a node. */
+  async *events(options: WaitOptions & { after?: string } = {}): AsyncGenerator<RunEvent> {
+    const deadline = this.#deadline(options, ["after"], Infinity);
+    for await (const event of this.#transport.events({ path: `${this.#path}/events` }, deadline, options.after)) {
+      yield event;
+      if (endOf(event, this.id)) return;
+    }
+  }
+
+  /** The run's own chunks from its start, each of them once. */
+  async *stream(options: StreamOptions = {}): AsyncGenerator<Chunk> {
+    const deadline = this.#deadline(options, ["onReset", "onQuestion"], Infinity);
+    const events = this.#transport.events({ path: `${this.#path}/events` }, deadline);
+    yield* chunksOf(this.#transport, events, { id: this.id }, deadline, options) as AsyncGenerator<Chunk>;
+  }
+
+  /** Answers a question. The error's code is `invalid_input` if the answer does not fit, and `conflict` if it is late. */
+  async resume(answer: unknown, options: ResumeOptions = {}): Promise<RunInfo<Output>> {
+    const deadline = this.#deadline(options, ["question", "by", "comment"]);
+    return (await resume(this.#transport, this.id, answer, options, deadline)) as RunInfo<Output>;
+  }
+
+  /** Sends a signal, which the run keeps until it receives it. The error's code is `conflict` if the run has ended. */
+  async signal(name: string, input?: unknown, options: WaitOptions & { idempotencyKey?: string } = {}): Promise<void> {
+    const deadline = this.#deadline(options, ["idempotencyKey"]);
+    const path = `${this.#path}/signals/${segment(name, "a signal's name")}`;
+    const body = `{"input":${encode(input, `the signal '${name}'`)}}`;
+    const headers = { "Idempotency-Key": idempotencyKey(options.idempotencyKey) };
+    await this.#transport.json({ method: "POST", path, body, headers }, deadline);
+  }
+
+  /** A new run that keeps the steps before the one that failed or stalled, or before `from`. */
+  async retry(options: RetryOptions = {}): Promise<Run<Output, Chunk>> {
+    const deadline = this.#deadline(options, ["from", "acceptChanges"]);
+    const body = JSON.stringify({ from: options.from, accept_changes: options.acceptChanges });
+    const request = { method: "POST", path: `${this.#path}/retry`, body, once: true } as const;
+    return new Run(this.#transport, (await this.#transport.json<RunInfo>(request, deadline)).id);
+  }
+
+  /** Cancels the run and its children, and waits until it has ended. */
+  async cancel(options: WaitOptions = {}): Promise<RunInfo<Output>> {
+    return this.#transport.json({ method: "POST", path: `${this.#path}/cancel` }, this.#deadline(options));
+  }
+
+  /** Deletes a run that has ended, with its children. */
+  async delete(options: WaitOptions = {}): Promise<void> {
+    await this.#transport.request({ method: "DELETE", path: this.#path }, this.#deadline(options), (done) =>
+      done.text(),
+    );
+  }
+
+  #deadline(options: WaitOptions, others: string[] = [], defaultMs?: number): Deadline {
+    checkOptions(options, ["signal", "timeoutMs", ...others].join(" "), "this method of a run");
+    return new Deadline(`the request for the run ${this.id}`, options, defaultMs);
+  }
+}
+
+/** @internal */
+export const pathOf = (id: string): string => `/v1/runs/${segment(id, "a run's id")}`;
+
+/** The node takes a prefix of eight characters for an id. */
+const names = (given: string, id: string) => id === given || (given.length >= 8 && id.startsWith(given));
+
+/** The run, if this event ends it. */
+function endOf(event: RunEvent, id: string): RunInfo | undefined {
+  const isEnd = event.name === "completed" || event.name === "failed" || event.name === "canceled";
+  return isEnd && names(id, event.run) ? event.data : undefined;
+}
+
+function latest(transport: Transport, id: string, deadline: Deadline): Promise<RunInfo> {
+  return transport.json({ path: `${pathOf(id)}?follow=true` }, deadline);
+}
+
+/** The last run that continues `id`, once it has ended or, with `orAsks`, has an open question. */
+async function settle(transport: Transport, id: string, deadline: Deadline, orAsks: boolean): Promise<RunInfo> {
+  const isSettled = (run: RunInfo) => (run.ended && !run.continued_as) || (orAsks && run.questions.length > 0);
+  while (true) {
+    const run = await latest(transport, id, deadline);
+    if (isSettled(run)) return run;
+    for await (const event of transport.events({ path: `${pathOf(run.id)}/events` }, deadline)) {
+      const end = endOf(event, run.id);
+      // The stream also has the questions that are already answered.
+      const now = orAsks && event.name === "input_required" ? await latest(transport, id, deadline) : end;
+      if (now && isSettled(now)) return now;
+      if (end) break;
+    }
+  }
+}
+
+function resume(transport: Transport, id: string, answer: unknown, options: ResumeOptions, deadline: Deadline) {
+  if (answer === undefined)
+    throw new TypeError("an answer cannot be undefined; use null, or return one from onQuestion");
+  const question = typeof options.question === "object" ? options.question.id : options.question;
+  const fields = JSON.stringify({ question: question ?? null, by: options.by, comment: options.comment });
+  const body = `{"input":${encode(answer, "the answer")},${fields.slice(1)}`;
+  // Sent twice without a question's id, it could answer the next question too.
+  return transport.json<RunInfo>({ method: "POST", path: `${pathOf(id)}/resume`, body, once: !question }, deadline);
+}
+
+/** @internal The output of a run that has ended or needs input. Throws its error. */
+export function outcome({ id: run, agent, status, output, error, questions }: RunInfo): unknown {
+  if (status === "completed") return exact(output, `the output of the run ${run}`);
+  if (status === "canceled")
+    throw new MeshError("canceled", `the run ${run} of '${agent}' was canceled`, { agent, run });
+  if (status === "failed")
+    throw fromWire(error ?? { code: "mesh_error", message: `the run ${run} has failed` }, { agent, run });
+  throw new MeshError(
+    "input_required",
+    `the run ${run} of '${agent}' waits for an answer to: ${questions[0]?.prompt}`,
+    {
+      agent,
+      run,
+      details: { questions },
+      hint: "answer it with mesh.run(error.run).resume(...) or `meshnode runs resume`",
+    },
+  );
+}
+
+/** @internal The chunks of a run and of the runs that continue it. `current` gets its id from the first event. */
+export async function* chunksOf(
+  transport: Transport,
+  first: AsyncGenerator<RunEvent>,
+  current: { id?: string },
+  deadline: Deadline,
+  { onReset, onQuestion }: StreamOptions,
+): AsyncGenerator<unknown> {
+  let [events, hasYielded] = [first, false];
+  let origin: string | undefined;
+  while (true) {
+    const filter = new ChunkFilter();
+    let end: RunInfo | undefined;
+    for await (const event of events) {
+      current.id ??= event.run;
+      origin ??= current.id;
+      if (!names(current.id, event.run)) continue;
+      let chunks: unknown[] | undefined = [];
+      end = endOf(event, current.id);
+      if (end) {
+        if (end.status !== "completed") outcome(end);
+        if (!filter.isComplete) chunks = undefined;
+      } else if (event.name === "chunk") chunks = filter.accept(event.step, event.data);
+      else if (event.name === "reset") filter.reset(event.step);
+      else if (event.name === "input_required" && onQuestion) await answerAll(transport, origin, onQuestion, deadline);
+      if (!chunks) {
+        if (!onReset) throw sequenceError(event.agent, event.run);
+        await deadline.within(onReset());
+        chunks = filter.startOver();
+      }
+      hasYielded ||= chunks.length > 0;
+      yield* exact(chunks, `a chunk of the run ${event.run}`);
+      if (end) break;
+    }
+    if (!end?.continued_as) {
+      if (!end || hasYielded || end.output === null) return;
+      // A function that only returns has its output as its one chunk.
+      const agent = await transport.json<AgentInfo>({ path: `/v1/agents/${segment(end.agent, "an agent")}` }, deadline);
+      if (agent.kind === "Function" && !agent.streaming) yield outcome(end);
+      return;
+    }
+    const next = await transport.json<RunInfo>({ path: pathOf(end.continued_as) }, deadline).catch((error) => {
+      // It has expired, and its chunks with it. The first run is kept, and knows the latest.
+      if (error?.code === "not_found" && origin) return latest(transport, origin, deadline);
+      throw error;
+    });
+    current.id = next.id;
+    events = transport.events({ path: `${pathOf(next.id)}/events` }, deadline);
+  }
+}
+
+/** The stream also has the questions that are already answered, so the run says which are open. */
+async function answerAll(
+  transport: Transport,
+  id: string,
+  answer: (question: Question) => unknown,
+  deadline: Deadline,
+) {
+  for (const question of (await latest(transport, id, deadline)).questions) {
+    const value = await deadline.within(answer(question));
+    await resume(transport, id, value, { question }, deadline).catch((error) => {
+      if (error?.code !== "conflict") throw error; // Otherwise someone else was faster.
+    });
+  }
+}

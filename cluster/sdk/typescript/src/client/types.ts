@@ -1,0 +1,95 @@
+// What the HTTP API returns, under its own field names.
+
+export type RunStatus = "pending" | "running" | "input_required" | "completed" | "failed" | "canceled";
+
+export interface Usage {
+  tokens_in: number;
+  tokens_out: number;
+  cost: number;
+}
+
+export interface RunError {
+  code: string;
+  message: string;
+  hint?: string;
+  details?: Record<string, unknown>;
+}
+
+/** An open question of a run or of one of its children. */
+export interface Question {
+  id: string;
+  prompt: string;
+  /** The JSON Schema of the answer. */
+  schema: unknown;
+  run: string;
+  agent: string;
+  step: string;
+  deadline: string | null;
+  approvers?: string[];
+}
+
+export interface StepInfo {
+  key: string;
+  kind: string;
+  name: string | null;
+  node: string;
+  started: string;
+  ended: string | null;
+  usage: Usage;
+  child: string | null;
+  error: RunError | null;
+}
+
+/** A run at one moment. The OpenAPI document describes its further fields. */
+export interface RunInfo<Output = unknown> {
+  id: string;
+  agent: string;
+  status: RunStatus;
+  session: string | null;
+  parent: string | null;
+  input: unknown;
+  output: Output | null;
+  error: RunError | null;
+  usage: Usage;
+  attempts: number;
+  questions: Question[];
+  steps: StepInfo[];
+  created: string;
+  ended: string | null;
+  waiting_for: string | null;
+  version?: string | null;
+  labels?: Record<string, string>;
+  progress?: unknown;
+  stalled?: { step: string | null; reason: string; hint?: string } | null;
+  files?: { name: string; media_type: string; size: number }[];
+  continued_as?: string;
+  [field: string]: unknown;
+}
+
+/** An event of a run or of one of its children. Pass `id` as `after` to continue from it. */
+export type RunEvent = {
+  id: string | undefined;
+  run: string;
+  agent: string;
+  parent_run: string | null;
+  attempt: number | null;
+  step: string | null;
+} & (
+  | { name: "started"; data: RunInfo }
+  | { name: "completed" | "failed" | "canceled"; data: RunInfo }
+  | { name: "step"; data: StepInfo }
+  | { name: "input_required"; data: Question }
+  | { name: "chunk" | "reasoning" | "progress" | "reset"; data: unknown }
+);
+
+/** An agent's contract. */
+export interface AgentInfo {
+  name: string;
+  kind: string;
+  description: string;
+  version: string | null;
+  input_schema: unknown;
+  output_schema: unknown;
+  streaming: boolean;
+  [field: string]: unknown;
+}
