@@ -59,6 +59,8 @@ public struct TurnAnswer: Hashable, Sendable {
     public var notices: [Notice] = []
     /// Changes of the partition's own keys.
     public var partitionChanges: [StateChange] = []
+    /// See `TurnResult.isDeferrable`.
+    package var isDeferrable = false
 
     public init(_ reply: [UInt8], sendings: [Sending] = [], timers: [Timer] = []) {
         self.reply = reply
@@ -76,10 +78,12 @@ extension TurnAnswer {
         _ changes: [StateChange], keys: Int, at wall: UInt64, trace: String = "",
         using random: inout some RandomNumberGenerator
     ) -> TurnResult {
-        TurnResult(
+        var result = TurnResult(
             reply: self.reply, changes: changes + self.partitionChanges, keys: keys,
             letters: self.sendings.map { $0.letter(at: wall, trace: trace, using: &random) },
             timers: self.timers.map { $0.change(at: wall) }, events: self.notices.map { $0.encoded() })
+        result.isDeferrable = self.isDeferrable
+        return result
     }
 }
 

@@ -3,6 +3,8 @@ public struct LeadTally: Hashable, Sendable {
     /// Messages taken into a mailbox, or in hand if they are ephemeral.
     public var accepted: UInt64 = 0
     public var processed: UInt64 = 0
+    /// Turns whose commit could wait for the next entry.
+    public var deferred: UInt64 = 0
     /// Processed, and the answer was an error.
     public var failed: UInt64 = 0
     /// Failed turns whose message is tried again.

@@ -5,6 +5,16 @@ extension PartitionLead {
     mutating func gather(_ work: LeadWork) {
         self.gathered.append(work)
         self.gatheredBytes += work.byteCount
+        self.deferredUntil = nil
+    }
+
+    /// An entry costs every replica a write and a sync, so a turn that nobody waits for shares the next one.
+    mutating func gather(_ turn: PendingTurn, isDeferrable: Bool, at now: Instant) {
+        let until = self.gathered.isEmpty ? now + self.limits.gatheringMax : self.deferredUntil
+        self.gather(.turn(turn))
+        guard isDeferrable else { return }
+        self.deferredUntil = until
+        self.tally.deferred += 1
     }
 
     public var hasGathered: Bool {
@@ -14,7 +24,7 @@ extension PartitionLead {
 
     private var mayPropose: Bool {
         (self.pace.isDue(gathered: self.gathered.count) || self.gatheredBytes >= self.limits.entryBytesMax)
-            && self.proposals.count < self.limits.entriesInFlightMax
+            && self.proposals.count < self.limits.entriesInFlightMax && self.deferredUntil == nil
     }
 
     /// When what is gathered has waited for more long enough; nil if it does not wait.
@@ -22,7 +32,7 @@ extension PartitionLead {
         guard !self.gathered.isEmpty, !self.mayPropose, self.proposals.count < self.limits.entriesInFlightMax else {
             return nil
         }
-        return self.pace.waitsUntil
+        return self.deferredUntil ?? self.pace.waitsUntil
     }
 
     /// An entry is not on its way any more.

@@ -154,14 +154,14 @@ extension PartitionLead {
         self.waiters.note(.unknown, of: envelope.message.id)
         if self.limits.flaw == .answeredBeforeCommit { self.finish(envelope.message.id, outcome, into: &effects) }
         self.gather(
-            .turn(
-                PendingTurn(
-                    activation: activation.id, source: source, outcome: outcome,
-                    turn: Turn(
-                        path: path, fence: .thisEntry, number: activation.turns, basis: .version(version),
-                        consumed: consumed, changes: result.changes,
-                        outbox: letters.map { OutgoingLetter(to: self.placement.partition(of: $0.path), $0) },
-                        timers: result.timers, events: result.events))))
+            PendingTurn(
+                activation: activation.id, source: source, outcome: outcome,
+                turn: Turn(
+                    path: path, fence: .thisEntry, number: activation.turns, basis: .version(version),
+                    consumed: consumed, changes: result.changes,
+                    outbox: letters.map { OutgoingLetter(to: self.placement.partition(of: $0.path), $0) },
+                    timers: result.timers, events: result.events)),
+            isDeferrable: result.isDeferrable && letters.isEmpty, at: context.now)
     }
 
     /// To an actor that asked, the answer is a message like any other; one that told hears only that its message had no turn.
@@ -205,6 +205,8 @@ extension PartitionLead {
         _ arrival: Arrival, isEphemeral: Bool, _ outcome: Outcome, at path: ActorPath, _ activation: Activation,
         in context: LeadContext, into effects: inout Effects
     ) {
+        // The read waits for the turns before it.
+        if activation.turns > self.slots[path]?.applied ?? 0 { self.deferredUntil = nil }
         let round = self.mayActNow(in: context) ? nil : self.nextRound
         if let round { self.awaitingRound.append((round, path)) }
         self.slots[path]?.reads.append(

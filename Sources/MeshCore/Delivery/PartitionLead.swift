@@ -69,6 +69,8 @@ public struct PartitionLead: GroupLead {
     var gatheredBytes = 0
     var proposals: [UInt64: [LeadWork]] = [:]
     var pace: EntryPace
+    /// All that is gathered is deferrable, and waits until then for an entry that it can share.
+    var deferredUntil: Instant?
     /// The log has refused an entry: it would refuse the next one, too.
     var refusedUntil: Instant?
     /// When the last entry was proposed: log time goes on by what has passed since.
@@ -135,6 +137,7 @@ public struct PartitionLead: GroupLead {
         into effects: inout Effects
     ) {
         self.pace.look(gathered: self.gathered.count, at: context.now)
+        if let until = self.deferredUntil, until <= context.now { self.deferredUntil = nil }
         switch input {
         case .request(let request): self.receive(request, over: state, in: context, into: &effects)
         case .ready: self.begin(over: state, in: context, into: &effects)

@@ -95,6 +95,8 @@ public struct TurnResult: Hashable, Sendable {
     public var letters: [Letter]
     public var timers: [TimerChange]
     public var events: [[UInt8]]
+    /// Nobody waits for its commit, so it may wait for the partition's next entry. Only an inline turn can say so.
+    public var isDeferrable = false
 
     public init(
         reply: [UInt8] = [], changes: [StateChange] = [], keys: Int = 0, letters: [Letter] = [],

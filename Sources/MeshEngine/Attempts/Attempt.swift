@@ -285,10 +285,10 @@ package final class Attempt: Sendable {
                 let exchange = try await self.copyingFiles(of: original, at: &end)
                 let entries = exchange.map { [$0] } ?? []
                 let next = end.status == .completed ? self.state.withLock { $0.next } : nil
+                let caller = end.status == .completed && next == nil ? self.inbox.caller.withLock { $0 } : nil
+                if caller != nil { end.isHandedOver = true }
                 let command = RunActor.Command.finish(attempt: self.number, end: end, next: next)
-                if case .accepted = try await self.send(command, entries: entries), end.status == .completed,
-                    next == nil, let caller = self.inbox.caller.withLock({ $0 })
-                {
+                if case .accepted = try await self.send(command, entries: entries), let caller {
                     caller.inbox.add(StepEnd(key: caller.step, result: end.output).inheriting(end.findings))
                 }
                 return nil

@@ -175,9 +175,12 @@ package struct RunEnd: Codable, Sendable {
     var sessionBlob: Blob?
     /// Likewise, what the parent's step inherits.
     var findings: Findings?
+    /// Likewise, that the parent's attempt gets the output directly.
+    var isHandedOver: Bool?
     package var at: UInt64 = 0
 
     private enum CodingKeys: String, CodingKey {
         case status, output, outputStep, error, failedStep, blob, parentBlob, files, sessionBlob, findings, at
+        case isHandedOver
     }
 }

@@ -64,7 +64,8 @@ package struct RunActor: CommandActor {
         case admitted(gate: String, history: Int, user: String? = nil)
         case refused(AgentError)
         case indexed(slot: Int)
-        case waitEnded(StepEnd)
+        /// If it `isKnown`, the attempt has the end already.
+        case waitEnded(StepEnd, isKnown: Bool? = nil)
         /// Whether the child of this step waits for a provider.
         case throttled(step: String, Bool)
         case asked(Question)

@@ -85,6 +85,7 @@ package struct RunMachine {
         if request.parent != nil, request.created == nil {
             run.turn.notify(claim.host, of: .launch(token: claim.token), lines: run.snapshot())
         }
+        run.turn.answer.isDeferrable = request.parent != nil && request.created != nil
         run.turn.reply(RunActor.Admission.started, entries: request.parent == nil ? run.snapshot() : [])
         return run.commit()
     }
@@ -169,7 +170,9 @@ package struct RunMachine {
         case .indexed(let slot):
             self.record.slot = slot
             self.turn.updateIndex(slot, self.record.oldIndexEntry(of: self.turn.runID))
-        case .waitEnded(let step): self.endWait(step)
+        case .waitEnded(let step, let isKnown):
+            self.endWait(step)
+            self.turn.answer.isDeferrable = isKnown == true && self.record.open?.claim != nil
         case .answer(let step, let audit):
             if let audit, self.record.open?.waits.byKey[step.key] != nil {
                 self.turn.tell(AuditActor.path, AuditActor.Command.settle(id: step.token ?? step.key, [audit]))
@@ -351,7 +354,7 @@ package struct RunMachine {
             self.sketch = WordSketch(accepted: self.turn.state[SegmentedLog.key(0)], end: end)
         }
         if end.outputStep != nil { end.output = nil }
-        (end.parentBlob, end.files, end.sessionBlob, end.findings) = (nil, nil, nil, nil)
+        (end.parentBlob, end.files, end.sessionBlob, end.findings, end.isHandedOver) = (nil, nil, nil, nil, nil)
         self.append(.finished(end))
         (self.record.status, self.record.budget) = (end.status, open.costs.budget)
         if self.record.parent != nil, end.status != .completed { self.record.timeout = open.timeout?.limit }
@@ -370,7 +373,8 @@ package struct RunMachine {
         case .canceled: step.error = ChildCounts.cancelError(of: self.record.agent)
         default: break
         }
-        self.tellParent(.waitEnded(step.inheriting(end.findings)))
+        self.tellParent(
+            .waitEnded(step.inheriting(end.findings), isKnown: end.status == .completed ? end.isHandedOver : nil))
     }
 
     mutating func delete() throws(MeshError) {

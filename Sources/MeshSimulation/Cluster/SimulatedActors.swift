@@ -78,6 +78,7 @@ struct ChainActor: Hashable, Sendable {
         let stop = try Stop(decoding: body)
         try Self.note(stop, in: &state)
         var result = TurnResult()
+        result.isDeferrable = stop.hop > 0
         if stop.hop < stop.hops {
             var onward = stop
             onward.hop += 1

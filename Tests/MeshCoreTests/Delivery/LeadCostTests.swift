@@ -39,6 +39,25 @@ struct LeadCostTests {
         #expect(group.record(of: "/inline/b")?.isBusy != true)
     }
 
+    @Test("a deferrable turn shares the next entry, and gets its own if none comes", arguments: [true, false])
+    func deferredTurn(isFollowed: Bool) {
+        let group = LeadGroup.ready()
+        group.handler = { order, _ in
+            var result = TurnResult(reply: [1], changes: [StateChange(key: [0], value: [1])], keys: 1)
+            result.isDeferrable = order.envelope.message.body == [1]
+            return .finished(result)
+        }
+        let entries = group.commands.count
+        group.call(1, to: "/inline/a")
+        group.settle()
+        #expect(group.ran == [1])
+        #expect(group.commands.count == entries)
+        if isFollowed { group.call(2, to: "/inline/a") } else { group.pass(group.limits.gatheringMax) }
+        group.settle()
+        #expect(group.commands.count == entries + 1)
+        #expect(group.reply(to: 1) == [1])
+    }
+
     @Test("actors that become idle within seconds of each other are released in one entry")
     func releasesShareAnEntry() {
         let group = LeadGroup.ready()
