@@ -5,6 +5,7 @@ internal import Metrics
 struct RuntimeMetrics: Sendable {
     let accepted = Counter(label: "meshnode_messages_accepted_total")
     let processed = Counter(label: "meshnode_messages_processed_total")
+    let deferred = Counter(label: "meshnode_turns_deferred_total")
     /// Consumed, and the handler's answer was an error.
     let failed = Counter(label: "meshnode_messages_failed_total")
     let redelivered = Counter(label: "meshnode_messages_redelivered_total")
@@ -28,6 +29,11 @@ struct RuntimeMetrics: Sendable {
             uniqueKeysWithValues: MeshError.Code.allCases.map {
                 ($0, Counter(label: "meshnode_messages_refused_total", dimensions: [("code", $0.rawValue)]))
             })
+    }
+
+    /// Of the requests to this service on other nodes.
+    static func requests(ofService name: String) -> Counter {
+        Counter(label: "meshnode_service_requests_total", dimensions: [("service", name)])
     }
 
     func refused(_ code: MeshError.Code, by count: Int64 = 1) { self.refusedByCode[code]?.increment(by: count) }

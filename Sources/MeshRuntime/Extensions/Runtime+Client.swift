@@ -1,9 +1,14 @@
 public import MeshAPI
 public import MeshCore
+internal import Metrics
 
 extension Runtime: MeshClient {
     /// Adds handler kinds and services to this node. Call it before `recover`.
-    public func install(_ added: MeshExtension) { self.installed.install(added) }
+    public func install(_ added: MeshExtension) {
+        self.installed.install(added)
+        // A counter is reported once it exists.
+        for service in added.services { _ = RuntimeMetrics.requests(ofService: service.name) }
+    }
 
     /// The actors of installed kinds keep their rules only if clients cannot send to them.
     public func refuseSystemActor(at path: ActorPath) throws(MeshError) {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import Metrics
 internal import Synchronization
 
 /// Carries requests and notices to the `MeshService`s of this node and of other members.
@@ -63,6 +64,7 @@ final class Services: Sendable {
             try Task.checkCancellation()
             return try result.get()
         }
+        RuntimeMetrics.requests(ofService: service).increment()
         let frame = QueryFrame.request(service: service, timeout: timeout, body: body).encoded()
         let answer = await self.requests.perform(to: node, deadline: deadline) { number in
             switch self.send(PeerFrame(kind: .query, correlation: number, body: frame), node) {

@@ -1,6 +1,7 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import Metrics
 internal import Synchronization
 
 /// What the services of a node's shards reach of each other and of the node; it is complete once the node is put together.
@@ -62,6 +63,7 @@ final class PartitionSurroundings: Sendable {
     private static let handover: UInt64 = 1 << 60
 
     private let connections = SetOnce<Connections>()
+    private let forwarded = Counter(label: "meshnode_messages_forwarded_total")
     private let isRefusing = Atomic(false)
     private let parts: Mutex<Parts>
     private let network: any PeerNetwork
@@ -132,6 +134,7 @@ final class PartitionSurroundings: Sendable {
     }
 
     func send(_ frame: PartitionFrame, number: UInt64, to node: NodeID) -> Bool {
+        if case .message = frame { self.forwarded.increment() }
         let body = frame.encoded(at: self.clock().wall)
         let sent = self.network.send([PeerFrame(kind: .partition, correlation: number, body: body)], to: node)
         if case .queued = sent { return true }

@@ -27,6 +27,7 @@ final class PartitionTally: Sendable {
         }
         count(self.metrics.accepted, \.accepted)
         count(self.metrics.processed, \.processed)
+        count(self.metrics.deferred, \.deferred)
         count(self.metrics.failed, \.failed)
         count(self.metrics.redelivered, \.retried)
         count(self.metrics.expired, \.expired)
