@@ -125,7 +125,7 @@ extension Agent {
             run.remember(ChatMessage(.assistant, output.text))
             return output
         }
-        (self.undoesOnFailure, self.flowControl) = (spec.undoesOnFailure, spec.flowControl)
+        (self.undoesOnFailure, self.flowControl, self.callees) = (spec.undoesOnFailure, spec.flowControl, spec.callees)
     }
 }
 

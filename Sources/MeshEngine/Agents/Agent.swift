@@ -20,6 +20,8 @@ public struct Agent: Sendable {
     package var tools: (any SharedTools)?
     /// The keys of the definitions that its runs use, other than agents: RAG pipelines and served models.
     package var needs: [String] = []
+    /// Of a flow: the agents that it calls. Its runs execute beside their workers.
+    package var callees: [String] = []
     /// Only if workers execute it.
     var deployment: Deployment?
     package var undoesOnFailure = false

@@ -78,7 +78,7 @@ struct Executor: MeshService {
 
     // MARK: Choosing
 
-    /// Best first. This node comes first unless the agent prefers another, since it then needs no network.
+    /// Best first. This node needs no network, so it comes first unless the agent prefers another or calls workers there.
     func hosts(for run: String, of agent: String, route: AgentRoute?) -> [NodeID] {
         let local = self.mesh.localNode
         if let route, let hub = self.engine.workers {
@@ -88,10 +88,32 @@ struct Executor: MeshService {
         let placement = self.placement(of: agent)
         guard !placement.isEmpty else {
             let others = Chance.shuffled(self.mesh.members.filter { $0 != local })
-            return self.mesh.isDraining ? others : [local] + others
+            return self.byWorkers(of: agent, self.mesh.isDraining ? others : [local] + others)
         }
         let hosts = self.mesh.hosts(for: SystemPath.attempt(agent, run), placement)
-        return placement.prefers.isEmpty && hosts.contains(local) ? [local] + hosts.filter { $0 != local } : hosts
+        guard placement.prefers.isEmpty else { return hosts }
+        return self.byWorkers(of: agent, hosts.filter { $0 == local } + hosts.filter { $0 != local })
+    }
+
+    /// Puts the nodes first whose workers serve most of a flow's callees, since a child on another node needs an offer.
+    private func byWorkers(of agent: String, _ nodes: [NodeID]) -> [NodeID] {
+        guard nodes.count > 1, let hub = self.engine.workers else { return nodes }
+        var (seen, pending, served) = (Set([agent]), self.engine.agent(agent)?.callees ?? [], [NodeID: Int]())
+        while let name = pending.popLast() {
+            guard seen.insert(name).inserted, let callee = self.engine.agent(name) else { continue }
+            pending += callee.callees
+            guard callee.deployment != nil else { continue }
+            for node in hub.nodes(serving: self.engine.route(of: name, nil)) { served[node, default: 0] += 1 }
+        }
+        return nodes.sorted { served[$0] ?? 0 > served[$1] ?? 0 }
+    }
+
+    /// Whether a run of the agent that starts here would also execute here, given room.
+    func isHome(of agent: String) -> Bool {
+        guard self.engine.deployment(of: agent) != nil, let hub = self.engine.workers else {
+            return self.hosts(for: "-", of: agent, route: nil).first == self.mesh.localNode
+        }
+        return hub.nodes(serving: self.engine.route(of: agent, nil)).first == self.mesh.localNode
     }
 
     func placement(of agent: String) -> ActorPlacement {
@@ -133,8 +155,8 @@ struct Executor: MeshService {
         guard self.mesh.supports(.dispatcher), request.gates.isEmpty, request.delay == nil, self.takesRuns,
             !self.engine.dispatcher.has(
                 RunWork.Queue(agent: agent, needsWorker: request.needsWorker, need: request.need)),
-            self.placement(of: agent).isEmpty
-                || self.hosts(for: run, of: agent, route: route).first == self.mesh.localNode,
+            needsWorker || self.placement(of: agent).isEmpty && self.engine.agent(agent)?.callees.isEmpty != false
+                || self.hosts(for: run, of: agent, route: nil).first == self.mesh.localNode,
             let room = self.engine.room.take()
         else { return nil }
         let lease = route.flatMap { self.engine.workers?.takeSlot(for: $0, yieldsToOthers: true) }

@@ -20,10 +20,12 @@ package struct Deployment: Sendable {
 }
 
 extension Engine {
-    package func deployment(of agent: String) -> Deployment? {
-        self.mesh.definition(named: AgentCatalog.key(of: agent)).flatMap(StoredAgent.init)
-            .flatMap { try? self.catalog.load($0) }?.deployment
+    func agent(_ name: String) -> Agent? {
+        self.mesh.definition(named: AgentCatalog.key(of: name)).flatMap(StoredAgent.init)
+            .flatMap { try? self.catalog.load($0) }
     }
+
+    package func deployment(of agent: String) -> Deployment? { self.agent(agent)?.deployment }
 
     /// The workers that may execute a run now.
     package func route(of agent: String, _ need: RunWork.Need?) -> AgentRoute {
