@@ -51,7 +51,7 @@ paths:
       operationId: getAgent
       tags: [Runs]
       summary: Read an agent's contract.
-      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Agent'}}}}, default: *error}
+      responses: {'200': {description: OK, headers: &keyPrefix {Meshnode-Key-Prefix: {$ref: '#/components/headers/KeyPrefix'}}, content: {application/json: {schema: {$ref: '#/components/schemas/Agent'}}}}, default: *error}
   /v1/agents/{name}/run:
     parameters: [{$ref: '#/components/parameters/Name'}]
     post:
@@ -74,10 +74,11 @@ paths:
       responses:
         '200':
           description: OK
+          headers: *keyPrefix
           content:
             application/json: {schema: {anyOf: [{$ref: '#/components/schemas/Run'}, {$ref: '#/components/schemas/AstromeshAnswer'}]}}
             text/event-stream: {}
-        '202': {description: The run is durable., content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}
+        '202': {description: The run is durable., headers: *keyPrefix, content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}
         '502':
           description: The run of an Astromesh request did not complete.
           content:
@@ -2814,6 +2815,13 @@ components:
       description: 'A failure, as A2A reports it.'
       content: {application/json: {schema: {$ref: '#/components/schemas/A2AError'}}}
     RPCError: {description: A JSON-RPC error., content: {application/json: {schema: {$ref: '#/components/schemas/RPCResponse'}}}}
+  headers:
+    KeyPrefix:
+      schema: {type: string, maxLength: 80}
+      description: >-
+        A client that makes its own random Idempotency-Key for a run of this agent puts this text before it. This node then leads the run,
+        which halves its network round trips. Keep the latest value for each agent, from its contract or from a start with a key, and use
+        none after such a response without one. A repeated request keeps its whole key, and a key that a user chose gets no prefix.
   parameters:
     Steps: {name: steps, in: query, schema: {type: integer, minimum: 0}, description: 'Keep this many steps of each kind, name and state.'}
     Follow: {name: follow, in: query, schema: {type: boolean}, description: Follow a run that has continued as a new one.}

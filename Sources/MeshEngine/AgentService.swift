@@ -75,8 +75,10 @@ public struct AgentService: Sendable {
 
     private func id(of start: RunStart) -> String {
         let agent = start.draft.map { start.agent + "/" + $0.fingerprint } ?? start.agent
-        return start.id ?? start.idempotencyKey.map { scoped(digest(agent, $0), to: self.caller.id) }
-            ?? self.nearbyID(for: start)
+        if let id = start.id { return id }
+        guard let key = start.idempotencyKey else { return self.nearbyID(for: start) }
+        return KeyPrefix.place(
+            scoped(digest(agent, key), to: self.caller.id), ofKey: key, in: self.engine.mesh.placement)
     }
 
     /// A random id that saves messages: in the partition of the run's session, or else in one that this node leads.

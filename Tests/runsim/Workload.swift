@@ -142,9 +142,11 @@ final class Workload: @unchecked Sendable {
             )
             let index = self.generate(
                 depth: 0, isLimited: agent == "limited", mustComplete: !isCanceled && agent != "timed")
+            // Every other key names its partitions.
+            let prefix = index.isMultiple(of: 2) ? "near-7c41e9b05d2a-1.3-" : ""
             let start = RunStart(
                 agent: agent, input: .integer(index), session: scheduler.chance(35) ? "s" : nil,
-                idempotencyKey: "\(index)")
+                idempotencyKey: prefix + "\(index)")
             self.request {
                 try await $0.start(start)
             } then: { id in

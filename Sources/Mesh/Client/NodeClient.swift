@@ -19,6 +19,7 @@ public final class NodeClient: Sendable {
 
     let nodes: [NodeAPI]
     private let current = Atomic(0)
+    private let prefixes = KeyPrefixes()
 
     /// Creates a client. It connects only when it is used, and reuses its connections.
     public init(nodes: Nodes = .environment) throws(AgentError) {
@@ -117,10 +118,19 @@ public final class NodeClient: Sendable {
     /// Returns the id of the run.
     func start(_ agent: String, body: [String: ExactJSON], key: String?) async throws -> String {
         try AgentTable.check(name: agent)
+        if key == nil, self.prefixes[agent] == nil {
+            // The prefix only saves time, so the start goes ahead without it.
+            let node = self.nodes[self.current.load(ordering: .relaxed)]
+            let contract = try? await node.send(.init("GET", "/v1/agents/\(agent)"), timeout: .seconds(1))
+            if let contract { self.prefixes.note(contract, about: agent) }
+        }
+        let key = key ?? (self.prefixes[agent] ?? "") + UUID().uuidString
         let request = NodeAPI.Request(
             post: .object(body), to: "/v1/agents/\(agent)/run",
             headers: [("Prefer", "respond-async"), try Self.idempotency(key)])
-        guard let id = try await self.send(request)["id"]?.string else {
+        let answer = try await self.retrying { try await $0.send(request, timeout: NodeAPI.silenceDefault) }
+        self.prefixes.note(answer, about: agent)
+        guard let id = (try? JSON.decode(ExactJSON.self, from: answer.body))?["id"]?.string else {
             throw AgentError(.invalidResponse, "the node's response has no run")
         }
         return id

@@ -59,8 +59,20 @@ struct Dispatcher: MeshService {
     /// Whether this node holds its share of the agent's backlog. Runs spread evenly over the partitions.
     func isFull(for agent: String) -> Bool {
         let (count, led) = self.shared.state.withLock { ($0.backlog.waiting[agent] ?? 0, max(1, $0.led.count)) }
-        return Double(count) >= Double(self.engine.settings.backlogMax) * Double(led)
-            / Double(self.engine.mesh.placement.partitions)
+        return Double(count) >= self.backlogShare(ofPartitions: led)
+    }
+
+    /// Those that this node leads, unless it leads all. A growing backlog must spread, so there are none then either.
+    func partitionsToSuggest(for agent: String) -> [Partition] {
+        let (count, led) = self.shared.state.withLock { ($0.backlog.waiting[agent] ?? 0, $0.led) }
+        let isWorthIt =
+            led.count < self.engine.mesh.placement.partitions
+            && Double(count) < self.backlogShare(ofPartitions: led.count) / 16
+        return isWorthIt ? Array(led.keys) : []
+    }
+
+    private func backlogShare(ofPartitions count: Int) -> Double {
+        Double(self.engine.settings.backlogMax) * Double(count) / Double(self.engine.mesh.placement.partitions)
     }
 
     var waitingForWorkers: [WorkerTarget: Int] {

@@ -21,14 +21,20 @@ public struct AgentRoutes: RouteGroup {
             try self.list($0)
         }
         routes.add(.get, "/v1/agents/{name}", label: "agents", teams: .scoped, access: .read, on: self.engine) {
-            .json(try $0.agents(self.engine).agent($0["name"]))
+            let service = $0.agents(self.engine)
+            var response = Response.json(try service.agent($0["name"]))
+            response.headers[.keyPrefix] = service.keyPrefix(for: $0["name"])
+            return response
         }
         routes.add(
             .post, "/v1/agents/{name}/run", label: "run", teams: .scoped, access: .invoke, options: .largeBody,
             on: self.engine
         ) {
             let service = $0.agents(self.engine)
-            return try await Self.run(RunCall($0, for: service), service)
+            let call = try RunCall($0, for: service)
+            var response = try await Self.run(call, service)
+            if call.start.idempotencyKey != nil { response.headers[.keyPrefix] = service.keyPrefix(for: $0["name"]) }
+            return response
         }
         routes.add(
             .get, "/v1/sessions", label: "sessions", teams: .scoped, access: .read,

@@ -174,4 +174,5 @@ struct RunCall: Sendable {
 
 extension HTTPField.Name {
     static let prefer = Self("Prefer") ?? .eTag
+    static let keyPrefix = Self("Meshnode-Key-Prefix") ?? .eTag
 }

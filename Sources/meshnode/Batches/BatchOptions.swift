@@ -37,7 +37,7 @@ struct BatchOptions: ParsableArguments {
             body += [0x0A] + JSON.encode($0)
             guard body.count <= BatchRows.bytesMax else { throw BatchRows.tooLarge }
         }
-        let headers = [("Content-Type", "application/jsonl"), ("Idempotency-Key", key ?? UUID().uuidString)]
+        let headers = [("Content-Type", "application/jsonl"), ("Idempotency-Key", key ?? runs.newKey(for: agent))]
         return try await runs.ask {
             try await $0.decoded(
                 RunView.self, "/v1/agents/\(percentEncoded(agent))/batch", method: "POST", headers: headers, body: body,

@@ -32,7 +32,11 @@ extension NodeAPI {
         let bytes = try await self.request(
             method, path, headers: [("Accept", "application/json")] + headers, body: body, timeout: timeout
         ).body
-        do { return (try JSON.decode(type, from: bytes), bytes) } catch {
+        return (try self.decode(type, from: bytes), bytes)
+    }
+
+    func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {
+        do { return try JSON.decode(type, from: bytes) } catch {
             throw CommandFailure(
                 "this version cannot read the response from \(self.address.description)",
                 hint: "use the same meshnode version as the node; 'meshnode version' prints it")

@@ -17,28 +17,37 @@ struct RunClient: Sendable {
     static let outageMax = Duration.seconds(60)
 
     private let nodes: [NodeAPI]
+    private let prefixes = KeyPrefixes()
 
     init(addresses: [NodeAddress]) { self.nodes = addresses.map { NodeAPI($0) } }
 
     static func path(ofRun id: String) -> String { "/v1/runs/\(percentEncoded(id))" }
 
     func contract(of agent: String) async throws -> AgentContract {
-        try await self.ask { try await $0.decoded(AgentContract.self, "/v1/agents/\(percentEncoded(agent))").value }
+        try await self.ask { node in
+            let answer = try await node.request("GET", "/v1/agents/\(percentEncoded(agent))")
+            self.prefixes.note(answer, about: agent)
+            return try node.decode(AgentContract.self, from: answer.body)
+        }
     }
+
+    /// An idempotency key for a run of an agent whose contract was read.
+    func newKey(for agent: String) -> String { (self.prefixes[agent] ?? "") + UUID().uuidString }
 
     /// The key makes it safe to ask the next node when one does not answer.
     func start(_ agent: String, body: JSONValue, key: String?) async throws -> (run: RunView, json: [UInt8]) {
         let headers = [
             ("Content-Type", "application/json"), ("Prefer", "respond-async"),
-            ("Idempotency-Key", key ?? UUID().uuidString),
+            ("Idempotency-Key", key ?? self.newKey(for: agent)),
         ]
-        let json = try await self.ask {
+        let answer = try await self.ask {
             try await $0.request(
                 "POST", "/v1/agents/\(percentEncoded(agent))/run", headers: headers, body: JSON.encode(body),
                 timeout: .seconds(45)
-            ).body
+            )
         }
-        return (try JSON.decode(from: json), json)
+        self.prefixes.note(answer, about: agent)
+        return (try JSON.decode(from: answer.body), answer.body)
     }
 
     func cancel(_ id: String) async throws -> (value: RunView, bytes: [UInt8]) {
