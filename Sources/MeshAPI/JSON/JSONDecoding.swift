@@ -5,6 +5,8 @@ final class JSONDecoding: Decoder {
     /// At the first byte of the value.
     let reader: JSONReader
     fileprivate let path: JSONPath?
+    /// Once a keyed container has been asked for.
+    fileprivate var members: JSONMembers?
 
     fileprivate init(_ reader: JSONReader, at path: JSONPath?) { (self.reader, self.path) = (reader, path) }
 
@@ -19,6 +21,9 @@ final class JSONDecoding: Decoder {
         func same<Known>(_ value: Known) -> Value { unsafe unsafeBitCast(value, to: type) }
         var reader = start
         if type == String.self, reader.next == UInt8(ascii: "\"") { return same(try reader.string()) }
+        if type == Bool.self, reader.next == UInt8(ascii: "t") || reader.next == UInt8(ascii: "f") {
+            return same(reader.next == UInt8(ascii: "t"))
+        }
         if type == JSONValue.self { return same(try reader.value()) }
         if type == RawJSON.self { return same(try RawJSON(reading: &reader)) }
         if type == Int.self || type == UInt64.self, reader.isAtNumber, case .integer(let whole) = try reader.number() {
@@ -35,12 +40,8 @@ final class JSONDecoding: Decoder {
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
         guard self.reader.next == UInt8(ascii: "{") else { throw self.mismatch([String: Any].self) }
-        var (reader, starts) = (self.reader, JSONObject())
-        while try reader.hasItem(isFirst: starts.isEmpty, before: "}") {
-            starts.add(try reader.key(), .integer(reader.position))
-            try reader.skip()
-        }
-        return KeyedDecodingContainer(Members(decoding: self, starts: starts))
+        if self.members == nil { self.members = try JSONMembers(self.reader) }
+        return KeyedDecodingContainer(Members(decoding: self))
     }
 
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
@@ -55,6 +56,7 @@ final class JSONDecoding: Decoder {
 
     func singleValueContainer() -> any SingleValueDecodingContainer { self }
 
+    fileprivate func start(of key: String) -> Int? { self.members?.start(of: key) }
     fileprivate func reader(at position: Int) -> JSONReader { JSONReader(self.reader.bytes, at: position) }
 
     fileprivate func context(_ text: String) -> DecodingError.Context {
@@ -144,13 +146,15 @@ extension JSONDecoding: SingleValueDecodingContainer {
 
 private struct Members<Key: CodingKey>: KeyedDecodingContainerProtocol {
     let decoding: JSONDecoding
-    /// The position of each member's value.
-    let starts: JSONObject
 
     var codingPath: [any CodingKey] { self.decoding.codingPath }
-    var allKeys: [Key] { self.starts.compactMap { Key(stringValue: $0.key) } }
+    var allKeys: [Key] {
+        var keys: [Key] = []
+        for name in self.decoding.members?.keys ?? [] { if let key = Key(stringValue: name) { keys.append(key) } }
+        return keys
+    }
 
-    func contains(_ key: Key) -> Bool { self.starts[key.stringValue] != nil }
+    func contains(_ key: Key) -> Bool { self.decoding.start(of: key.stringValue) != nil }
     func decodeNil(forKey key: Key) throws -> Bool { try self.reader(key).next == UInt8(ascii: "n") }
     func decode(_ type: Int128.Type, forKey key: Key) throws -> Int128 { try self.child(key).decode(type) }
     func decode(_ type: UInt128.Type, forKey key: Key) throws -> UInt128 { try self.child(key).decode(type) }
@@ -161,6 +165,8 @@ private struct Members<Key: CodingKey>: KeyedDecodingContainerProtocol {
 
     // The defaults would look the key up three times.
     func decodeIfPresent(_ type: String.Type, forKey key: Key) throws -> String? { try self.optional(type, key) }
+    func decodeIfPresent(_ type: Bool.Type, forKey key: Key) throws -> Bool? { try self.optional(type, key) }
+    func decodeIfPresent(_ type: Double.Type, forKey key: Key) throws -> Double? { try self.optional(type, key) }
     func decodeIfPresent(_ type: Int.Type, forKey key: Key) throws -> Int? { try self.optional(type, key) }
     func decodeIfPresent(_ type: UInt64.Type, forKey key: Key) throws -> UInt64? { try self.optional(type, key) }
 
@@ -182,7 +188,7 @@ private struct Members<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func superDecoder(forKey key: Key) -> any Decoder { self.childOrNull(key) }
 
     private func optional<Value: Decodable>(_ type: Value.Type, _ key: Key) throws -> Value? {
-        guard case .integer(let start)? = self.starts[key.stringValue],
+        guard let start = self.decoding.start(of: key.stringValue),
             case let reader = self.decoding.reader(at: start),
             reader.next != UInt8(ascii: "n")
         else { return nil }
@@ -190,7 +196,7 @@ private struct Members<Key: CodingKey>: KeyedDecodingContainerProtocol {
     }
 
     private func reader(_ key: some CodingKey) throws -> JSONReader {
-        guard case .integer(let start)? = self.starts[key.stringValue] else {
+        guard let start = self.decoding.start(of: key.stringValue) else {
             throw DecodingError.keyNotFound(key, self.decoding.context("The key '\(key.stringValue)' is missing."))
         }
         return self.decoding.reader(at: start)

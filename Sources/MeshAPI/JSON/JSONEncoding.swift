@@ -40,12 +40,27 @@ final class JSONEncoding: Encoder {
         }
     }
 
-    typealias Member = (key: String, node: Node)
+    struct Member {
+        let key: String
+        let node: Node
+        /// The key's first eight bytes, which nearly always decide its order.
+        fileprivate let rank: UInt64
+
+        fileprivate init(key: String, node: Node) {
+            var (rank, shift) = (UInt64(0), 56)
+            for byte in key.utf8 {
+                guard shift >= 0 else { break }
+                rank |= UInt64(byte) &<< shift
+                shift -= 8
+            }
+            (self.key, self.node, self.rank) = (key, node, rank)
+        }
+    }
 
     // A value uses one of these three. One that encodes nothing is an empty object.
     var single: Node?
     fileprivate(set) var elements: [Node]?
-    fileprivate var members: [Member] = []
+    fileprivate(set) var members: [Member] = []
     fileprivate let path: JSONPath?
 
     fileprivate init(at path: JSONPath?) { self.path = path }
@@ -65,15 +80,21 @@ final class JSONEncoding: Encoder {
 
     func singleValueContainer() -> any SingleValueEncodingContainer { self }
 
-    /// Of a key that was encoded twice, the last value counts.
-    func sortedMembers() -> [Member] {
-        self.members.sort { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }
+    /// The indices of the members, sorted by their keys. Of a key that was encoded twice, the last value counts.
+    func order() -> [Int] {
         let members = self.members
-        func isReplaced(_ index: Int) -> Bool {
-            index + 1 < members.count && members[index].key == members[index + 1].key
+        var order = Array(members.indices)
+        order.sort {
+            members[$0].rank != members[$1].rank
+                ? members[$0].rank < members[$1].rank
+                : members[$0].key.utf8.lexicographicallyPrecedes(members[$1].key.utf8)
         }
-        return members.indices.contains(where: isReplaced)
-            ? members.indices.filter { !isReplaced($0) }.map { members[$0] } : members
+        func isReplaced(_ place: Int) -> Bool {
+            place + 1 < order.count && members[order[place]].rank == members[order[place + 1]].rank
+                && members[order[place]].key == members[order[place + 1]].key
+        }
+        return order.indices.contains(where: isReplaced)
+            ? order.indices.filter { !isReplaced($0) }.map { order[$0] } : order
     }
 }
 
@@ -111,6 +132,10 @@ private struct Members<Key: CodingKey>: KeyedEncodingContainerProtocol {
     var codingPath: [any CodingKey] { self.encoding.codingPath }
 
     func encodeNil(forKey key: Key) { self.add(.value(.null), key) }
+    func encode(_ value: String, forKey key: Key) { self.add(.value(.string(value)), key) }
+    func encode(_ value: Bool, forKey key: Key) { self.add(.value(.bool(value)), key) }
+    func encode(_ value: Int, forKey key: Key) { self.add(.value(.integer(value)), key) }
+    func encode(_ value: UInt64, forKey key: Key) { self.add(.init(integer: value), key) }
     func encode(_ value: Int128, forKey key: Key) { self.add(.init(integer: value), key) }
     func encode(_ value: UInt128, forKey key: Key) { self.add(.init(integer: value), key) }
 
@@ -129,7 +154,7 @@ private struct Members<Key: CodingKey>: KeyedEncodingContainerProtocol {
     func superEncoder(forKey key: Key) -> any Encoder { self.child(key) }
 
     private func add(_ node: JSONEncoding.Node, _ key: some CodingKey) {
-        self.encoding.members.append((key.stringValue, node))
+        self.encoding.members.append(JSONEncoding.Member(key: key.stringValue, node: node))
     }
 
     /// A second request for a key continues the first container.

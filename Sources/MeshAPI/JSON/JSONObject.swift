@@ -103,7 +103,10 @@ public struct JSONObject: Sendable {
 
     private func position(of key: String) -> Int? {
         if let positions { return positions[ExactKey(text: key)] }
-        return self.members.firstIndex { ExactKey(text: $0.key) == ExactKey(text: key) }
+        let count = key.utf8.count
+        return self.members.indices.first {
+            self.members[$0].key.utf8.count == count && ExactKey(text: self.members[$0].key) == ExactKey(text: key)
+        }
     }
 }
 

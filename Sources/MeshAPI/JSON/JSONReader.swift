@@ -84,6 +84,19 @@ struct JSONReader {
         return key
     }
 
+    /// Like `key`, but returns where the key's bytes are. Passes nothing unless it is ASCII without escapes.
+    mutating func plainKey() throws -> Range<Int>? {
+        guard self.next == UInt8(ascii: "\"") else { return nil }
+        let range = self.position + 1..<Self.endOfPlain(in: self.bytes.span, from: self.position + 1)
+        guard range.upperBound < self.bytes.count, self.bytes[range.upperBound] == UInt8(ascii: "\"") else {
+            return nil
+        }
+        for index in range where self.bytes[index] > 0x7F { return nil }
+        self.position = range.upperBound + 1
+        try self.skipColon()
+        return range
+    }
+
     mutating func expectEnd() throws {
         self.skipSpace()
         guard self.position == self.bytes.count else { throw self.error("text after the value") }
@@ -194,8 +207,7 @@ struct JSONReader {
                 if !unescaped.isEmpty { unescaped += self.bytes[plain] }
                 let text =
                     unescaped.isEmpty
-                    ? String(validating: self.bytes[plain], as: UTF8.self)
-                    : String(validating: unescaped, as: UTF8.self)
+                    ? Self.text(self.bytes.span.extracting(plain)) : Self.text(unescaped.span)
                 guard let text else { throw self.error("invalid UTF-8") }
                 return text
             }
@@ -203,6 +215,11 @@ struct JSONReader {
             unescaped += self.bytes[plain]
             UTF8.encode(try self.escape()) { unescaped.append($0) }
         }
+    }
+
+    /// `String(validating:as:)` is not specialized, and looks up its types for each string.
+    private static func text(_ utf8: Span<UInt8>) -> String? {
+        do { return String(copying: try UTF8Span(validating: utf8)) } catch { return nil }
     }
 
     private mutating func skipString(isChecked: Bool) throws {
@@ -285,6 +302,7 @@ struct JSONReader {
         self.skipSpace()
     }
 
+    @inline(__always)
     private mutating func word(_ text: String, _ value: JSONValue) throws -> JSONValue {
         for byte in text.utf8 where !self.take(Unicode.Scalar(byte)) { throw self.error("expected a value") }
         return value

@@ -23,9 +23,10 @@ struct JSONWriter {
         case .nested(let encoding):
             if let single = encoding.single { return self.write(single) }
             if let elements = encoding.elements { return self.write(elements, in: ("[", "]")) { $0.write($1) } }
-            self.write(encoding.sortedMembers(), in: ("{", "}")) {
-                $0.write(key: $1.key)
-                $0.write($1.node)
+            let members = encoding.members
+            self.write(encoding.order(), in: ("{", "}")) {
+                $0.write(key: members[$1].key)
+                $0.write(members[$1].node)
             }
         }
     }
@@ -85,6 +86,7 @@ struct JSONWriter {
             self.nonFinite = double
             return self.write(string: double.isNaN ? "NaN" : double < 0 ? "-Infinity" : "Infinity")
         }
+        if double.bitPattern == 0 { return self.write(integer: 0) }
         self.write(verbatim: Self.withoutZeroFraction(double.description))
     }
 
