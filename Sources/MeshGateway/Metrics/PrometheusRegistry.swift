@@ -11,7 +11,24 @@ public final class PrometheusRegistry: MetricsFactory {
     static let labelsMax = 16
     static let labelValueBytesMax = 256
 
+    /// A series as its user names it.
+    private struct Request: Hashable {
+        var label: String
+        var dimensions: [(String, String)]
+
+        static func == (left: Self, right: Self) -> Bool {
+            left.label == right.label && left.dimensions.elementsEqual(right.dimensions) { $0 == $1 }
+        }
+
+        func hash(into hasher: inout Hasher) {
+            hasher.combine(self.label)
+            for (_, value) in self.dimensions { hasher.combine(value) }
+        }
+    }
+
     private struct State {
+        /// The request that made each series. Runs and steps ask for theirs each time, and rendering a name is slow.
+        var made: [Request: Series] = [:]
         var families: [String: Family] = [:]
         var help: [String: String] = [:]
         var series = 0
@@ -73,6 +90,8 @@ public final class PrometheusRegistry: MetricsFactory {
     private func series(
         _ label: String, suffix: String, _ kind: Series.Kind, _ dimensions: [(String, String)]
     ) -> Series {
+        let request = Request(label: label, dimensions: dimensions)
+        if let made = self.state.withLock({ $0.made[request] }), made.kind == kind { return made }
         let base = metricName(label)
         let name = base.hasSuffix(suffix) ? base : base + suffix
         let labels = renderedLabels(dimensions.prefix(Self.labelsMax))
@@ -85,6 +104,7 @@ public final class PrometheusRegistry: MetricsFactory {
                 return series
             }
             state.families[name, default: family].series[labels] = series
+            state.made[request] = series
             state.series += 1
             if name != base, let help = state.help[base] { state.help[name] = help }
             return series
