@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Logging
+import MeshEngine
 
 @main struct RunSim: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -25,6 +26,7 @@ import Logging
     func run() throws {
         LoggingSystem.bootstrap { _ in SwiftLogNoOpLogHandler() }
         Scheduler.install()
+        HandoverCheck.enable()
         precondition(ContinuousClock.now == .now, "Swift's clocks are not virtual")
         guard self.planted ? Flaw.allCases.filter({ !self.catches($0) }).isEmpty : self.search() else {
             throw ExitCode(1)

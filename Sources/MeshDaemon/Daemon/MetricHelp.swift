@@ -83,6 +83,7 @@ enum MetricHelp {
         ("meshnode_runs_waiting_oldest_seconds", "How long the oldest of the queued runs has waited."),
         ("meshnode_runs_stalled", "Stalled runs in the partitions that this node leads."),
         ("meshnode_workers_frozen", "Workers on this node that have stopped answering."),
+        ("meshnode_run_records_decoded_total", "Records of open runs that this node had to decode from JSON."),
         ("meshnode_agent_steps_total", "Steps that this node executed, by kind and status."),
         ("meshnode_agent_step_seconds", "Duration of a step, by kind."),
         ("meshnode_agent_tokens_total", "Tokens used by the steps of this node, by agent, model and type."),

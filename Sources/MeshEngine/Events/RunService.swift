@@ -35,7 +35,7 @@ extension ActorTurn {
     mutating func notify(_ node: String, of topic: Topic, lines: [[UInt8]] = []) {
         guard let id = NodeID(node) else { return }
         let lines = lines.reduce(0) { $0 + $1.count } <= Self.noticeBytesMax ? lines : []
-        let body = Array(([topic.bytes] + lines).joined(separator: [0x0A]))
+        let body = Lines.join(line: topic.bytes, lines)
         self.answer.notices.append(Notice(to: id, service: RunService.name, body: body))
     }
 }

@@ -155,6 +155,14 @@ extension RunRecord {
         return entry
     }
 
+    /// Whether a later record of this run has the same `indexEntry`, without the cost of its digests.
+    func isIndexed(like later: RunRecord) -> Bool {
+        self.status == later.status && self.attempts == later.attempts && self.code == later.code
+            && (self.open == nil) == (later.open == nil) && self.open?.questions == later.open?.questions
+            && (self.open?.stall == nil) == (later.open?.stall == nil) && self.tags == later.tags
+            && self.isSequel == later.isSequel
+    }
+
     func oldIndexEntry(of run: String) -> IndexEntry {
         IndexEntry(
             run: run, agent: self.agent, session: self.session, end: self.status.isFinal ? self.status : nil,

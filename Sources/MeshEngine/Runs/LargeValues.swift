@@ -68,13 +68,14 @@ extension ActorClient {
         run id: String, _ command: RunActor.Command, entries: [[UInt8]] = [], hasParent: Bool = false,
         holding permit: Permits.Permit? = nil
     ) async throws -> (answer: Answer, entries: [[UInt8]]) {
-        var (command, line) = (command, JSON.encode(command))
+        let path = SystemPath.run(id)
+        var command = command
+        var line = RunActor.Command.handover.encode(command, isTaken: self.mesh.leads(actor: path))
         if line.count > AgentLimits.inlineBytesMax, self.mesh.isDurable {
             command = try await self.storingLargeValues(of: command, hasParent: hasParent)
             line = JSON.encode(command)
         }
-        let body = entries.reduce(into: line) { $0 += [0x0A] + $1 }
-        let path = SystemPath.run(id)
+        let body = Lines.join(line: line, entries)
         defer { permit?.release() }
         do {
             let reply = try await self.send(
@@ -82,6 +83,11 @@ extension ActorClient {
                 failed: { isLasting in
                     if isLasting || !self.mesh.leads(actor: path) { permit?.release() }
                 })
+            if Answer.self == RunActor.Verdict.self, !reply.contains(0x0A),
+                let verdict = try RunActor.Verdict.handover.decode(reply) as? Answer
+            {
+                return (verdict, [])
+            }
             return try Lines.answer(Answer.self, in: reply)
         } catch let error as MeshError where error.code == .conflict {
             if case .start(let request) = command { request.blobs.forEach(self.discard) }

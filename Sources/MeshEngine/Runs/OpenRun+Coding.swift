@@ -10,6 +10,7 @@ extension OpenRun: Codable {
     }
 
     package init(from decoder: any Decoder) throws {
+        if !HandoverCheck.isDecoding { RunMetrics.countDecodedRecords(1) }
         let fields = try decoder.container(keyedBy: CodingKeys.self)
         func required<Value: Decodable>(_ key: CodingKeys) throws -> Value {
             try fields.decode(Value.self, forKey: key)
@@ -58,43 +59,72 @@ extension OpenRun: Codable {
 
     package func encode(to encoder: any Encoder) throws {
         var fields = encoder.container(keyedBy: CodingKeys.self)
-        func put<each Value: Encodable>(_ pair: repeat (CodingKeys, (each Value)?)) throws {
-            for (key, value) in repeat each pair { try fields.encodeIfPresent(value, forKey: key) }
+        func put(_ key: CodingKeys, _ value: (some Encodable)?) throws {
+            try fields.encodeIfPresent(value, forKey: key)
         }
         func flag(_ key: CodingKeys, _ isSet: Bool) throws { if isSet { try fields.encode(true, forKey: key) } }
         func list(_ key: CodingKeys, _ list: [some Encodable]) throws {
             if !list.isEmpty { try fields.encode(list, forKey: key) }
         }
         switch self.phase {
-        case .held(let fork): try put((.isParked, true), (.hold, fork))
-        case .delayed: try put((.isParked, false), (.isDelayed, true))
-        case .gated: try put((.isParked, false))
+        case .held(let fork):
+            try put(.isParked, true)
+            try put(.hold, fork)
+        case .delayed:
+            try put(.isParked, false)
+            try put(.isDelayed, true)
+        case .gated: try put(.isParked, false)
         case .queued(let due, let wasParked):
-            try put((.isParked, false), (.due, due), (.wasParked, wasParked ? true : nil))
-        case .executing(let claim): try put((.isParked, false), (.claim, claim))
-        case .parked: try put((.isParked, true), (.wasParked, true))
+            try put(.isParked, false)
+            try put(.due, due)
+            try put(.wasParked, wasParked ? true : nil)
+        case .executing(let claim):
+            try put(.isParked, false)
+            try put(.claim, claim)
+        case .parked:
+            try put(.isParked, true)
+            try put(.wasParked, true)
         }
         let (gates, waits, costs) = (self.gates, self.waits, self.costs)
-        try put((.gates, gates.all), (.admitted, gates.admitted), (.history, gates.history), (.place, gates.absence))
-        try put((.waits, waits.byKey), (.sleepEnd, waits.sleepEnd), (.waitStarts, waits.starts))
+        try put(.gates, gates.all)
+        try put(.admitted, gates.admitted)
+        try put(.history, gates.history)
+        try put(.place, gates.absence)
+        try put(.waits, waits.byKey)
+        try put(.sleepEnd, waits.sleepEnd)
+        try put(.waitStarts, waits.starts)
         try list(.canceledWaits, waits.canceled)
         try list(.receivers, waits.receivers)
-        try put((.budget, costs.budget), (.spent, costs.spent), (.usage, costs.usage), (.unreported, costs.unreported))
-        try put((.isUnpriced, costs.isUnpriced), (.clock, self.clock), (.delayEnd, self.delayEnd))
-        try put((.timeout, self.timeout?.limit), (.timeoutDue, self.timeout?.due), (.timeoutLeft, self.timeout?.left))
+        try put(.budget, costs.budget)
+        try put(.spent, costs.spent)
+        try put(.usage, costs.usage)
+        try put(.unreported, costs.unreported)
+        try put(.isUnpriced, costs.isUnpriced)
+        try put(.clock, self.clock)
+        try put(.delayEnd, self.delayEnd)
+        try put(.timeout, self.timeout?.limit)
+        try put(.timeoutDue, self.timeout?.due)
+        try put(.timeoutLeft, self.timeout?.left)
         if let stall = self.stall {
-            try put((.stall, stall.reason), (.stallStep, stall.step), (.stallTried, stall.since), (.trial, stall.trial))
+            try put(.stall, stall.reason)
+            try put(.stallStep, stall.step)
+            try put(.stallTried, stall.since)
+            try put(.trial, stall.trial)
             try list(.tried, stall.tried)
-            try put((.stallReport, stall.report))
+            try put(.stallReport, stall.report)
         }
-        try put(
-            (.stop, self.stop), (.undoing, self.undoing), (.questions, self.questions), (.unreceived, self.unreceived))
-        try put((.watchers, self.watchers), (.dispatch, self.dispatch), (.failures, self.failures))
+        try put(.stop, self.stop)
+        try put(.undoing, self.undoing)
+        try put(.questions, self.questions)
+        try put(.unreceived, self.unreceived)
+        try put(.watchers, self.watchers)
+        try put(.dispatch, self.dispatch)
+        try put(.failures, self.failures)
         try flag(.isScheduled, self.isScheduled)
         try flag(.needsWorker, self.needsWorker)
         try flag(.waitsForVersion, self.waitsForVersion)
         try flag(.hasUndo, self.hasUndo)
-        try put((.providers, self.providers))
+        try put(.providers, self.providers)
         try list(.throttled, waits.throttled)
         try list(.unsettled, self.unsettled.keys)
     }

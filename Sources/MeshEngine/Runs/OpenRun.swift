@@ -6,7 +6,7 @@ internal import MeshWorkers
 package struct OpenRun: Sendable {
     enum Phase: Sendable {
         /// A retry whose journal is still being copied.
-        case held(RunFork)
+        indirect case held(RunFork)
         /// Until `delayEnd`.
         case delayed
         /// Not every gate has admitted it yet.
@@ -19,7 +19,7 @@ package struct OpenRun: Sendable {
     }
 
     /// How a run ends that was canceled or has timed out. It still passes through phases to get there.
-    package enum Ending: Sendable {
+    package indirect enum Ending: Sendable {
         case stopping(RunEnd)
         case undoing(RunEnd)
     }

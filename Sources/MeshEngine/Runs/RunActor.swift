@@ -135,6 +135,8 @@ package struct RunActor: CommandActor {
     /// Its one read is short, and the commands of steps should not be decoded twice.
     var readBytesMax: Int { 64 }
 
+    func command(in line: [UInt8]) throws -> Command { try Command.handover.decode(line) }
+
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
     func demand(of command: Command) -> MessageDemand {
@@ -147,12 +149,11 @@ package struct RunActor: CommandActor {
 
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         if case .read(let index) = command {
-            let record = turn.state[Self.recordKey] ?? Array("null".utf8)
-            turn.answer.reply = Array(
-                ([record] + SegmentedLog.page(from: index, in: turn.state)).joined(separator: [0x0A]))
+            let lines = turn.snapshot(from: index, bytesMax: SegmentedLog.pageBytesMax)
+            turn.answer.reply = Lines.join(line: lines[0], lines.dropFirst())
             return
         }
-        if let record: RunRecord = try turn.load(Self.recordKey) {
+        if let record = try turn.takeRecord() {
             var run = RunMachine(record, turn, self.engine)
             try run.handle(command)
             turn = run.commit()
@@ -175,7 +176,7 @@ package struct RunActor: CommandActor {
     }
 
     func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError) {
-        guard let record: RunRecord = try turn.load(Self.recordKey), let dispatch = Int(reference) else { return }
+        guard let dispatch = Int(reference), let record = try turn.takeRecord() else { return }
         var run = RunMachine(record, turn, self.engine)
         run.attemptActorAnswered(dispatch: dispatch)
         turn = run.commit()
@@ -184,7 +185,17 @@ package struct RunActor: CommandActor {
 
 extension ActorTurn {
     /// The last segment of a run actor's path.
-    var runID: String { String(self.path.segments.last ?? "") }
+    var runID: String {
+        let path = self.path.description.utf8
+        let start = path.lastIndex(of: UInt8(ascii: "/")).map(path.index(after:)) ?? path.startIndex
+        return String(self.path.description[start...])
+    }
+
+    /// The record as the previous turn has left it.
+    fileprivate func takeRecord() throws(MeshError) -> RunRecord? {
+        guard let bytes = self.state[RunActor.recordKey] else { return nil }
+        do { return try RunRecord.handover.decode(bytes) } catch { return try self.load(RunActor.recordKey) }
+    }
 
     mutating func leave(
         _ gate: Gate, exchange: [[UInt8]] = [], files: [FileChange]? = nil, usage: Usage? = nil, attached: Blob? = nil

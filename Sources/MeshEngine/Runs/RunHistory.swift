@@ -247,7 +247,20 @@ public struct RunHistory: Sendable {
 
 extension ActorClient {
     package func record(of id: String) async throws -> RunRecord? {
-        try await self.call(SystemPath.run(id), RunActor.Command.read(from: nil), as: RunRecord?.self).answer
+        try await self.read(id, from: nil)?.record
+    }
+
+    /// A run's record, and the first page of its journal from `index`. `snapshot` is such an answer, if there is one.
+    private func read(_ id: String, from index: Int?, snapshot: [[UInt8]] = []) async throws
+        -> (record: RunRecord, lines: [[UInt8]])?
+    {
+        var lines = snapshot
+        if lines.isEmpty {
+            let command = JSON.encode(RunActor.Command.read(from: index))
+            lines = Lines.split(try await self.send(command, to: SystemPath.run(id)))
+        }
+        guard lines.first != RawJSON.null.bytes else { return nil }
+        return (try RunRecord.handover.decode(lines.first ?? []), Array(lines.dropFirst()))
     }
 
     /// A run's record, and its journal from `index` up to the length that the record gives. Nil if there is no such run.
@@ -257,13 +270,7 @@ extension ActorClient {
         of id: String, from index: Int, startingWith snapshot: [[UInt8]] = [], detail: JournalDetail = .all
     ) async throws -> (record: RunRecord, entries: [JournalEntry])? {
         let path = SystemPath.run(id)
-        let (found, first): (RunRecord?, [[UInt8]]) =
-            if let line = snapshot.first {
-                (try JSON.decode(from: line), Array(snapshot.dropFirst()))
-            } else {
-                try await self.call(path, RunActor.Command.read(from: index), as: RunRecord?.self)
-            }
-        guard let record = found else { return nil }
+        guard let (record, first) = try await self.read(id, from: index, snapshot: snapshot) else { return nil }
         var lines = first
         while index + lines.count < record.journal.count {
             let page = try await self.page(of: record.journal, at: path, from: index + lines.count)
@@ -271,7 +278,9 @@ extension ActorClient {
             lines += page.prefix(record.journal.count - index - lines.count)
         }
         var entries: [JournalEntry] = []
-        for line in lines { entries.append(try await self.loadingLargeValues(of: JSON.decode(from: line), detail)) }
+        for line in lines {
+            entries.append(try await self.loadingLargeValues(of: JournalEntry.handover.decode(line), detail))
+        }
         return (record, entries)
     }
 

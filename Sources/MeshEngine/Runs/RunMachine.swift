@@ -20,6 +20,8 @@ package struct RunMachine {
     private var isDeleted = false
     /// Of a run that has ended in this turn.
     private var sketch: WordSketch?
+    /// The reply goes on with a snapshot of the run as the turn leaves it.
+    private var repliesWithSnapshot = false
 
     var settings: AgentSettings { self.engine.settings }
 
@@ -82,12 +84,14 @@ package struct RunMachine {
             return run.commit()
         }
         // A child's start is a message of its parent, whose answer nobody reads.
-        if request.parent != nil, request.created == nil {
-            run.turn.notify(claim.host, of: .launch(token: claim.token), lines: run.snapshot())
-        }
+        run.turn.reply(RunActor.Admission.started)
+        run.repliesWithSnapshot = request.parent == nil
         run.turn.answer.isDeferrable = request.parent != nil && request.created != nil
-        run.turn.reply(RunActor.Admission.started, entries: request.parent == nil ? run.snapshot() : [])
-        return run.commit()
+        var turn = run.commit()
+        if request.parent != nil, request.created == nil {
+            turn.notify(claim.host, of: .launch(token: claim.token), lines: Self.launchSnapshot(of: turn))
+        }
+        return turn
     }
 
     /// The signals that the run inherits are the turn's entry.
@@ -103,13 +107,16 @@ package struct RunMachine {
 
     /// The snapshot that a start with a claim and a time of creation will leave.
     static func foresee(_ request: RunRequest, as run: String, _ engine: Engine) throws(MeshError) -> [[UInt8]] {
-        let turn = try self.start(request, ActorTurn(path: SystemPath.run(run), now: wallClock()), engine)
+        let decoded = request.isAsDecoded ? nil : try? JSON.decode(RunRequest.self, from: JSON.encode(request))
+        let turn = try self.start(decoded ?? request, ActorTurn(path: SystemPath.run(run), now: wallClock()), engine)
         return [turn.state[RunActor.recordKey] ?? []] + SegmentedLog.page(from: 0, in: turn.state)
     }
 
-    /// The record and the first entries of the journal, as a `read` would answer.
-    func snapshot(bytesMax: Int = snapshotBytesMax) -> [[UInt8]] {
-        [JSON.encode(self.record)] + SegmentedLog.page(from: 0, in: self.turn.state, bytesMax: bytesMax)
+    /// The record and the first entries of the journal, as a `read` would answer. The caller reads the entries again.
+    private static func launchSnapshot(of turn: ActorTurn) -> [[UInt8]] {
+        let lines = turn.snapshot(bytesMax: Self.snapshotBytesMax)
+        lines.dropFirst().forEach(JournalEntry.handover.share)
+        return lines
     }
 
     mutating func handle(_ command: RunActor.Command) throws(MeshError) {
@@ -126,8 +133,8 @@ package struct RunMachine {
             for blob in request.spareBlobs(beside: self.record, accepted: self.turn.state[SegmentedLog.key(0)]) {
                 self.turn.release(blob)
             }
-            let isClaimed = request.claim != nil && request.claim?.token == self.record.open?.claim?.token
-            self.turn.reply(RunActor.Admission.repeated, entries: isClaimed ? self.snapshot() : [])
+            self.repliesWithSnapshot = request.claim != nil && request.claim?.token == self.record.open?.claim?.token
+            self.turn.reply(RunActor.Admission.repeated)
         case .read: break
         case .watch(let node): self.watch(from: node)
         case .cancel: self.cancel()
@@ -148,11 +155,11 @@ package struct RunMachine {
         case .claim:
             let verdict = self.handleAttempt(command)
             let definition = verdict == .stale ? nil : self.turn.state[RunActor.definitionKey]
-            let isRead = self.record.open?.isScheduled == true
-            self.turn.reply(verdict, entries: definition.flatMap { isRead ? [$0] + self.snapshot() : nil } ?? [])
+            self.repliesWithSnapshot = definition != nil && self.record.open?.isScheduled == true
+            self.turn.reply(verdict, entries: definition.flatMap { self.repliesWithSnapshot ? [$0] : nil } ?? [])
         case .renew, .release, .begin, .end, .record, .cancelWait, .awaitProvider, .returnSignal, .park, .finish:
             let verdict = self.handleAttempt(command)
-            self.turn.reply(verdict)
+            self.turn.answer.reply = RunActor.Verdict.handover.encode(verdict)
         case .admitted(let gate, _, _) where gate.hasSuffix(ProviderWaits.gateSuffix):
             if self.record.open?.providers?.admit(by: gate) == true { self.wake() }
         case .admitted(let gate, let history, let user):
@@ -213,9 +220,15 @@ package struct RunMachine {
         self.updateIndex()
         guard !self.isDeleted else { return self.turn }
         self.updateClock()
-        self.turn.store(self.record, as: RunActor.recordKey)
+        // Only the caller of a root waits for its status.
+        let bringsEnd = self.record.open == nil && self.record.parent == nil && self.before?.open?.isScheduled == true
+        let stored = RunRecord.handover.encode(self.record, isTaken: self.record.open != nil || bringsEnd)
+        if self.turn.state[RunActor.recordKey] != stored { self.turn.state[RunActor.recordKey] = stored }
+        if self.repliesWithSnapshot {
+            self.turn.answer.reply = Lines.join(line: self.turn.answer.reply, Self.launchSnapshot(of: self.turn))
+        }
         if case let work = self.record.work, work != self.before?.work {
-            let (run, bytes) = (self.turn.runID, work.map { JSON.encode($0) })
+            let (run, bytes) = (self.turn.runID, work.map { RunWork.handover.encode($0) })
             self.turn.write(bytes, toPartition: RunWork.prefix + run)
             self.turn.answer.notices.append(
                 Notice(
@@ -229,12 +242,12 @@ package struct RunMachine {
         let hasSettled = self.record.open == nil || self.record.open?.questions != before.open?.questions
         if hasSettled { self.notifyWebhooks() }
         if hasSettled, self.record.open != nil { self.tellOrigin(isOpen: true) }
-        // Only the caller of a root waits for its status.
-        let bringsEnd = self.record.open == nil && self.record.parent == nil && before.open?.isScheduled == true
         for (index, node) in (before.open?.watchers ?? []).enumerated() {
             self.turn.notify(node, of: .journal(self.turn.runID))
             guard hasSettled else { continue }
-            let lines = bringsEnd && index == 0 ? self.snapshot(bytesMax: ActorTurn.noticeBytesMax) : []
+            let lines =
+                bringsEnd && index == 0
+                ? [stored] + SegmentedLog.page(from: 0, in: self.turn.state, bytesMax: ActorTurn.noticeBytesMax) : []
             self.turn.notify(node, of: .status(self.turn.runID), lines: lines)
         }
         return self.turn
@@ -252,7 +265,10 @@ package struct RunMachine {
 
     mutating func append(_ entry: JournalEntry) {
         self.noteEffects(of: entry)
-        self.record.journal.append(JSON.encode(entry), blob: entry.blob, attached: entry.attached, in: &self.turn)
+        // The caller of a root reads its journal at the end, and an attempt reads its beginning.
+        let isTaken = self.record.parent == nil || self.record.journal.count < 2
+        let line = JournalEntry.handover.encode(entry, isTaken: isTaken)
+        self.record.journal.append(line, blob: entry.blob, attached: entry.attached, in: &self.turn)
     }
 
     private mutating func watch(from node: String) {
@@ -398,6 +414,7 @@ package struct RunMachine {
 
     private mutating func updateIndex() {
         guard let order = self.record.order else { return }
+        if !self.isDeleted, self.before?.isIndexed(like: self.record) == true { return }
         let old = self.before?.indexEntry(of: self.turn.runID)
         var new = self.isDeleted ? nil : self.record.indexEntry(of: self.turn.runID)
         if old?.status != new?.status || old?.end != new?.end {

@@ -48,7 +48,7 @@ struct Dispatcher: MeshService {
     func receive(notice: [UInt8]) {
         guard let end = notice.firstIndex(of: 0x0A) else { return }
         let (run, rest) = (String(decoding: notice[..<end], as: UTF8.self), notice[(end + 1)...])
-        let work = rest.isEmpty ? nil : try? JSON.decode(RunWork.self, from: rest)
+        let work = rest.isEmpty ? nil : try? RunWork.handover.decode(Array(rest))
         let partition = self.engine.mesh.placement.partition(of: SystemPath.run(run))
         self.change(work?.queue) { $0.set(work, of: run, in: partition, at: wallClock()) }
     }

@@ -275,6 +275,6 @@ struct Executor: MeshService {
 /// What an attempt begins with.
 struct Launch: Sendable {
     var definition: StoredAgent
-    /// See `RunMachine.snapshot`. If it is empty, the attempt reads the run.
+    /// See `ActorTurn.snapshot`. If it is empty, the attempt reads the run.
     var snapshot: [[UInt8]]
 }

@@ -13,6 +13,8 @@ package protocol CommandActor: InlineActor {
     /// A longer message is not examined by `isRead`, and goes through the log like any other.
     var readBytesMax: Int { get }
 
+    /// Decodes the command of a turn.
+    func command(in line: [UInt8]) throws -> Command
     /// Whether the command changes nothing, so that it needs no entry in the log.
     func isRead(_ command: Command) -> Bool
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError)
@@ -26,6 +28,8 @@ extension CommandActor {
     package func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError) {}
 
     package var readBytesMax: Int { 64 << 10 }
+
+    package func command(in line: [UInt8]) throws -> Command { try JSON.decode(from: line) }
 
     package func onlyReads(_ body: [UInt8]) -> Bool {
         body.count <= self.readBytesMax && (try? JSON.decode(Command.self, from: body)).map(self.isRead) == true
@@ -49,7 +53,7 @@ extension CommandActor {
             try self.answered(envelope.reference, in: &turn)
         } else {
             let lines = Lines.split(envelope.message.body)
-            guard let first = lines.first, let command = try? JSON.decode(Command.self, from: first) else {
+            guard let first = lines.first, let command = try? self.command(in: first) else {
                 throw MeshError(
                     .invalidArgument, "\(path) is a system actor and does not understand this message",
                     hint: "use the routes below /v1/agents and /v1/runs", accepted: .yes)
@@ -132,13 +136,25 @@ package enum Lines {
     }
 
     package static func join(_ first: some Encodable, _ rest: [[UInt8]]) -> [UInt8] {
-        rest.reduce(into: JSON.encode(first)) { bytes, line in
+        Self.join(line: JSON.encode(first), rest)
+    }
+
+    package static func join(line first: consuming [UInt8], _ rest: some Sequence<[UInt8]>) -> [UInt8] {
+        rest.reduce(into: first) { bytes, line in
             bytes.append(0x0A)
             bytes += line
         }
     }
 
-    package static func split(_ bytes: [UInt8]) -> [[UInt8]] { bytes.split(separator: 0x0A).map(Array.init) }
+    package static func split(_ bytes: [UInt8]) -> [[UInt8]] {
+        var (lines, start) = ([[UInt8]](), 0)
+        while start < bytes.count {
+            let end = bytes[start...].firstIndex(of: 0x0A) ?? bytes.count
+            if end > start { lines.append(end - start == bytes.count ? bytes : Array(bytes[start..<end])) }
+            start = end + 1
+        }
+        return lines
+    }
 
     package static func answer<Answer: Decodable>(
         _ type: Answer.Type, in reply: [UInt8]
