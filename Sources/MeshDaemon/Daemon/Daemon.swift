@@ -58,6 +58,7 @@ package struct Daemon: Sendable {
     package static func run(
         _ configuration: NodeConfiguration, configure: @escaping @Sendable () throws -> NodeConfiguration
     ) async throws {
+        if ProcessInfo.processInfo.environment["MESHX_DISPATCH"] == nil { TaskPool.install() }
         let metrics = PrometheusRegistry()
         for (name, help) in MetricHelp.all { metrics.describe(name, help) }
         MetricsSystem.bootstrap(metrics)
