@@ -30,7 +30,7 @@ final class Exchange: RequestContextSource, Sendable {
     init(_ request: Request, on connection: Connection?, logger: Logger) {
         self.method = request.method
         self.path = request.uri.path
-        self.body = BodyReader(request, connection?.channel)
+        self.body = BodyReader(request, alarm: connection?.bodyAlarm)
         self.connection = connection
         self.logger = logger
     }

@@ -1,42 +1,53 @@
 internal import NIOCore
 internal import Synchronization
 
-/// Does something to a channel unless it is cancelled in time.
+/// Does something to a channel unless it is cleared in time. It can be set again and again.
+///
+/// A timer that is scheduled or cancelled wakes the event loop. So one timer serves all settings: it stays when the alarm
+/// is cleared, and looks at the current deadline when it fires.
 final class Alarm: Sendable {
     private struct State {
-        var scheduled: Scheduled<Void>?
+        var due: (deadline: NIODeadline, action: @Sendable (any Channel) -> Void)?
+        var timer: (deadline: NIODeadline, scheduled: Scheduled<Void>)?
         var hasFired = false
-        var isCancelled = false
     }
 
     private let channel: any Channel
-    private let action: @Sendable (any Channel) -> Void
     private let state = Mutex(State())
 
-    init(on channel: any Channel, after delay: Duration, action: @escaping @Sendable (any Channel) -> Void) {
-        self.channel = channel
-        self.action = action
-        self.state.withLock { state in
-            state.scheduled = channel.eventLoop.scheduleTask(in: TimeAmount(delay)) { self.fire() }
-        }
-    }
+    init(on channel: any Channel) { self.channel = channel }
 
+    deinit { self.state.withLock { $0.timer?.scheduled.cancel() } }
+
+    /// Since it was last set.
     var hasFired: Bool { self.state.withLock { $0.hasFired } }
 
-    func cancel() {
+    func set(after delay: Duration, action: @escaping @Sendable (any Channel) -> Void) {
+        let deadline = NIODeadline.now() + TimeAmount(delay)
         self.state.withLock { state in
-            state.isCancelled = true
-            state.scheduled?.cancel()
-            state.scheduled = nil
+            (state.due, state.hasFired) = ((deadline, action), false)
+            self.schedule(&state)
         }
     }
 
-    private func fire() {
-        let isDue = self.state.withLock { state in
-            guard !state.isCancelled else { return false }
-            state.hasFired = true
-            return true
+    func clear() { self.state.withLock { $0.due = nil } }
+
+    private func schedule(_ state: inout State) {
+        guard let deadline = state.due?.deadline, deadline < state.timer?.deadline ?? .distantFuture else { return }
+        state.timer?.scheduled.cancel()
+        state.timer = (
+            deadline, self.channel.eventLoop.scheduleTask(deadline: deadline) { [weak self] in self?.check() }
+        )
+    }
+
+    private func check() {
+        let action = self.state.withLock { state in
+            state.timer = nil
+            state.hasFired = state.hasFired || state.due?.deadline ?? .distantFuture <= .now()
+            let due = state.hasFired ? state.due.take() : nil
+            self.schedule(&state)
+            return due?.action
         }
-        if isDue { self.action(self.channel) }
+        action?(self.channel)
     }
 }

@@ -8,15 +8,15 @@ internal import NIOHTTP1
 ///
 /// Unchecked because the iterator is not `Sendable`: only the task of the request's connection uses a reader.
 final class BodyReader: @unchecked Sendable {
-    private let channel: (any Channel)?
+    private let alarm: Alarm?
     private let announcedLength: Int
     private var iterator: RequestBody.AsyncIterator?
     private let body: RequestBody
     /// Nothing of the body is left to read; so from the start if none was announced.
     private(set) var isFinished: Bool
 
-    init(_ request: Request, _ channel: (any Channel)?) {
-        self.channel = channel
+    init(_ request: Request, alarm: Alarm?) {
+        self.alarm = alarm
         self.body = request.body
         let length = request.headers[.contentLength]
         self.announcedLength = length.map { Int($0) ?? .max } ?? 0
@@ -40,8 +40,8 @@ final class BodyReader: @unchecked Sendable {
     @concurrent
     private func read(upTo limit: Int, enough: Int, within timeout: Duration) async throws -> [UInt8] {
         guard !self.isFinished else { return [] }
-        let alarm = self.channel.map { Alarm(on: $0, after: timeout) { $0.closeInput() } }
-        defer { alarm?.cancel() }
+        self.alarm?.set(after: timeout) { $0.closeInput() }
+        defer { self.alarm?.clear() }
         var bytes: [UInt8] = []
         do {
             while bytes.count < enough, let buffer = try await self.next() {
@@ -49,9 +49,9 @@ final class BodyReader: @unchecked Sendable {
                 bytes.append(contentsOf: buffer.readableBytesView)
             }
         } catch let error as HTTPParserError {
-            guard alarm?.hasFired == true else { throw error }
+            guard self.alarm?.hasFired == true else { throw error }
         }
-        guard alarm?.hasFired != true else {
+        guard self.alarm?.hasFired != true else {
             throw HTTPFailure(
                 .requestTimeout, "deadline_exceeded", "the body did not arrive within \(timeout)",
                 hint: "send it faster, or in smaller parts")
@@ -62,8 +62,8 @@ final class BodyReader: @unchecked Sendable {
     /// Reads and forgets, within bounds.
     @concurrent
     func drain(upTo limit: Int, within timeout: Duration) async {
-        let alarm = self.channel.map { Alarm(on: $0, after: timeout) { $0.close(promise: nil) } }
-        defer { alarm?.cancel() }
+        self.alarm?.set(after: timeout) { $0.close(promise: nil) }
+        defer { self.alarm?.clear() }
         var count = 0
         while count < limit, let buffer = try? await self.next() { count += buffer.readableBytes }
     }

@@ -7,28 +7,29 @@ internal import NIOCore
 /// Only a write that waits is timed. A stream on which there is nothing to tell is silent for as long as it likes.
 struct BoundedWriter: ResponseBodyWriter {
     private var writer: any ResponseBodyWriter
-    private let channel: any Channel
+    private let alarm: Alarm
     private let limit: Duration
 
     init(_ writer: any ResponseBodyWriter, on channel: any Channel, limit: Duration) {
         self.writer = writer
-        self.channel = channel
+        self.alarm = Alarm(on: channel)
         self.limit = limit
     }
 
     @concurrent
     mutating func write(_ buffer: ByteBuffer) async throws {
-        let alarm = self.alarm()
-        defer { alarm.cancel() }
+        self.setAlarm()
+        defer { self.alarm.clear() }
         try await self.writer.write(buffer)
     }
 
     @concurrent
     consuming func finish(_ trailingHeaders: HTTPFields?) async throws {
-        let alarm = self.alarm()
-        defer { alarm.cancel() }
+        let alarm = self.alarm
+        self.setAlarm()
+        defer { alarm.clear() }
         try await self.writer.finish(trailingHeaders)
     }
 
-    private func alarm() -> Alarm { Alarm(on: self.channel, after: self.limit) { $0.close(promise: nil) } }
+    private func setAlarm() { self.alarm.set(after: self.limit) { $0.close(promise: nil) } }
 }

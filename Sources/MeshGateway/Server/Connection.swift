@@ -8,16 +8,20 @@ final class Connection: Sendable {
         var isClosed = false
         var cancelsOnHangUp = false
         var takeover: (@Sendable () async -> Void)?
-        var watch: RepeatedTask?
+        var isValid: (@Sendable () -> Bool)?
     }
 
     let channel: any Channel
+    /// Limits the wait for a request's body.
+    let bodyAlarm: Alarm
+    private let validityAlarm: Alarm
     private let listener: Connections
     private let state = Mutex(State())
     private let hangUp = AsyncStream.makeStream(of: Void.self)
 
     init(_ channel: any Channel, of listener: Connections) {
         self.channel = channel
+        (self.bodyAlarm, self.validityAlarm) = (Alarm(on: channel), Alarm(on: channel))
         self.listener = listener
         channel.closeFuture.whenComplete { _ in self.update { $0.isClosed = true } }
     }
@@ -39,12 +43,15 @@ final class Connection: Sendable {
 
     /// Closes the connection within a second after `isValid` becomes false. Nil ends the watch.
     func close(unless isValid: (@Sendable () -> Bool)?) {
-        let watch = isValid.map { [channel] isValid in
-            channel.eventLoop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in
-                if !isValid() { channel.close(promise: nil) }
-            }
+        self.state.withLock { $0.isValid = isValid }
+        if isValid != nil { self.watchValidity() }
+    }
+
+    private func watchValidity() {
+        self.validityAlarm.set(after: .seconds(1)) { [weak self] channel in
+            guard let self, let isValid = self.state.withLock({ $0.isValid }) else { return }
+            if isValid() { self.watchValidity() } else { channel.close(promise: nil) }
         }
-        self.state.withLock { exchange(&$0.watch, with: watch) }?.cancel()
     }
 
     /// Takes a slot unless the connection has one. Returns false if the listener is at its limit.

@@ -31,13 +31,11 @@ struct GatewayChannel: ServerChildChannel {
     func handle(value: HTTP1Channel.Value, logger: Logger) async {
         let connection = Connection(value.channel, of: self.connections)
         // A connection without a slot must soon make room for the next health check.
-        let alarm =
-            connection.takeSlot()
-            ? nil
-            : Alarm(on: value.channel, after: self.service.limits.spareConnectionTimeout) {
-                if !connection.hasSlot { $0.close(promise: nil) }
-            }
-        defer { alarm?.cancel() }
+        let alarm = connection.takeSlot() ? nil : Alarm(on: value.channel)
+        alarm?.set(after: self.service.limits.spareConnectionTimeout) {
+            if !connection.hasSlot { $0.close(promise: nil) }
+        }
+        defer { alarm?.clear() }
         let http = HTTP1Channel { request, writer, _ in
             try await self.service.respond(to: request, writer, on: connection)
         }

@@ -136,6 +136,7 @@ private final class WebSocketHandler: ChannelDuplexHandler {
     private var context: ChannelHandlerContext?
     private var unreadBytes = 0
     private var isReadHeld = false
+    private var isFlushDue = false
     private var timer: Scheduled<Void>?
 
     init(inbox: MessageQueue, traffic: WebSocket.Traffic, loop: any EventLoop) {
@@ -194,12 +195,20 @@ private final class WebSocketHandler: ChannelDuplexHandler {
 
     func write(_ opcode: WebSocketOpcode, _ data: ByteBuffer) -> EventLoopFuture<Void> {
         guard let context = self.context else { return self.loop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
-        return context.writeAndFlush(self.wrapOutboundOut(WebSocketFrame(fin: true, opcode: opcode, data: data)))
+        // The messages that already wait for the event loop share one system call.
+        if !exchange(&self.isFlushDue, with: true) {
+            self.loop.assumeIsolated().execute {
+                self.isFlushDue = false
+                self.context?.flush()
+            }
+        }
+        return context.write(self.wrapOutboundOut(WebSocketFrame(fin: true, opcode: opcode, data: data)))
     }
 
     func close() {
         // 1001: going away.
         _ = self.write(.connectionClose, ByteBuffer(integer: UInt16(1001)))
+        self.context?.flush()
         self.context?.close(promise: nil)
     }
 
