@@ -11,7 +11,7 @@ struct Toolbox: Sendable {
     /// The run's files, if a tool works on them.
     var workspace: Workspace?
     /// Nil outside an agent.
-    private let agent: (spec: AgentSpec, chat: any ChatModel)?
+    @Rare private var agent: (spec: AgentSpec, chat: any ChatModel)? = nil
 
     /// A run begins with `listed(in:)`.
     init(_ spec: AgentSpec, environment: ToolEnvironment, chat: any ChatModel) {

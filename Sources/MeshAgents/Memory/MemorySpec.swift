@@ -46,7 +46,7 @@ struct MemorySpec: Sendable {
     var strategy = Strategy.slidingWindow
     /// A session is deleted when it has had no run for so long.
     var timeToLive: Duration?
-    var semantic: Semantic?
+    @Rare var semantic: Semantic? = nil
     var episodic: (recalled: Int, isPerSession: Bool)?
     /// The RAG pipeline that is asked before each run.
     var knowledge: (pipeline: String, resultsMax: Int?)?

@@ -40,9 +40,9 @@ struct Pattern: Sendable {
         var reasoning: Reasoning?
     }
 
-    var spec: AgentSpec
+    @Boxed var spec: AgentSpec
     var model: any ChatModel
-    var toolbox: Toolbox
+    @Boxed var toolbox: Toolbox
     var client = ClientRequest()
     /// The caller's schema for the answer, if it replaces the agent's.
     var format: JSONValue?

@@ -56,6 +56,8 @@ struct EventReader {
         }
     }
 
+    // Inlined, the temporaries of this and of `apply` would stay in the frame of `read` while a stream is open.
+    @inline(never)
     private mutating func nextFetches() -> [@Sendable () async throws -> Fetched] {
         var fetches: [@Sendable () async throws -> Fetched] = []
         for (id, run) in self.runs where !run.isDone {
@@ -94,6 +96,7 @@ struct EventReader {
         }
     }
 
+    @inline(never)
     private mutating func apply(_ fetched: Fetched) throws {
         switch fetched {
         case .journal(let id, let page):

@@ -7,8 +7,8 @@ package enum JournalEntry: Codable, Sendable {
     /// Always the first.
     case accepted(input: RawJSON, variables: RawJSON?, blob: Blob? = nil)
     case attempt(AttemptStart)
-    case began(StepStart)
-    case ended(StepEnd)
+    indirect case began(StepStart)
+    indirect case ended(StepEnd)
     /// A question of the run or of a descendant has opened, or some have closed.
     case asked(Question)
     case settled(questions: [String])
@@ -110,14 +110,14 @@ package struct StepStart: Codable, Sendable {
 package struct StepEnd: Codable, Sendable {
     var key: String
     package var result: RawJSON?
-    package var error: AgentError?
+    @Rare package var error: AgentError? = nil
     /// All chunks that were not withdrawn.
     package var text: String?
     /// The position in the live buffer at which `text` begins, if chunks were withdrawn before it.
     package var firstItem: Int?
     /// The position there after the last progress, which a reader fetches before it passes this end.
     var progressEnd: Int?
-    package var usage: Usage?
+    @Rare package var usage: Usage? = nil
     /// The model that `usage` belongs to, if it is known.
     package var model: String?
     /// A model's answer ended at its token limit.
@@ -135,12 +135,12 @@ package struct StepEnd: Codable, Sendable {
     /// A `StepRecord`. Only those who show it or add to it parse it.
     package var record: RawJSON?
     /// Holds the result, the text, the files, the changes and the record if they are large.
-    var blob: Blob?
-    package var findings: Findings?
+    @Rare var blob: Blob? = nil
+    @Rare package var findings: Findings? = nil
     /// The step has succeeded, and must be undone if the run is stopped.
     package var undo: Bool?
     /// Only of a child.
-    package var effects: ChildEffects?
+    @Rare package var effects: ChildEffects? = nil
     var at: UInt64 = 0
 
     package init(
@@ -163,18 +163,18 @@ package struct RunEnd: Codable, Sendable {
     var output: RawJSON?
     /// The output is the text of this step, and is not stored twice.
     var outputStep: String?
-    package var error: AgentError?
+    @Rare package var error: AgentError? = nil
     /// The key of the step whose error the function has passed on.
     package var failedStep: String?
     /// Holds a large output.
-    var blob: Blob?
+    @Rare var blob: Blob? = nil
     /// For the run actor to hand on, and not stored: the parent's copy of a large output, and the changes to `/state`.
-    var parentBlob: Blob?
+    @Rare var parentBlob: Blob? = nil
     var files: [FileChange]?
     /// Likewise, the session's copy of the files in the exchange.
-    var sessionBlob: Blob?
+    @Rare var sessionBlob: Blob? = nil
     /// Likewise, what the parent's step inherits.
-    var findings: Findings?
+    @Rare var findings: Findings? = nil
     /// Likewise, that the parent's attempt gets the output directly.
     var isHandedOver: Bool?
     package var at: UInt64 = 0

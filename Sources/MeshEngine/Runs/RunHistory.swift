@@ -6,15 +6,15 @@ internal import MeshWorkers
 /// What the first entries of a run's journal say, together with the latest record that was read.
 public struct RunHistory: Sendable {
     package struct Step: Sendable {
-        package var start: StepStart
+        @Boxed package var start: StepStart
         /// The index of `start` in the journal.
         package var index: Int
         var attempt: AttemptStart?
-        package var end: StepEnd?
+        @Rare package var end: StepEnd? = nil
         /// The index of its first end in the journal.
         package var position: Int?
         /// The first end of a wait whose signal was given back. The function may have seen it.
-        package var received: StepEnd?
+        @Rare package var received: StepEnd? = nil
 
         package var node: String { self.start.node ?? self.start.ranOn ?? self.attempt?.node ?? "" }
     }

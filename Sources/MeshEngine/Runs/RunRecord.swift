@@ -69,7 +69,7 @@ package struct RunRecord: Codable, Sendable {
 
     package var agent: String
     package var session: String?
-    package var parent: RunParent?
+    @Rare package var parent: RunParent? = nil
     var fingerprint: String
     package var created: UInt64
     var retention: UInt64
@@ -79,24 +79,24 @@ package struct RunRecord: Codable, Sendable {
     /// The run's place in `RunIndex`, or in the old index.
     var order: String?
     var slot: Int?
-    var trace: RunTrace?
+    @Rare var trace: RunTrace? = nil
     @Boxed package var open: OpenRun?
     /// See `RunRequest`.
     package var owner: String?
     var tokensPerDay: Int?
-    package var keyMarker: KeyMarker?
-    package var attachments: Attachments?
+    @Rare package var keyMarker: KeyMarker? = nil
+    @Rare package var attachments: Attachments? = nil
     var digitsDigest: String?
-    package var tags: RunTags?
+    @Rare package var tags: RunTags? = nil
     package var isDetached: Bool?
     /// Of the worker that has last recorded a step, or else of the contract that accepted the run.
-    package var code: WorkerVersion?
+    @Rare package var code: WorkerVersion? = nil
     /// Of the worker that recorded the copied steps, until the run records one of its own.
-    var copiedCode: WorkerVersion?
-    package var lineage: Lineage?
+    @Rare var copiedCode: WorkerVersion? = nil
+    @Rare package var lineage: Lineage? = nil
     package var undo: UndoMode?
     /// Of a run that has ended, for its retry.
-    package var budget: Budget?
+    @Rare package var budget: Budget? = nil
     package var timeout: UInt64?
     /// When its status last changed. Nil for a run of the old index.
     var changed: UInt64?

@@ -26,43 +26,43 @@ package struct RunRequest: Codable, Sendable {
     var ownTimeout: UInt64?
     var delay: UInt64?
     var retention: UInt64
-    package var parent: RunParent?
-    package var budget: Budget?
+    @Rare package var parent: RunParent? = nil
+    @Rare package var budget: Budget? = nil
     /// The `Caller.id` that started the run or its root, and that caller's budget at the time.
     package var owner: String?
     package var tokensPerDay: Int?
     /// Ids of the nodes to notify of changes.
     package var watchers: [String] = []
     /// In place of `input` and `variables`.
-    var large: LargeInput?
+    @Rare var large: LargeInput? = nil
     /// The caller's W3C trace context.
     var traceparent: String?
     var webhooks: [RunWebhook]?
-    var keyMarker: KeyMarker?
+    @Rare var keyMarker: KeyMarker? = nil
     /// The first attempt, if the sender has a place for it.
-    var claim: RunRecord.Claim?
+    @Rare var claim: RunRecord.Claim? = nil
     /// When the run was created, if that attempt begins before the run actor has answered.
     var created: UInt64?
     /// Another run has started it without becoming its parent.
     var isDetached: Bool?
-    package var attachments: Attachments?
+    @Rare package var attachments: Attachments? = nil
     /// The sender computes the fingerprint, so that the run actor need not parse the input.
     package var inputDigest: String?
     /// Of the numbers that the fingerprint may have rounded. Nil if there are none.
     private(set) var digitsDigest: String?
-    package var tags: RunTags?
+    @Rare package var tags: RunTags? = nil
     /// Of the contract that has accepted the input.
-    package var code: WorkerVersion?
+    @Rare package var code: WorkerVersion? = nil
     package var waitsForVersion: Bool?
     /// See `RunRecord`.
     var inheritsCode: Bool?
     var hasChildList: Bool?
-    package var lineage: Lineage?
+    @Rare package var lineage: Lineage? = nil
     package var undo: UndoMode?
-    package var fork: RunFork?
+    @Rare package var fork: RunFork? = nil
     /// Of the runs that it continues: for their parent, and against their budget.
-    var usage: Usage?
-    package var spent: Usage?
+    @Rare var usage: Usage? = nil
+    @Rare package var spent: Usage? = nil
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, input, variables, definition, gates, timeout, retention, parent, budget, owner

@@ -88,7 +88,10 @@ public struct AgentRoutes: RouteGroup {
             call.start.webhooks = [try await service.push.webhook(to: url, secret: secret)]
         }
         guard call.answer != .whole else { return call.response(for: try await service.call(call.start)) }
-        let id = try await service.start(call.start)
+        // A task keeps the memory of its deepest call, and a stream may stay open for long.
+        let start = call.start
+        async let started = service.start(start)
+        let id = try await started
         let headers: HTTPFields = [.location: "/v1/runs/\(id)"]
         guard call.answer == .events else {
             return .json(

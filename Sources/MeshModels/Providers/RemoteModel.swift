@@ -8,12 +8,7 @@ internal import NIOHTTP1
 internal import Synchronization
 
 /// One call of a model behind HTTP or served by the mesh, with retries.
-struct RemoteModel: ChatModel {
-    /// Of the latest request, if its response began with a success: when the limits that it has used up are reset.
-    private final class Response: Sendable {
-        let reset = Mutex<ContinuousClock.Instant?>(nil)
-    }
-
+final class RemoteModel: ChatModel {
     private static let errorBytesMax = 16 << 10
 
     let candidate: ModelCandidate
@@ -21,7 +16,16 @@ struct RemoteModel: ChatModel {
     let served: (any ServedModels)?
     let credentials: ModelCredentials
     let capacity: (any ProviderCapacity)?
-    private let response = Response()
+    /// Of the latest request, if its response began with a success: when the limits that it has used up are reset.
+    private let limitReset = Mutex<ContinuousClock.Instant?>(nil)
+
+    init(
+        candidate: ModelCandidate, pools: ConnectionPools, served: (any ServedModels)?, credentials: ModelCredentials,
+        capacity: (any ProviderCapacity)?
+    ) {
+        (self.candidate, self.pools, self.served) = (candidate, pools, served)
+        (self.credentials, self.capacity) = (credentials, capacity)
+    }
 
     func chat(_ request: ChatRequest, emit: @escaping @Sendable (ChatEvent) -> Void) async throws -> ChatReply {
         let candidate = self.candidate
@@ -43,7 +47,7 @@ struct RemoteModel: ChatModel {
                 sending: StepActivity.Request(body: sent.body, files: files))
             let failure: ModelFailure
             let result = try await self.send(sent, emit: emit)
-            let reset = self.response.reset.withLock { $0.take() }
+            let reset = self.limitReset.withLock { $0.take() }
             switch result {
             case .success(let reply):
                 let tokens = reply.usage.tokensIn &+ reply.usage.tokensOut
@@ -160,7 +164,7 @@ struct RemoteModel: ChatModel {
                 let wait = response.headers.retryAfter() ?? error.retryAfter
                 return .failure(.status(response.status.code, error, retryAfter: wait))
             }
-            self.response.reset.withLock { $0 = .now + min(response.headers.limitReset ?? .zero, .seconds(60)) }
+            self.limitReset.withLock { $0 = .now + min(response.headers.limitReset ?? .zero, .seconds(60)) }
             // Reading to the end of the body keeps the connection reusable.
             for try await buffer in response.body where !reader.isClosed {
                 try reader.read(buffer, feeding: watchdog)
@@ -198,7 +202,7 @@ struct RemoteModel: ChatModel {
                         UInt(clamping: response.status), ServerError(body: body, key: nil), retryAfter: nil)
                     return
                 }
-                self.response.reset.withLock { $0 = .now }
+                self.limitReset.withLock { $0 = .now }
                 do {
                     while let bytes = try await response.next() {
                         try reader.read(ByteBuffer(bytes: bytes), feeding: watchdog)
