@@ -6,11 +6,9 @@ import asyncio
 import io
 import os
 import random
-import sys
+import ssl
 import time
-import weakref
 from collections.abc import AsyncGenerator, Callable, Mapping
-from dataclasses import dataclass
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
@@ -19,11 +17,13 @@ from yarl import URL
 
 from .._errors import ConnectionFailed, MeshError, MeshTimeout, from_wire
 from .._values import _json
-from ._address import Address, tls_context
+from ._address import Address
+from ._pool import Pool
+from ._requests import CONNECT_SECONDS, NotConnected, Response
 
 MESSAGE_BYTES_MAX = 40 << 20
 NETWORK_ERRORS = (aiohttp.ClientError, OSError, asyncio.TimeoutError)
-_CONNECT_SECONDS = 5
+_LARGE_BYTES = 1 << 20
 # A node sends a comment after 15 s of silence.
 _SILENCE_SECONDS = 45
 _UNREACHABLE_HINT = "start a node with `meshnode dev`, or set MESHNODE_NODE or MESHNODE_DATA"
@@ -32,16 +32,6 @@ _UNREACHABLE_HINT = "start a node with `meshnode dev`, or set MESHNODE_NODE or M
 def segment(text: str) -> str:
     """Text as one segment of a path."""
     return quote(text, safe="")
-
-
-@dataclass
-class Response:
-    status: int
-    headers: Mapping[str, str]
-    body: bytes
-
-    def json(self) -> Any:
-        return _json.decode(self.body) if self.body else None
 
 
 class ServerEvent(NamedTuple):
@@ -82,50 +72,13 @@ class Deadline:
         raise error from None
 
 
-class _Pool:
-    """The connections of one event loop."""
-
-    def __init__(self) -> None:
-        self.sessions: dict[Address, aiohttp.ClientSession] = {}
-        self.lifetime = self._live()
-        """`asyncio.run` closes open generators before it closes its loop, which is the last chance to disconnect."""
-
-    async def _live(self) -> AsyncGenerator[None]:
-        try:
-            yield
-        finally:
-            await self.close()
-
-    def disown(self) -> None:
-        """In a forked process: keeps aiohttp from closing the parent's connections or reporting them as leaks."""
-        for session in self.sessions.values():
-            if session.connector is not None:
-                session.connector._closed = True
-
-    async def close(self) -> None:
-        while self.sessions:
-            await self.sessions.popitem()[1].close()
-
-
-_pools: weakref.WeakSet[_Pool] = weakref.WeakSet()
-
-
-def _disown_pools() -> None:
-    for pool in _pools:
-        pool.disown()
-
-
-if sys.platform != "win32":
-    os.register_at_fork(after_in_child=_disown_pools)
-
-
 class Transport:
     """Stays with a node until it fails. Each process and each event loop has its own connections."""
 
     def __init__(self, find: Callable[[], list[Address]]) -> None:
         self.find = find
         self._nodes: list[Address] = []
-        self._pools: dict[tuple[int, asyncio.AbstractEventLoop], _Pool] = {}
+        self._pools: dict[tuple[int, asyncio.AbstractEventLoop], Pool] = {}
         """By process id and loop. Those of a parent process are kept unused: closing them would break the parent's."""
         self.has_connected = False
 
@@ -178,11 +131,9 @@ class Transport:
                 # The store refuses a repeat that is older than its memory of writes.
                 age = min(int((time.monotonic() - began) * 1000) + 1, 3_600_000)
                 headers = {**headers, "Meshnode-Age-Ms": str(age)}
-            node = self.nodes[0]
-            limits = aiohttp.ClientTimeout(deadline.remaining(), sock_connect=_CONNECT_SECONDS, ceil_threshold=1e9)
+            node, left = self.nodes[0], deadline.remaining()
             try:
-                async with await self._send(node, method, path, body, query, headers, limits) as response:
-                    return Response(response.status, response.headers, await response.read())
+                return await self._exchange(node, method, _with_query(path, query), body, headers, left)
             except (_Retry, *NETWORK_ERRORS) as error:
                 failures += 1
                 await self._recover(node, error, failures, deadline, repeatable)
@@ -213,11 +164,11 @@ class Transport:
                 path, body, headers = resume_at(), None, None
             sent = {**(headers or {}), "Accept": "text/event-stream", **({"Last-Event-ID": after} if after else {})}
             limits = aiohttp.ClientTimeout(
-                deadline.remaining(), sock_connect=_CONNECT_SECONDS, sock_read=_SILENCE_SECONDS, ceil_threshold=1e9
+                deadline.remaining(), sock_connect=CONNECT_SECONDS, sock_read=_SILENCE_SECONDS, ceil_threshold=1e9
             )
             try:
                 method = "GET" if body is None else "POST"
-                async with await self._send(node, method, path, body, query, sent, limits) as response:
+                async with await self._send(node, method, _with_query(path, query), body, sent, limits) as response:
                     buffer = bytearray()
                     async for data in response.content.iter_any():
                         buffer += data
@@ -247,11 +198,33 @@ class Transport:
         """The status of one health check, or None if the node gives no response."""
         session = await self._session(node)
         try:
-            async with session.get(node.url + path, timeout=aiohttp.ClientTimeout(_CONNECT_SECONDS)) as response:
+            async with session.get(node.url + path, timeout=aiohttp.ClientTimeout(CONNECT_SECONDS)) as response:
                 await response.read()
                 return response.status
         except NETWORK_ERRORS:
             return None
+
+    async def _exchange(
+        self,
+        node: Address,
+        method: str,
+        path: str,
+        body: bytes | None,
+        headers: Mapping[str, str] | None,
+        timeout: float | None,
+    ) -> Response:
+        """One attempt. aiohttp takes a large body, and a request that a proxy has redirected."""
+        if body is None or len(body) <= _LARGE_BYTES:
+            requests = (await self._pool()).requests(node)
+            answer = await requests.send(method, path, _with_type(headers, body), body or b"", timeout)
+            self.has_connected = True
+            if answer.status >= 400:
+                raise _failure(node, answer.status, answer.body)
+            if answer.status < 300 or "Location" not in answer.headers:
+                return answer
+        limits = aiohttp.ClientTimeout(timeout, sock_connect=CONNECT_SECONDS, ceil_threshold=1e9)
+        async with await self._send(node, method, path, body, headers, limits) as response:
+            return Response(response.status, response.headers, await response.read())
 
     async def _send(
         self,
@@ -259,40 +232,26 @@ class Transport:
         method: str,
         path: str,
         body: bytes | None,
-        query: Mapping[str, Any] | None,
         headers: Mapping[str, str] | None,
         limits: aiohttp.ClientTimeout,
     ) -> aiohttp.ClientResponse:
-        if query and (given := {name: value for name, value in query.items() if value is not None}):
-            path = f"{path}?{urlencode(given, doseq=True, quote_via=quote)}"
-        if body is not None:
-            headers = {"Content-Type": "application/json", **(headers or {})}
         # aiohttp writes a file in pieces, so that a large body does not hold up the loop.
-        data = io.BytesIO(body) if body is not None and len(body) > 1 << 20 else body
+        data = io.BytesIO(body) if body is not None and len(body) > _LARGE_BYTES else body
         session = await self._session(node)
         response = await session.request(
-            method, URL(node.url + path, encoded=True), data=data, headers=headers, timeout=limits
+            method, URL(node.url + path, encoded=True), data=data, headers=_with_type(headers, body), timeout=limits
         )
         self.has_connected = True
         if response.status < 400:
             return response
         async with response:
-            content = await response.read()
-        try:
-            problem = dict(_json.decode(content)["error"])
-        except (ValueError, KeyError, TypeError):
-            problem = {"code": "mesh_error", "message": f"{node} answered {response.status}: {content[:200]!r}"}
-        accepted = problem.get("accepted")
-        is_busy = response.status == 429 and accepted != "yes" and problem.get("code") != "budget_exceeded"
-        if response.status in (503, 504) or is_busy:
-            raise _Retry(from_wire(problem), was_refused=accepted == "no")
-        raise from_wire(problem)
+            raise _failure(node, response.status, await response.read())
 
     async def _recover(
         self, node: Address, error: BaseException, failures: int, deadline: Deadline, repeatable: bool
     ) -> None:
         """Waits before the next attempt, or raises if there must be none."""
-        was_sent = not isinstance(error, aiohttp.ClientConnectorError)
+        was_sent = not isinstance(error, aiohttp.ClientConnectorError | NotConnected)
         deadline.note_attempt(was_refused=error.was_refused if isinstance(error, _Retry) else not was_sent)
         left = deadline.remaining()
         self.avoid(node)
@@ -317,29 +276,16 @@ class Transport:
             if process == os.getpid() and loop.is_closed() and (pool := self._pools.pop((process, loop), None)):
                 await pool.lifetime.aclose()
 
-    async def _session(self, node: Address) -> aiohttp.ClientSession:
+    async def _pool(self) -> Pool:
         key = (os.getpid(), asyncio.get_running_loop())
         if (pool := self._pools.get(key)) is None:
-            pool = self._pools[key] = _Pool()
+            pool = self._pools[key] = Pool()
             await anext(pool.lifetime)
-            _pools.add(pool)
             await self._forget_closed_loops()
-        if (session := pool.sessions.get(node)) is None:
-            connector: aiohttp.BaseConnector
-            if node.socket and sys.platform == "win32":
-                hint = "give the node's URL, or set MESHNODE_NODE to http://HOST:PORT"
-                raise ConnectionFailed(f"Python on Windows cannot use the Unix socket {node}", hint=hint)
-            if node.socket:
-                connector = aiohttp.UnixConnector(node.socket, limit=0)
-            else:
-                connector = aiohttp.TCPConnector(limit=0, ssl=tls_context(node.ca_file) if node.ca_file else True)
-            session = pool.sessions[node] = aiohttp.ClientSession(
-                connector=connector,
-                headers={"Authorization": f"Bearer {node.token}"} if node.token else None,
-                cookie_jar=aiohttp.DummyCookieJar(),
-                timeout=aiohttp.ClientTimeout(total=None),
-            )
-        return session
+        return pool
+
+    async def _session(self, node: Address) -> aiohttp.ClientSession:
+        return (await self._pool()).session(node)
 
 
 def backoff(failures: int) -> float:
@@ -347,8 +293,8 @@ def backoff(failures: int) -> float:
 
 
 def unreachable(node: Address, error: BaseException) -> ConnectionFailed:
-    if isinstance(error, aiohttp.ClientConnectorCertificateError):
-        message = f"the certificate of {node} is not trusted: {error.certificate_error}"
+    if isinstance(rejection := getattr(error, "certificate_error", error.__cause__), ssl.CertificateError):
+        message = f"the certificate of {node} is not trusted: {rejection}"
         return ConnectionFailed(message, hint="give its CA as ca_file, or set MESHNODE_CA_FILE")
     cause = getattr(error, "strerror", None) or str(error) or type(error).__name__
     hint = _UNREACHABLE_HINT
@@ -363,6 +309,28 @@ _jitter = random.Random()
 class _Retry(Exception):
     def __init__(self, error: MeshError, was_refused: bool) -> None:
         self.error, self.was_refused = error, was_refused
+
+
+def _with_query(path: str, query: Mapping[str, Any] | None) -> str:
+    if query and (given := {name: value for name, value in query.items() if value is not None}):
+        return f"{path}?{urlencode(given, doseq=True, quote_via=quote)}"
+    return path
+
+
+def _with_type(headers: Mapping[str, str] | None, body: bytes | None) -> Mapping[str, str]:
+    return (headers or {}) if body is None else {"Content-Type": "application/json", **(headers or {})}
+
+
+def _failure(node: Address, status: int, content: bytes) -> Exception:
+    try:
+        problem = dict(_json.decode(content)["error"])
+    except (ValueError, KeyError, TypeError):
+        problem = {"code": "mesh_error", "message": f"{node} answered {status}: {content[:200]!r}"}
+    accepted = problem.get("accepted")
+    is_busy = status == 429 and accepted != "yes" and problem.get("code") != "budget_exceeded"
+    if status in (503, 504) or is_busy:
+        return _Retry(from_wire(problem), was_refused=accepted == "no")
+    return from_wire(problem)
 
 
 def _parse_event(block: bytes) -> ServerEvent | None:

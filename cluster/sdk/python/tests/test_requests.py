@@ -1,0 +1,138 @@
+"""The SDK's own HTTP client, against servers that answer as nodes and proxies may."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Awaitable, Callable
+
+import pytest
+
+from meshnode import ConnectionFailed, MeshTimeout
+from meshnode._network._address import Address
+from meshnode._network._http import Transport
+
+Answer = Callable[[bytes, asyncio.StreamWriter], Awaitable[None]]
+OK = b"HTTP/1.1 200 OK\r\n"
+HELLO = OK + b"content-length: 5\r\n\r\nhello"
+
+
+@contextlib.asynccontextmanager
+async def serving(answer: Answer) -> AsyncIterator[tuple[Transport, list[asyncio.StreamWriter]]]:
+    """A transport to a server that calls `answer` with each request, and the server's connections."""
+    connections: list[asyncio.StreamWriter] = []
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        connections.append(writer)
+        with contextlib.suppress(asyncio.IncompleteReadError, OSError), contextlib.closing(writer):
+            while head := await reader.readuntil(b"\r\n\r\n"):
+                length = int(head.partition(b"Content-Length: ")[2].partition(b"\r")[0] or 0)
+                await answer(head + await reader.readexactly(length), writer)
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        node = Address(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", token="secret")
+        transport = Transport(lambda: [node])
+        try:
+            yield transport, connections
+        finally:
+            await transport.close()
+
+
+def sending(response: bytes, piece: int = 1 << 20, *, closes: bool = False) -> Answer:
+    async def answer(_: bytes, writer: asyncio.StreamWriter) -> None:
+        for start in range(0, len(response), piece):
+            writer.write(response[start : start + piece])
+            await asyncio.sleep(0)
+        if closes:
+            writer.close()
+
+    return answer
+
+
+@pytest.mark.parametrize("piece", [1, 7, 1000])
+@pytest.mark.parametrize(
+    ("response", "body", "connections"),
+    [
+        (HELLO, b"hello", 1),
+        (b"HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n" + HELLO, b"hello", 1),
+        (b"HTTP/1.1 204 No Content\r\n\r\n", b"", 1),
+        (
+            OK + b"Transfer-Encoding: chunked\r\n\r\n2;a=b\r\nhe\r\nA\r\nllo\r\nworld\r\n0\r\nSum: 1\r\n\r\n",
+            b"hello\r\nworld",
+            1,
+        ),
+        (OK + b"Connection: close\r\nContent-Length: 5\r\n\r\nhello", b"hello", 2),
+        (b"HTTP/1.0 200 OK\r\nContent-Length: 5\r\n\r\nhello", b"hello", 2),
+        (OK + b"\r\nhello", b"hello", 2),
+    ],
+)
+async def test_a_response_is_read_in_any_framing(response: bytes, body: bytes, connections: int, piece: int) -> None:
+    async with serving(sending(response, piece, closes=response == OK + b"\r\nhello")) as (transport, opened):
+        for _ in range(2):
+            assert (await transport.request("POST", "/a", b"1", repeatable=False)).body == body
+        assert len(opened) == connections
+
+
+@pytest.mark.parametrize(
+    ("response", "cause"),
+    [
+        (b"", "disconnected"),
+        (HELLO[:-1], "disconnected"),
+        (OK + b"Transfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n", "disconnected"),
+        (b"SSH-2.0-OpenSSH\r\n\r\n", "begins with 'SSH"),
+        (OK + b"Content-Length: -1\r\n\r\n", "its length is '-1'"),
+        (OK + b"Transfer-Encoding: chunked\r\n\r\n-2\r\nhe\r\n", "has no size"),
+        (OK + b"Transfer-Encoding: chunked\r\n\r\n2\r\nhello\r\n", "longer than its size"),
+        pytest.param(OK + b"a" * 70_000, "longer than 64 KiB", id="endless head"),
+    ],
+)
+async def test_a_broken_response_is_no_result(response: bytes, cause: str) -> None:
+    async with serving(sending(response, closes=True)) as (transport, opened):
+        with pytest.raises(ConnectionFailed, match=cause):
+            await transport.request("POST", "/a", b"1", repeatable=False)
+        assert len(opened) == 1
+
+
+@pytest.mark.parametrize("is_canceled", [False, True])
+async def test_a_late_response_does_not_answer_the_next_request(is_canceled: bool) -> None:
+    waiting: asyncio.Queue[asyncio.StreamWriter] = asyncio.Queue()
+    late: list[asyncio.StreamWriter] = []
+
+    async def answer(request: bytes, writer: asyncio.StreamWriter) -> None:
+        if b"/slow" in request:
+            late.append(writer)
+            waiting.put_nowait(writer)
+            return
+        for each in late:
+            each.write(OK + b"Content-Length: 4\r\n\r\nlate")
+        writer.write(HELLO)
+
+    async with serving(answer) as (transport, _):
+        await transport.request("GET", "/quick")
+        slow = asyncio.create_task(transport.request("GET", "/slow", timeout=None if is_canceled else 0.05))
+        if is_canceled:
+            await waiting.get()
+            slow.cancel()
+        with pytest.raises(asyncio.CancelledError if is_canceled else MeshTimeout):
+            await slow
+        assert (await transport.request("GET", "/quick")).body == b"hello"
+
+
+@pytest.mark.parametrize("size", [3, (1 << 20) + 1])
+async def test_a_redirected_request_keeps_its_token_and_body(size: int) -> None:
+    async def answer(request: bytes, writer: asyncio.StreamWriter) -> None:
+        if request.startswith(b"POST /old?a=b%20c "):
+            writer.write(b"HTTP/1.1 308 Moved\r\nLocation: /new\r\nContent-Length: 0\r\n\r\n")
+        else:
+            writer.write(OK + b"Content-Length: %d\r\n\r\n%b" % (len(request), request))
+
+    async with serving(answer) as (transport, _):
+        echo = (await transport.request("POST", "/old", b"x" * size, query={"a": "b c"}, repeatable=False)).body
+    head, _, body = echo.partition(b"\r\n\r\n")
+    assert body == b"x" * size
+    assert {b"POST /new HTTP/1.1", b"Authorization: Bearer secret"} <= set(head.split(b"\r\n"))
+
+
+async def test_a_line_break_in_a_header_is_refused() -> None:
+    async with serving(sending(HELLO)) as (transport, opened):
+        with pytest.raises(ValueError, match="the Idempotency-Key of a request cannot contain a line break"):
+            await transport.request("POST", "/a", headers={"Idempotency-Key": "a\r\nPrefer: respond-async"})
+        assert not opened
