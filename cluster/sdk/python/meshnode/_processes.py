@@ -94,24 +94,9 @@ class ChildProcesses:
         self._usage = _usage_of_children()
         self.has_own = False
 
-    @contextlib.contextmanager
-    def owning(self) -> Iterator[None]:
+    def owning(self) -> _Parent:
         """Surrounds a step or handler of this execution."""
-        outer, is_open = _on_start.get(), True
-
-        def note() -> None:
-            self.has_own = True
-            if is_open and not _signal.has_come:
-                _signal.may_share_children = _signal.may_share_children if _signal.parents else _has_children()
-                _signal.parents.add(note)
-
-        _on_start.set(note)
-        try:
-            yield
-        finally:
-            is_open = False
-            _on_start.set(outer)
-            _signal.parents.discard(note)
+        return _Parent(self)
 
     async def were_stopped(self, error: BaseException) -> bool:
         """Whether the signal that stops the worker may have caused this error, by ending a child process too.
@@ -126,6 +111,28 @@ class ChildProcesses:
         may_use_child = self.has_own or _signal.may_share_children
         has_lost_child = is_disconnected or (may_use_child and _usage_of_children() != _signal.usages[0])
         return _signal.has_come and _signal.found_children and has_lost_child
+
+
+class _Parent:
+    """A step or handler, which may start processes."""
+
+    def __init__(self, children: ChildProcesses) -> None:
+        self._children, self._is_open = children, True
+
+    def __enter__(self) -> None:
+        self._outer = _on_start.get()
+        _on_start.set(self._note_start)
+
+    def __exit__(self, *_: object) -> None:
+        self._is_open = False
+        _on_start.set(self._outer)
+        _signal.parents.discard(self)
+
+    def _note_start(self) -> None:
+        self._children.has_own = True
+        if self._is_open and not _signal.has_come:
+            _signal.may_share_children = _signal.may_share_children if _signal.parents else _has_children()
+            _signal.parents.add(self)
 
 
 def is_imported_by_multiprocessing() -> bool:

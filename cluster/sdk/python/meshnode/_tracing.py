@@ -9,14 +9,17 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
+_NOTHING = contextlib.nullcontext()
 
-@contextlib.contextmanager
-def continuing(traceparent: str | None) -> Iterator[None]:
+
+def continuing(traceparent: str | None) -> contextlib.AbstractContextManager[None]:
     """Makes the node's span the parent of the spans that are started inside."""
     propagator = _propagator() if traceparent else None
-    if propagator is None:
-        yield
-        return
+    return _NOTHING if propagator is None else _attached(propagator, traceparent)
+
+
+@contextlib.contextmanager
+def _attached(propagator: Any, traceparent: str | None) -> Iterator[None]:
     context = importlib.import_module("opentelemetry.context")
     token = context.attach(propagator.extract({"traceparent": traceparent}, context.get_current()))
     try:

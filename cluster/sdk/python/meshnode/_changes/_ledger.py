@@ -34,7 +34,8 @@ class Ledger:
     def __init__(self, handler: Callable[..., Any], package: str, on_loss: Callable[[str, str], None]) -> None:
         self.package, self._function, self.on_loss = package, handler, on_loss
         self.lock = threading.RLock()
-        self.turn_ended = threading.Condition(self.lock)
+        self.turn_ended: threading.Condition | None = None
+        """Created by the first thread that waits for its turn."""
         self.handler = Author()
         self.activity = Activity(self.handler)
         self.steps: dict[str, Author] = {}
@@ -113,7 +114,7 @@ class Ledger:
             if len(self.containers) > len(due) and previous is not author:
                 self._glance([each for each in (previous, author) if each is not None])
             self.activity.assign(author, self.tick())
-            if author is None:
+            if author is None and self.turn_ended is not None:
                 self.turn_ended.notify()
             return previous
 

@@ -25,6 +25,8 @@ _changed: dict[int, tuple[Any, object]] = {}
 
 def data_of_call(function: Any, args: tuple[Any, ...] = (), kwargs: Mapping[str, Any] | None = None) -> dict[str, Any]:
     """By position or keyword, with what a partial has bound, and the `self` of a method or a callable object."""
+    if type(function) is types.FunctionType and not kwargs and SCALARS.issuperset(map(type, args)):
+        return {}
     named = dict(kwargs or {})
     while isinstance(function, functools.partial):
         function, args, named = function.func, function.args + args, function.keywords | named

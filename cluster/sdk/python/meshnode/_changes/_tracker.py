@@ -126,13 +126,13 @@ class Tracker:
     @property
     def is_unsettled(self) -> bool:
         with self._ledger.lock:
-            return self._ledger.is_unsettled(self._author)
+            return bool(self._author.places) and self._ledger.is_unsettled(self._author)
 
     @contextlib.contextmanager
     def executing(self) -> Iterator[None]:
         ledger, step, outer = self._ledger, self._author, current_observer.get()
         with ledger.lock:
-            ledger.switch(step, step.places)
+            self._switch(step)
             step.is_executing = True
             self._shared.executing.append(self)
             self._take_back()
@@ -145,13 +145,18 @@ class Tracker:
             with ledger.lock:
                 self._shared.executing.remove(self)
                 self._reconcile(began)
-                ledger.switch(step.parent, step.places)
+                self._switch(step.parent)
                 step.is_executing = False
+
+    def _switch(self, author: Author | None) -> None:
+        """While no data is watched, it does not matter whose code the loop's thread executes."""
+        if self._author.places or self._ledger.steps or self._ledger.activity.author_here() is not None:
+            self._ledger.switch(author, self._author.places)
 
     async def wait_for_large_records(self) -> None:
         """This step's record would repeat those of others that are still on their way to the journal."""
         deadline = time.monotonic() + _RECORD_WAIT_SECONDS
-        while self._would_repeat_much() and time.monotonic() < deadline:
+        while self._author.places and self._would_repeat_much() and time.monotonic() < deadline:
             await asyncio.sleep(_POLL_SECONDS)
 
     def _would_repeat_much(self) -> bool:
@@ -164,8 +169,10 @@ class Tracker:
         """The field of the `end` frame, which must be sent next. `room` says how many bytes that has left."""
         step = self._author
         with self._ledger.lock:
-            if edits := edits_to_record(step):
-                _readers[self._shared.code] = -math.inf
+            if not (edits := step.places and edits_to_record(step)):
+                step.has_ended, step.recorded, step.record_bytes = True, [], 0
+                return {}
+            _readers[self._shared.code] = -math.inf
             writer = Writer(self._ledger, step, edits)
             record, step.has_ended = writer.record(), True
             text = json.dumps(record, separators=(",", ":")) if record else ""
@@ -217,7 +224,7 @@ class Tracker:
     def _take_back(self) -> None:
         """Undoes what only this step can have done in an earlier execution."""
         shared, ledger, step = self._shared, self._ledger, self._author
-        if not (own := [each for each in shared.loans if each.origin["by"] == [step.key]]):
+        if not shared.loans or not (own := [each for each in shared.loans if each.origin["by"] == [step.key]]):
             return
         shared.loans = [each for each in shared.loans if each.origin["by"] != [step.key]]
         self._doubts += [each for each in reversed(own) if not each.take_back(ledger.package)][::-1]
@@ -227,6 +234,8 @@ class Tracker:
 
     def _reconcile(self, began: int) -> None:
         ledger, step = self._ledger, self._author
+        if not self._doubts and not self._shared.loans:
+            return
         firsts = {(id(each.target), each.key): each for each in reversed(self._doubts)}
         if not (loans := [*firsts.values(), *(each for each in self._shared.loans if step.key in each.origin["by"])]):
             return

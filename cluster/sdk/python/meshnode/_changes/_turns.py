@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import threading
 import time
 from typing import Any
 
@@ -24,6 +25,7 @@ def take_turns(ledger: Ledger, step: Author) -> None:
     def resume() -> None:
         nonlocal seconds
         began = time.monotonic()
+        ledger.turn_ended = ledger.turn_ended or threading.Condition(ledger.lock)
         ledger.turn_ended.wait_for(ledger.activity.is_turn_free, seconds)
         seconds -= time.monotonic() - began
         ledger.switch(step)

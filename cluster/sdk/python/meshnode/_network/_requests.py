@@ -179,17 +179,17 @@ class _Channel(asyncio.Protocol):
             self.fail(aiohttp.ClientPayloadError(f"its response is not valid HTTP: {error}"))
 
     def _read_response(self) -> Generator[None, None, Response]:
-        status = 100
+        status, version = 100, ""
         while status < 200:
             first, *lines = (yield from self._read_until(b"\r\n\r\n")).decode(errors="replace").split("\r\n")
             if (found := _STATUS.match(first)) is None:
                 raise ValueError(f"it begins with {first[:60]!r}")
-            status = int(found[2])
+            version, status = found[1], int(found[2])
         headers: CIMultiDict[str] = CIMultiDict()
         for line in lines:
             name, _, value = line.partition(":")
             headers.add(name, value.strip())
-        if found[1] == "0" or "close" in headers.get("Connection", "").lower():
+        if version == "0" or "close" in headers.get("Connection", "").lower():
             self._is_kept = False
         if status in (204, 304):
             body = b""

@@ -6,9 +6,10 @@ import functools
 import sys
 import types
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn, TypeVar, cast
 
 T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Any])
 _OWN_MODULES = [
     f"{__package__}.{name}"
     for name in ("_awaits", "_context", "_methods", "_child_methods", "_current_run", "_step_method", "_blocking")
@@ -174,13 +175,32 @@ class BlockingStream(_Unread, Generator[Any, Any, Any]):
         self._claimed().close()
 
 
-class WatchedMethod(functools.partial[Any]):
+class _WatchedMethod(functools.partial[Any]):
     """An `async def` method whose calls go through `watch`. As a partial, it passes `inspect.iscoroutinefunction`."""
 
     watch: Callable[[str, Coroutine[Any, Any, Any]], Any]
 
     def __call__(self, /, *args: Any, **options: Any) -> Any:
         return self.watch(self.func.__name__, self.func(*args, **options))
+
+
+class _Watching:
+    """Makes a context's `_WatchedMethod` at its first use."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self._function = function
+
+    def __get__(self, context: Any, _: type | None = None) -> Any:
+        if context is None:
+            return self._function
+        method = _WatchedMethod(bound := types.MethodType(self._function, context))
+        method.watch = context._watch
+        return vars(context).setdefault(bound.__name__, functools.update_wrapper(method, bound))
+
+
+def watched(function: F) -> F:
+    """Passes the calls of a context's `async def` method through its `_watch`."""
+    return cast(F, _Watching(function))
 
 
 def _place_of(method: str) -> str:

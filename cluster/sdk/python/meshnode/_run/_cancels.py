@@ -22,7 +22,8 @@ _POLL_SECONDS = 0.002
 def cancel_count(task: asyncio.Task[Any] | None = None) -> int:
     """How often the task, by default the current one, was canceled from outside."""
     task = task or asyncio.current_task()
-    return int(getattr(task, "cancelling", lambda: getattr(task, "cancels", 0))())
+    cancelling = getattr(task, "cancelling", None)
+    return int(cancelling() if cancelling else getattr(task, "cancels", 0))
 
 
 def note_ignored(execution: Execution, key: str) -> None:

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from .._errors import InvalidInput, InvalidOutput, from_wire
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
-from ._awaits import Call, WatchedMethod
+from ._awaits import Call, watched
 from ._execution import Execution
 from ._identity import RunIdentity
 from ._log import RunLog
@@ -38,10 +38,6 @@ class CurrentRun:
         self.context: dict[str, Any] = frame.get("context") or {}
         """The variables that the caller sent beside the input."""
         self.ephemeral: bool = frame.get("ephemeral", False)
-        for method in (self.chunk, self.progress):
-            watched = WatchedMethod(method)
-            watched.watch = self._watch
-            setattr(self, method.__name__, functools.update_wrapper(watched, method))
 
     @property
     def run_id(self) -> str:
@@ -82,12 +78,14 @@ class CurrentRun:
         step = self._step()
         return step.traceparent if step else self._execution.frame.get("traceparent")
 
+    @watched
     async def chunk(self, data: Any) -> None:
         """Streams a piece of output. Inside a step it is not streamed again by a replay."""
         if step := self._step():
             step.has_chunks = True
         await self._execution.emit(step.key if step else "body", data)
 
+    @watched
     async def progress(self, data: Any) -> None:
         """Sends a `progress` event to those who watch the run now. The run keeps the latest value."""
         step = self._step()

@@ -81,7 +81,7 @@ class Undoing(Protocol):
 class Execution(abc.ABC):
     timeouts: TimeoutWatch
     undo: Undoing | None
-    _task: asyncio.Task[None]
+    _task: asyncio.Task[None] | None
 
     def __init__(self, connection: Connection, frame: Frame, handler: ExecutedAgent, files: Files) -> None:
         self.connection, self.frame, self.handler = connection, frame, handler

@@ -48,14 +48,16 @@ def _call_soon(
     schedule: Callable[..., asyncio.Handle], callback: Any, *arguments: Any, context: contextvars.Context | None = None
 ) -> asyncio.Handle:
     scope = current_scope.get() if context is None else context.get(current_scope)
-    if scope is not None and getattr(callback, "__func__", None) is _ON_TIMEOUT and scope.timeouts.is_ordered:
+    if scope is None:
+        return schedule(callback, *arguments, context=context)
+    if getattr(callback, "__func__", None) is _ON_TIMEOUT and scope.timeouts.is_ordered:
         # Its time was over when its block began, which need not be so in another execution.
         return asyncio.get_running_loop().call_later(0, callback)
-    if scope is not None and scope.step is not None:
+    if scope.step is not None:
         scope.step.callbacks += 1
-    if scope is not None and not scope.is_plain_step and not _spins(scope, callback, arguments):
+    if not scope.is_plain_step and not _spins(scope, callback, arguments):
         scope.timeouts.note_callback()
-    if scope is not None and (observer := current_observer.get() if context is None else context.get(current_observer)):
+    if observer := current_observer.get() if context is None else context.get(current_observer):
         return schedule(run_observed, observer, callback, *arguments, context=context)
     return schedule(callback, *arguments, context=context)
 

@@ -61,7 +61,7 @@ class Methods(ChildMethods, Steps):
 
     def __init__(self, execution: Execution) -> None:
         ChildMethods.__init__(self, execution)
-        Steps.__init__(self, self._take_step, None)
+        self._options = None
         self._patches: dict[str, asyncio.Task[bool]] = {}
         self.files: list[RunFile] = [
             RunFile(each["name"], each["media_type"], each["size"], functools.partial(self._read_file, index))
@@ -152,6 +152,8 @@ class Methods(ChildMethods, Steps):
             data=data,
         )
         return self._watch("step", tries)
+
+    _take = _take_step  # A bound method in the instance would be a reference cycle.
 
     def patched(self, name: str) -> Pending[bool]:
         """False in a run that passed this place before the code had the patch, and otherwise true.

@@ -57,6 +57,8 @@ def outer_keys(key: str) -> Iterator[str]:
 
 def recorded_positions(order: Frame, events: list[Frame]) -> list[Position]:
     """From the `order` of a `run` frame, and the events of the notes behind it."""
+    if not order["ended"] and not events:
+        return []
     ended, optional = set(order["ended"]), set(order["optional"])
     following = defaultdict(list)
     for event in events:

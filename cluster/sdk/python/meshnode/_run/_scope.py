@@ -147,7 +147,13 @@ class Scope:
 
     def active_timers(self) -> list[Timer]:
         """The timeouts around it, the innermost first."""
-        return [timer for each in self.chain() for timer in reversed(each.timers) if timer.is_active]
+        timers: list[Timer] = []
+        scope: Scope | None = self
+        while scope is not None:
+            if scope.timers:
+                timers += (timer for timer in reversed(scope.timers) if timer.is_active)
+            scope = scope._outer
+        return timers
 
     def key(self, name: str) -> str:
         name, self.taken = escaped(name), self.taken + 1
@@ -287,6 +293,8 @@ def escaped(name: str) -> str:
 
 
 def _shortened(text: str, limit: int) -> str:
+    if len(text) <= limit and text.isascii():
+        return text
     data = text.encode(errors="backslashreplace")
     if len(data) <= limit:
         return data.decode()

@@ -9,10 +9,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import itertools
 import re
 import zlib
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar
 from typing import Any, NamedTuple
@@ -24,6 +25,7 @@ from ._scope import Scope
 
 THREAD_SCOPE = re.compile(r"(?<![^/])thread\.([^/@#]+)@(\d+)\.([0-9a-f]{8})([0-9a-f]{8})([0-9a-f]{8})/")
 _NAME_MAX = 40
+_STRANGER = "other"
 _POLL_SECONDS = 0.02
 # How long a replay must stand still before a call takes a scope, for each rank by which that fits worse.
 _POLLS_PER_RANK = 5
@@ -86,21 +88,25 @@ class ThreadKeys:
         self.loop, self._order, self._package = asyncio.get_running_loop(), order, package
         self.busy: set[Job] = set()
         """The jobs that are between two calls."""
-        self.stranger = Job(self, "other", "0" * 8)
-        """Stands for all threads that the run has not started."""
         self._counts: dict[object, Iterator[int]] = {}
-        self._submitted = {self.stranger.name}
+        self._submitted = {_STRANGER}
         self._free: defaultdict[tuple[str, str], dict[Claim, None]] = defaultdict(dict)
         self._used: set[str] = set()
         for key in recorded:
             for found in THREAD_SCOPE.finditer(key) if "@" in key else ():
                 self._free[key[: found.start()], found[3]][Claim(*found.groups())] = None
                 self._used.add(key[: found.end()])
-        self._totals = Counter({place: len(claims) for place, claims in self._free.items()})
+        self._totals = defaultdict(int, {place: len(claims) for place, claims in self._free.items()})
         self._given: dict[str, tuple[Scope, list[Claim]]] = {}
         self._taken = 0
         self._proven: set[int] = set()
         """The ranks that this replay has had to accept."""
+
+    @functools.cached_property
+    def stranger(self) -> Job:
+        """Stands for all threads that the run has not started. Several of them may ask for it at once."""
+        job: Job = vars(self).setdefault("stranger", Job(self, _STRANGER, "0" * 8))
+        return job
 
     def note_end(self, _: object) -> None:
         with contextlib.suppress(RuntimeError):  # The loop is closed.

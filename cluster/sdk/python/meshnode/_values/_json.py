@@ -140,7 +140,7 @@ def digest(
     hashed = hashlib.blake2b(digest_size=12)
     for name, value in (*enumerate(arguments), *sorted(keywords.items())):
         try:
-            text = _canonical(value)
+            text = repr(value) if type(value) is int else _canonical(value)
         except (TypeError, ValueError, RecursionError):
             text = "?"
             if others is not None:

@@ -53,8 +53,9 @@ class Usage:
 
     def fields(self) -> dict[str, Any]:
         """The `usage` of a frame, if there is any."""
-        fields = {name: value for name, value in vars(self).items() if value is not None}
-        return {"usage": fields} if self.tokens_in or self.tokens_out or self.cost else {}
+        if not (self.tokens_in or self.tokens_out or self.cost):
+            return {}
+        return {"usage": {name: value for name, value in vars(self).items() if value is not None}}
 
 
 @dataclass(frozen=True)

@@ -46,9 +46,8 @@ class Runner(Execution):
         on_error: Callable[[Handler, MeshError], None],
     ) -> None:
         super().__init__(connection, frame, handler, files)
-        self.timeouts = (Timeouts if self.is_ordered else UnorderedTimeouts)(self)
         self._notes: list[list[Frame]] = []
-        self._has_notes = asyncio.Event()
+        self._has_notes: asyncio.Event | None = None
         self._watchdog: Watchdog | None = None
         self.undo = None if frame.get("undo") is None else Undo(self, frame["undo"])
         self._has_finished = False
@@ -63,8 +62,13 @@ class Runner(Execution):
         current_scope.reset(token)
         self._task.add_done_callback(self._ended)
 
+    @functools.cached_property
+    def timeouts(self) -> Timeouts:  # type: ignore[override]
+        """A thread that uses its context after `_release` gets new ones."""
+        return (Timeouts if self.is_ordered else UnorderedTimeouts)(self)
+
     def stop(self) -> None:
-        if not self.is_stopped:
+        if not self.is_stopped and self._task is not None:
             self._task.cancel()
             self._abandon_steps()
 
@@ -82,7 +86,8 @@ class Runner(Execution):
     def _begin_order(self) -> None:
         if (recorded := self.frame.get("order")) is not None and len(self._notes) == recorded["notes"]:
             self.order = Order(self, recorded, [event for events in self._notes for event in events])
-            self._has_notes.set()
+            if self._has_notes is not None:
+                self._has_notes.set()
             if not self.order.is_live:
                 self.watch_replay()
 
@@ -94,7 +99,8 @@ class Runner(Execution):
     async def _run(self) -> None:
         output, failure = None, None
         current_scope.set(None)
-        if "order" in self.frame:
+        if self.order is None and "order" in self.frame:
+            self._has_notes = asyncio.Event()
             await self._has_notes.wait()
         if self.is_ordered and self.undo is None and not self.connection.is_check:
             ParkingGuard(self)
@@ -205,3 +211,12 @@ class Runner(Execution):
             self.connection.send({"type": "stopped", "id": self.id})
         self.files.is_closed = True
         self._on_end(self.id)
+        if self.is_stopped and all(task.done() for task in self.timeouts.tasks):
+            self._release()
+
+    def _release(self) -> None:
+        """Breaks the reference cycles. Under load, collecting them would take a quarter of a short run's time."""
+        self._has_news = not self.is_replaying
+        self._task = self.order = self._watchdog = None
+        self.on_stop.clear()
+        del self.timeouts
