@@ -12,13 +12,14 @@ struct NewCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "new", abstract: "Write a working project, agent, flow or tool to start from.",
         discussion: """
-            A project is a Python agent, its test and a .env, in the directory NAME. Without a name it is written to \
-            the current directory.
+            A project is an agent in Python or TypeScript, its test and a .env, in the directory NAME. Without a name it \
+            is written to the current directory.
             """)
 
     @Argument(help: "What to start.") var kind: Kind
     @Argument(help: ArgumentHelp("Its name, and that of the file or directory.", valueName: "name"))
     var given: String?
+    @Flag(help: "Write the project in TypeScript.") var typescript = false
 
     /// Whether a project goes into the current directory.
     private var isHere: Bool { self.kind == .project && (self.given ?? ".") == "." }
@@ -26,6 +27,9 @@ struct NewCommand: ParsableCommand {
 
     func validate() throws {
         guard self.given != nil || self.isHere else { throw ValidationError("Missing expected argument '<name>'") }
+        guard self.kind == .project || !self.typescript else {
+            throw ValidationError("--typescript is only for a project: meshnode new project --typescript")
+        }
     }
 
     func run() throws {
@@ -43,23 +47,30 @@ struct NewCommand: ParsableCommand {
         }
     }
 
-    /// A `.env` or `.gitignore` that is already there stays as it is.
+    /// Settings that are already there stay as they are.
     private func writeProject() throws {
         let prefix = self.isHere ? "" : self.name + "/"
         if !self.isHere { _ = unsafe mkdir(self.name, 0o777) }
-        let own = [ProjectTemplate.environmentFile, ProjectTemplate.ignoreFile]
-        let kept = own.filter { FileManager.default.fileExists(atPath: prefix + $0) }
         let files =
-            ProjectTemplate(name: self.name).files + [(ProjectTemplate.ignoreFile, ".env\n.venv/\n__pycache__/")]
+            self.typescript
+            ? TypeScriptTemplate(name: self.name).files
+            : ProjectTemplate(name: self.name).files + [(ProjectTemplate.ignoreFile, ".env\n.venv/\n__pycache__/")]
+        let own = [
+            ProjectTemplate.environmentFile, ProjectTemplate.ignoreFile, TypeScriptTemplate.packageFile,
+            TypeScriptTemplate.compilerFile,
+        ]
+        let kept = files.map(\.name).filter { own.contains($0) && FileManager.default.fileExists(atPath: prefix + $0) }
+        let install = self.typescript ? "\(TypeScriptTemplate.install)\n  " : ""
         try self.write(
             files.filter { !kept.contains($0.name) }.map { (prefix + $0.name, $0.text) },
             next: """
                 put your OPENAI_API_KEY into \(prefix).env, and run
-                  \(self.isHere ? "" : "cd \(self.name) && ")meshnode dev
+                  \(self.isHere ? "" : "cd \(self.name) && ")\(install)meshnode dev
                   meshnode run \(self.name) "Where is order 7?"    # in a second terminal
-                  pytest
+                  \(self.typescript ? "node --test" : "pytest")
                 """)
         if !kept.isEmpty { printLine("kept \(kept.joined(separator: " and ")); check that git ignores .env") }
+        if kept.contains(TypeScriptTemplate.packageFile) { printLine(#"package.json needs "type": "module""#) }
     }
 
     /// Writes nothing if one of the files exists.

@@ -7,7 +7,7 @@ struct ProjectTemplate {
     let name: String
 
     var files: [(name: String, text: String)] {
-        [("agent.py", self.agent), ("test_agent.py", self.test), (Self.environmentFile, self.environment)]
+        [("agent.py", self.agent), ("test_agent.py", self.test), (Self.environmentFile, Self.environment)]
     }
 
     private var agent: String {
@@ -58,7 +58,7 @@ struct ProjectTemplate {
         """
     }
 
-    private var environment: String {
+    static var environment: String {
         """
         # `meshnode dev` gives these variables to its nodes and workers, and restarts them when you save this file.
         OPENAI_API_KEY=

@@ -12,9 +12,9 @@ struct DevCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dev", abstract: "Run a local mesh, and apply a directory's definitions as you save them.",
         discussion: """
-            Programs named by the definitions run in the directory. Its Python files and packages that declare agents or \
-            actors run as workers, and restart when you save. Nodes and workers get the variables of its .env. Commands in \
-            other terminals find the mesh without flags. Each directory has its own mesh, whose data is kept between \
+            Programs named by the definitions run in the directory. Its Python and TypeScript files that declare agents \
+            or actors run as workers, and restart when you save. Nodes and workers get the variables of its .env. Commands \
+            in other terminals find the mesh without flags. Each directory has its own mesh, whose data is kept between \
             starts. Ctrl-C stops it.
             """)
 

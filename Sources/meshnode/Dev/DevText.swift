@@ -14,7 +14,7 @@ enum DevText {
             let label = Style.bad.applied(to: "not applied:", color: Terminal.hasColor)
             return ["\(label) \(printable(error.message))"] + (error.hint.isEmpty ? [] : ["  " + printable(error.hint)])
         case .success(let definitions) where definitions.isEmpty:
-            return ["No definitions in \(printable(directory)) yet; save a .yaml or .py file there"]
+            return ["No definitions in \(printable(directory)) yet; save a .yaml, .py or .ts file there"]
         case .success(let definitions):
             let shown = definitions.filter { listsUnchanged || $0.change != "unchanged" }
             return shown.isEmpty

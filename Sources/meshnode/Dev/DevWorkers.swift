@@ -5,7 +5,7 @@ internal import Subprocess
 internal import Synchronization
 internal import SystemPackage
 
-/// Runs the workers of a Python project, and restarts them all when any of its Python files or its `.env` is saved.
+/// Runs the workers of a project, and restarts them all when any of its source files or its `.env` is saved.
 final class DevWorkers: Sendable {
     enum State: Equatable {
         case starting
@@ -32,15 +32,17 @@ final class DevWorkers: Sendable {
     /// By the name of the worker; nil while the project is being read.
     var states: [String: State]? { self.current.withLock { $0 } }
 
-    var isEmpty: Bool { PythonProject(directory: self.project).plan.workers.isEmpty }
+    var isEmpty: Bool { DevProject(directory: self.project).plan.workers.isEmpty }
 
     /// Until the task is cancelled.
     func run() async {
         var named: [String] = []
-        while !Task.isCancelled, let pipe = try? FileDescriptor.pipe() {
-            _ = fcntl(pipe.writeEnd.rawValue, F_SETFD, FD_CLOEXEC)
-            let (project, variables) = (PythonProject(directory: self.project), self.environment.variables)
+        while !Task.isCancelled {
+            let (project, variables) = (DevProject(directory: self.project), self.environment.variables)
             let (workers, skipped) = project.plan
+            // One for each worker, because Node makes its input non-blocking.
+            guard let pipes = try? workers.map({ _ in try FileDescriptor.pipe() }) else { return }
+            for pipe in pipes { _ = fcntl(pipe.writeEnd.rawValue, F_SETFD, FD_CLOEXEC) }
             for file in skipped.filter({ !named.contains($0) }).prefix(10) {
                 printLine(printable("not running \(file): its directory is not a package; add an __init__.py"))
             }
@@ -48,29 +50,32 @@ final class DevWorkers: Sendable {
             self.current.withLock { $0 = Dictionary(workers.map { ($0.name, State.starting) }) { $1 } }
             await withDiscardingTaskGroup { group in
                 // Not cancelled with this task: a worker drains when the pipe closes.
-                let tasks = workers.map { worker in
+                let tasks = zip(workers, pipes).map { worker, pipe in
                     Task { await self.supervise(worker, in: project, input: pipe.readEnd) }
                 }
-                while PythonProject(directory: self.project) == project, self.environment.variables == variables,
-                    (try? await Task.sleep(for: Self.interval)) != nil
-                {}
+                var seen = project
+                while (try? await Task.sleep(for: Self.interval)) != nil, self.environment.variables == variables {
+                    let now = DevProject(directory: self.project)
+                    if now.needsRestart(since: seen, running: workers) { break }
+                    seen = now
+                }
                 self.current.withLock { $0 = nil }
-                try? pipe.writeEnd.close()
+                for pipe in pipes { try? pipe.writeEnd.close() }
                 for task in tasks { group.addTask { await task.value } }
             }
-            try? pipe.readEnd.close()
+            for pipe in pipes { try? pipe.readEnd.close() }
         }
     }
 
     /// A worker that exits with an error has said why, and waits for the next save. One that was killed starts again.
-    private func supervise(_ worker: PythonProject.Worker, in project: PythonProject, input: FileDescriptor) async {
-        let python = PythonWorker.interpreter(in: self.project, adding: self.environment.variables)
+    private func supervise(_ worker: DevProject.Worker, in project: DevProject, input: FileDescriptor) async {
+        let program = worker.language.interpreter(in: self.project, adding: self.environment.variables)
         let note = { (state: State) in self.current.withLock { $0?[worker.name] = state } }
         defer { note(.failed) }
         while !Self.isClosed(input) {
             printLine(printable("running \(worker.name)"))
             let status = try? await Subprocess.run(
-                self.configuration(python, worker.targets, sourceRoot: project.sourceRoot),
+                self.configuration(program, worker, sourceRoot: project.sourceRoot),
                 input: .fileDescriptor(input, closeAfterSpawningProcess: false),
                 output: .fileDescriptor(.standardOutput, closeAfterSpawningProcess: false),
                 error: .fileDescriptor(.standardError, closeAfterSpawningProcess: false)
@@ -78,8 +83,7 @@ final class DevWorkers: Sendable {
             guard !Self.isClosed(input) else { return }
             switch status {
             case nil:
-                return printLine(
-                    printable("cannot run \(python); install Python 3.10 or later, or set MESHNODE_PYTHON"))
+                return printLine(printable("cannot run \(program); \(worker.language.installHint)"))
             case .exited(let code):
                 return printLine(printable("\(worker.name) exited with \(code); save it to run it again"))
             case .signaled(let signal): printLine(printable("\(worker.name) was killed by signal \(signal)"))
@@ -88,7 +92,9 @@ final class DevWorkers: Sendable {
         }
     }
 
-    private func configuration(_ python: String, _ targets: [String], sourceRoot: String?) -> Subprocess.Configuration {
+    private func configuration(_ program: String, _ worker: DevProject.Worker, sourceRoot: String?)
+        -> Subprocess.Configuration
+    {
         var options = PlatformOptions()
         // Ctrl-C is for this process only.
         options.createSession = true
@@ -102,8 +108,8 @@ final class DevWorkers: Sendable {
             own["PYTHONPATH"] = [given, sourceRoot].compactMap { $0 }.joined(separator: ":")
         }
         return Subprocess.Configuration(
-            executable: python.contains("/") ? .path(FilePath(python)) : .name(python),
-            arguments: Arguments(PythonWorker.arguments(targets, stopsWithInput: true)),
+            executable: program.contains("/") ? .path(FilePath(program)) : .name(program),
+            arguments: Arguments(worker.language.arguments(worker.targets, stopsWithInput: true)),
             environment: self.environment.environment(with: own), workingDirectory: FilePath(self.project),
             platformOptions: options)
     }

@@ -1,13 +1,15 @@
 internal import FoundationEssentials
 
-/// The Python files below a directory, and the workers that serve their agents. Nothing is imported to find them.
-struct PythonProject: Equatable {
+/// The Python and TypeScript files below a directory, and the workers that serve their agents. Nothing is imported to find them.
+struct DevProject: Equatable {
     /// One process.
     struct Worker: Hashable {
         /// For people: its files, relative to the project.
         var name: String
         /// For `meshnode worker`.
         var targets: [String]
+
+        var language: WorkerLanguage { WorkerLanguage(arguments: self.targets) }
     }
 
     private struct Version: Equatable {
@@ -18,10 +20,13 @@ struct PythonProject: Equatable {
     private static let entriesMax = 5_000
     private static let generated: Set = ["node_modules", "__pycache__", "site-packages"]
     private static let notServed: Set<Substring> = ["test", "tests", "build", "dist"]
+    private static let notServedScripts = Self.notServed.union(["spec", "__tests__"])
 
     let directory: String
-    /// By relative path.
+    /// The Python files, by relative path.
     private var files: [String: Version] = [:]
+    /// The TypeScript and JavaScript files.
+    private var scripts: [String: Version] = [:]
 
     init(directory: String) {
         self.directory = directory
@@ -30,19 +35,46 @@ struct PythonProject: Equatable {
             let names = (try? FileManager.default.contentsOfDirectory(atPath: directory + "/" + prefix)) ?? []
             guard prefix.isEmpty || !names.contains("pyvenv.cfg") else { continue }
             count += names.count
-            for name in names.sorted() where !name.hasPrefix(".") && (name.hasSuffix(".py") || !name.contains(".")) {
+            for name in names.sorted() where !name.hasPrefix(".") {
+                let isScript = WorkerLanguage.isScript(name)
+                guard isScript || name.hasSuffix(".py") || !name.contains(".") else { continue }
                 let path = prefix + name
                 guard let attributes = try? FileManager.default.attributesOfItem(atPath: directory + "/" + path) else {
                     continue
                 }
-                if name.hasSuffix(".py") {
-                    self.files[path] = Version(
-                        modified: attributes[.modificationDate] as? Date, size: attributes[.size] as? UInt64)
+                let version = Version(
+                    modified: attributes[.modificationDate] as? Date, size: attributes[.size] as? UInt64)
+                if isScript {
+                    self.scripts[path] = version
+                } else if name.hasSuffix(".py") {
+                    self.files[path] = version
                 } else if attributes[.type] as? FileAttributeType == .typeDirectory, !Self.generated.contains(name) {
                     pending.append(path + "/")
                 }
             }
         }
+    }
+
+    /// Whether the workers of `earlier` are out of date. The scripts of a Python project's web pages do not count.
+    func needsRestart(since earlier: Self, running workers: [Worker]) -> Bool {
+        self.files != earlier.files
+            || self.scripts != earlier.scripts
+                && (workers.contains { $0.language == .typescript } || self.scriptWorker != nil)
+    }
+
+    /// One process serves all scripts that import the SDK's worker and declare an agent.
+    private var scriptWorker: Worker? {
+        let paths = self.scripts.keys.sorted().filter { path in
+            let isCompiled = path.hasSuffix("js") && self.scripts[path.dropLast(2) + "ts"] != nil
+            let words = path.split { $0 == "/" || $0 == "." }
+            guard !isCompiled, !words.contains(where: Self.notServedScripts.contains),
+                let data = FileManager.default.contents(atPath: self.directory + "/" + path)
+            else { return false }
+            let text = String(decoding: data, as: UTF8.self)
+            return text.contains("meshnode/worker")
+                && text.split(whereSeparator: \.isNewline).contains(where: declaresAgent)
+        }
+        return paths.isEmpty ? nil : Worker(name: paths.joined(separator: ", "), targets: paths.map { "./" + $0 })
     }
 
     /// The directory `src`, if it holds packages instead of being one.
@@ -98,8 +130,15 @@ struct PythonProject: Equatable {
             let name = (shared + modules.map(\.path)).joined(separator: ", ")
             workers.append(Worker(name: name, targets: shared + modules.map(\.target)))
         }
-        return (workers, skipped)
+        return (workers + [self.scriptWorker].compactMap { $0 }, skipped)
     }
+}
+
+/// Whether a line of a script is like `export const support = agent(`.
+private func declaresAgent(_ line: Substring) -> Bool {
+    let words = line.split { $0.isWhitespace || $0 == "=" || $0 == "[" }
+    guard let first = words.first, !first.hasPrefix("//"), !first.hasPrefix("/*"), first != "*" else { return false }
+    return words.contains { $0.hasPrefix("agent(") || $0.hasPrefix("agent<") }
 }
 
 /// What the lines of a Python file suggest.
