@@ -110,9 +110,10 @@ function projectKey(project: string): string {
   return `${name}-${(sipHash(new TextEncoder().encode(project)) >> 32n).toString(16).padStart(8, "0")}`;
 }
 
-/** SipHash-2-4 with a key of zero, which names the directories of `meshnode dev`. */
-function sipHash(bytes: Uint8Array): bigint {
+/** SipHash-2-4. With a key of zero, it names the directories of `meshnode dev`. */
+export function sipHash(bytes: Uint8Array, low = 0n, high = 0n): bigint {
   let [a, b, c, d] = [0x736f6d6570736575n, 0x646f72616e646f6dn, 0x6c7967656e657261n, 0x7465646279746573n];
+  [a, b, c, d] = [a ^ low, b ^ high, c ^ low, d ^ high];
   const rotate = (word: bigint, bits: bigint) => BigInt.asUintN(64, (word << bits) | (word >> (64n - bits)));
   const mix = (left: bigint, right: bigint, bits: bigint): [bigint, bigint] => {
     const sum = BigInt.asUintN(64, left + right);

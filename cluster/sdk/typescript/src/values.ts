@@ -37,7 +37,8 @@ export function refusal(part: unknown, path: readonly (string | number)[], what:
 function problemOf(value: unknown): [problem: string, fix: string] {
   if (value === undefined) return ["undefined", "use null"];
   if (typeof value === "bigint") return ["a BigInt", "send it as a string"];
-  if (typeof value === "string") return ["half of a surrogate pair", "cut text between characters, or use toWellFormed()"];
+  if (typeof value === "string")
+    return ["half of a surrogate pair", "cut text between characters, or use toWellFormed()"];
   if (typeof value === "number") {
     return Number.isFinite(value) ? ["an integer beyond 2^53", "send it as a string"] : [String(value), "use null"];
   }

@@ -64,11 +64,9 @@ export interface Definition extends AgentOptions {
 }
 
 type Or<S, Typed, Otherwise> = S extends Schema ? Typed : Otherwise;
-// biome-ignore lint/suspicious/noConfusingVoidType: a function without a result has this type
 type Sent<T> = T extends void ? null : T;
-type Result<O, C> = Or<O, Accepted<O>, unknown> extends infer T
-  ? Or<C, AsyncIterable<Accepted<C>>, T | Promise<T>>
-  : never;
+type Result<O, C> =
+  Or<O, Accepted<O>, unknown> extends infer T ? Or<C, AsyncIterable<Accepted<C>>, T | Promise<T>> : never;
 type ChunkOf<C> = Or<C, Parsed<C>, string>;
 type OutputOf<R, O, C> =
   R extends AsyncIterable<unknown>
@@ -122,7 +120,8 @@ export function agent<
     throw new TypeError(`${what} takes \`chunk\` if its \`run\` is a generator, and otherwise \`output\``);
   }
   if (options.timezone && !options.schedule) throw new TypeError(`${what} has a timezone without a schedule`);
-  if (options.concurrencyKey && !options.maxConcurrency) throw new TypeError(`${what} needs maxConcurrency for its key`);
+  if (options.concurrencyKey && !options.maxConcurrency)
+    throw new TypeError(`${what} needs maxConcurrency for its key`);
   const snakeCase = (name: string) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
   const chunkSchema = chunk ? jsonSchemaOf(chunk, "output", `the chunk of ${what}`) : { type: "string" };
   const contract = {

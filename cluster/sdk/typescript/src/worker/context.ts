@@ -1,4 +1,435 @@
-/** What an agent's function takes its steps with. */
-export interface Context {
+// What an agent's function takes its steps with.
+
+import { Buffer } from "node:buffer";
+import { fromWire, MeshError } from "../errors.ts";
+import { checkJson, encode, exact } from "../values.ts";
+import type { Agent } from "./agent.ts";
+import { Chat, type ChatOptions, type Message } from "./chat.ts";
+import { type CallOptions, childFields, type TraverseOptions, traverse } from "./children.ts";
+import type { Execution } from "./execution.ts";
+import { clipped, digest, escaped, type Fields, type Frame } from "./frames.ts";
+import { canonical } from "./json-schema.ts";
+import { checkOptions, count, duration, text } from "./options.ts";
+import { pack } from "./records.ts";
+import { jsonSchemaOf, type Parsed, parse, type Schema } from "./schema.ts";
+import { place, type Scope } from "./scope.ts";
+import { pausesOf, type Step, type StepOptions, stepFields, takeStep } from "./steps.ts";
+
+/** A file that the caller sent with the input. */
+export interface RunFile {
+  readonly name: string;
+  readonly mediaType: string;
+  readonly size: number;
+  /** The whole content. It is not recorded, and each execution may read it again. */
+  bytes(): Promise<Uint8Array>;
+}
+
+export interface WaitOptions<S extends Schema | undefined = undefined> {
+  /** What the answer or the signal must match. */
+  schema?: S;
+  timeoutMs?: number;
+  signal?: AbortSignal;
+}
+
+export interface AskOptions<S extends Schema | undefined = undefined> extends WaitOptions<S> {
+  /** The callers who may answer, by name or by a pattern such as `ops-*`. */
+  approvers?: readonly string[];
+  /** The caller that started the run may not answer. */
+  excludeOwner?: boolean;
+}
+
+/** A person's answer, with who gave it and why. */
+export interface Answer<T> {
+  value: T;
+  by: string | undefined;
+  comment: string | undefined;
+  /** The API key or JWT subject that answered. `by` is only what that caller has said. */
+  credential: string | undefined;
+}
+
+type Typed<S, Otherwise> = S extends Schema ? Parsed<S> : Otherwise;
+
+/**
+ * The second argument of an agent's `run`. Its promises may be combined in any way, with `Promise.all`, `race`, `any`
+ * or a pool, and a replay sees them settle in the same order. A promise that loses a race goes on until the function
+ * returns, unless its `signal` aborts.
+ */
+export class Context {
   readonly agent: string;
+  /** The number of this execution, from 1. */
+  readonly attempt: number;
+  readonly session: string | undefined;
+  /** The API key or JWT subject that started the run. */
+  readonly owner: string | undefined;
+  /** The end user for whom the caller started the run. */
+  readonly user: string | undefined;
+  readonly labels: Readonly<Record<string, string>>;
+  /** The variables that the caller sent beside the input. */
+  readonly context: Readonly<Record<string, unknown>>;
+  /** The run is not recorded, and ends with its worker. */
+  readonly ephemeral: boolean;
+  readonly files: readonly RunFile[];
+  readonly #execution: Execution;
+  readonly #patches = new Map<string, Promise<Frame>>();
+  #lookups = 0;
+  #hasReadId = false;
+
+  /** @internal */
+  constructor(execution: Execution) {
+    const { frame } = execution;
+    this.#execution = execution;
+    this.agent = frame.agent;
+    this.attempt = frame.attempt;
+    this.session = frame.session ?? undefined;
+    this.owner = frame.owner ?? undefined;
+    this.user = frame.user;
+    this.labels = frame.labels ?? {};
+    this.context = exact(frame.context ?? {}, "the run's context", "invalid_input");
+    this.ephemeral = frame.ephemeral ?? false;
+    this.files = (frame.files ?? []).map(({ name, media_type: mediaType, size }, index) => {
+      const bytes = async () => new Uint8Array(Buffer.from(await this.#lookUp<string>("file", { index }), "base64"));
+      return { name, mediaType, size, bytes };
+    });
+  }
+
+  /** The id of this run. A retry has its own. */
+  get runId(): string {
+    return this.#ids().run;
+  }
+
+  /** The id of the run that called this one. */
+  get parent(): string | undefined {
+    return this.#ids().parent ?? undefined;
+  }
+
+  /**
+   * Aborts when this execution ends. A run that is canceled, parks or moves to another worker just stops at its current
+   * `await`, and runs no `finally`. So release what the function holds when this signal aborts.
+   */
+  get signal(): AbortSignal {
+    return this.#execution.signal;
+  }
+
+  /** Whether an earlier execution has passed this place. Use it for logs and metrics, never to choose steps. */
+  get isReplaying(): boolean {
+    const { frame, journal, root } = this.#execution;
+    if (this.#scope() !== root) return false;
+    if (root.latest === "") return journal.ended.size + journal.open.size > 0;
+    return (journal.ended.get(root.latest) ?? Infinity) < (frame.order?.seen ?? 0);
+  }
+
+  /**
+   * Calls `body`, and records its result or its error. A replay gets the record and does not call `body`, so return what
+   * the function needs: an assignment to an outer variable is not replayed.
+   *
+   * The result may hold plain data, `undefined`, `Date`, `BigInt`, `Map`, `Set`, `URL`, bytes and errors.
+   *
+   * @example
+   * const receipt = await ctx.step("pay", ({ idempotencyKey }) => pay(order, idempotencyKey), {
+   *   retry: 5,
+   *   timeoutMs: 30_000,
+   *   undo: (receipt) => refund(receipt.id),
+   * });
+   */
+  step<T>(name: string, body: (step: Step) => T | PromiseLike<T>, options: StepOptions<NoInfer<T>> = {}): Promise<T> {
+    const what = `the step '${text(name, "a step's name")}'`;
+    checkOptions(options, "retry timeoutMs once undo input signal", what);
+    const { once, undo, retry, input, signal } = options;
+    if (typeof body !== "function" || (undo && typeof undo !== "function")) {
+      throw new TypeError(`${what} takes a function, as in ctx.step("fetch", () => fetchPage(url))`);
+    }
+    if (once && retry !== undefined) throw new TypeError(`${what} cannot have both \`once\` and \`retry\``);
+    if (undo && (this.#scope().step || this.ephemeral)) {
+      throw new TypeError(
+        `${what} cannot have \`undo\` in another step or an ephemeral run, where no replay reaches it`,
+      );
+    }
+    duration(options.timeoutMs, "timeoutMs");
+    const fields: Fields = { ...stepFields("step", name), once: !!once || undefined, undo: !!undo || undefined };
+    const shown = input === undefined ? undefined : { input: pack(input, `the input of ${what}`), always: false };
+    if (shown) fields.digest = digest(canonical(shown.input));
+    // A result that cannot be recorded comes from a function that has had its effect.
+    const plan = { fields, body, options, shown, pauses: pausesOf(retry, ["invalid_output", "too_large"]) };
+    return this.#take(what, signal, (scope) => takeStep(scope, scope.key(name), plan) as Promise<T>);
+  }
+
+  /**
+   * Runs an agent as a child, and returns its output.
+   *
+   * @example
+   * const [text, rank] = await Promise.all([ctx.call(summarize, page), ctx.call<number>("rank", page)]);
+   */
+  call<Input, Output>(agent: Agent<Input, Output>, input: NoInfer<Input>, options?: CallOptions): Promise<Output>;
+  call<Output>(agent: Agent<undefined, Output>): Promise<Output>;
+  call<Output = unknown>(agent: string, input?: unknown, options?: CallOptions): Promise<Output>;
+  call(agent: Agent | string, input?: unknown, options: CallOptions = {}): Promise<unknown> {
+    checkOptions(options, "session context timeoutMs budget signal", "ctx.call");
+    const fields = childFields(agent, input, options);
+    return this.#take(`the call of '${fields.agent}'`, options.signal, async (scope) => {
+      const answer = await this.#execution.wait(scope, "call", scope.key(fields.agent), fields, options.signal);
+      return exact(answer.value ?? null, `the output of '${fields.agent}'`);
+    });
+  }
+
+  /**
+   * Calls one agent with each input, and returns the outputs in order. The first failure cancels the other children,
+   * and has its input's index in `details.item`. With `settle`, all go on, as in `Promise.allSettled`.
+   *
+   * @example
+   * const labels = await ctx.traverse(documents, classify, { concurrency: 20, retry: 3 });
+   */
+  traverse<Input, Output = unknown, const Settle extends boolean = false>(
+    inputs: Iterable<NoInfer<Input>>,
+    agent: Agent<Input, Output> | string,
+    options: TraverseOptions<Settle> = {},
+  ): Promise<(Settle extends true ? PromiseSettledResult<Output> : Output)[]> {
+    const run = traverse(inputs, agent, options);
+    return this.#take("ctx.traverse", options.signal, (scope) => run(scope, scope.key("traverse")) as Promise<never>);
+  }
+
+  /**
+   * Asks a model of the mesh, and executes the tools that it calls. Each call of the model or of a tool is a step.
+   *
+   * @example
+   * const text = await ctx.chat("small", question, { system: "Answer briefly.", tools: [lookUp] });
+   * const mood = await ctx.chat("small", review, { output: { enum: ["happy", "angry"] } });
+   */
+  chat<const S extends Schema | undefined = undefined>(
+    model: string,
+    prompt: string | readonly Message[],
+    options: ChatOptions<S> = {},
+  ): Promise<Typed<S, string>> {
+    const chat = new Chat(this, this.#scope(), model, prompt, options);
+    return this.#take("ctx.chat", options.signal, (scope) => chat.run(scope.key("chat")) as Promise<never>);
+  }
+
+  /** The passages of a RAG pipeline that fit the query best. */
+  search(pipeline: string, query: string, options: { topK?: number } = {}): Promise<Record<string, unknown>[]> {
+    checkOptions(options, "topK", "ctx.search");
+    this.#execution.require("search", "ctx.search");
+    const fields = { pipeline: text(pipeline, "the pipeline"), query: text(query, "the query") };
+    const all = { ...fields, top_k: count(options.topK, "topK") };
+    return this.#take("ctx.search", undefined, async (scope) => {
+      return (await this.#execution.wait(scope, "search", scope.key("search"), all)).value as never;
+    });
+  }
+
+  /** Waits without holding a worker, for up to a year: `await ctx.sleep(60_000)`. */
+  sleep(ms: number, options: { signal?: AbortSignal } = {}): Promise<void> {
+    checkOptions(options, "signal", "ctx.sleep");
+    const fields = { ms: duration(ms ?? Number.NaN, "a sleep", 0) };
+    const { signal } = options;
+    const sleep = async (scope: Scope) =>
+      void (await this.#execution.wait(scope, "sleep", scope.key("sleep"), fields, signal));
+    return this.#take("ctx.sleep", signal, sleep, true);
+  }
+
+  /**
+   * Like `AbortSignal.timeout`, but its clock is durable, and a replay aborts at the same place.
+   *
+   * @example
+   * const signal = ctx.timeout(60_000);
+   * const offers = await Promise.allSettled(shops.map((shop) => ctx.call(quote, shop, { signal })));
+   */
+  timeout(ms: number): AbortSignal {
+    const controller = new AbortController();
+    const abort = (reason: unknown) => controller.abort(reason);
+    this.sleep(ms).then(() => abort(new DOMException(`${ms} ms have passed`, "TimeoutError")), abort);
+    return controller.signal;
+  }
+
+  /**
+   * Waits for a person's answer, which is text unless there is a `schema`. Fails with `question_expired` at the timeout.
+   *
+   * @example
+   * const { value: isApproved, by } = await ctx.ask("Refund $40?", { schema: { type: "boolean" } });
+   */
+  ask<const S extends Schema | undefined = undefined>(
+    prompt: string,
+    options: AskOptions<S> = {},
+  ): Promise<Answer<Typed<S, string>>> {
+    checkOptions(options, "schema timeoutMs signal approvers excludeOwner", "ctx.ask");
+    const { schema = { type: "string" }, approvers, excludeOwner, signal } = options;
+    if (approvers !== undefined && !(Array.isArray(approvers) && approvers.length > 0)) {
+      throw new TypeError('approvers are a list of names or patterns, such as ["ops-*"]');
+    }
+    if (approvers || excludeOwner) this.#execution.require("approvers", "questions that name who may answer");
+    const fields = {
+      prompt: text(prompt, "a prompt"),
+      schema: jsonSchemaOf(schema, "input", "the answer"),
+      timeout_ms: duration(options.timeoutMs, "timeoutMs"),
+      approvers: approvers?.map((name) => text(name, "an approver")),
+      exclude_owner: !!excludeOwner || undefined,
+    };
+    const ask = async (scope: Scope) => {
+      const answer = await this.#execution.wait(scope, "ask", scope.key("ask"), fields, signal);
+      const { input, by, comment, credential } = answer.value as Record<string, string | null>;
+      const value = await this.#accept(answer, input, schema, "the answer");
+      return { value, by: by ?? undefined, comment: comment ?? undefined, credential: credential ?? undefined };
+    };
+    return this.#take("ctx.ask", signal, ask, true);
+  }
+
+  /**
+   * The next signal of this name, also if it came earlier. Fails with `signal_timeout` at the timeout.
+   * One that loses a race still takes the next signal, so abort it, or use `timeoutMs`.
+   *
+   * @example
+   * const amount = await ctx.receive("paid", { schema: { type: "number" }, timeoutMs: 3_600_000 });
+   */
+  receive<const S extends Schema | undefined = undefined>(
+    name: string,
+    options: WaitOptions<S> = {},
+  ): Promise<Typed<S, unknown>> {
+    checkOptions(options, "schema timeoutMs signal", "ctx.receive");
+    const { schema, signal } = options;
+    const fields = { name: text(name, "a signal's name"), timeout_ms: duration(options.timeoutMs, "timeoutMs") };
+    if (schema) jsonSchemaOf(schema, "input", `the signal '${name}'`);
+    const receive = async (scope: Scope) => {
+      const answer = await this.#execution.wait(scope, "receive", scope.key(name, "receive:"), fields, signal);
+      return await this.#accept(answer, answer.value, schema, `the signal '${name}'`);
+    };
+    return this.#take("ctx.receive", signal, receive, true);
+  }
+
+  /**
+   * False in a run that passed this place before the code had the patch, and otherwise true.
+   *
+   * @example
+   * if (await ctx.patched("fraud-check")) await ctx.step("check", () => check(cart));
+   */
+  patched(name: string): Promise<boolean> {
+    const key = `patch:${escaped(text(name, "a patch's name"))}`;
+    const ask = () => {
+      const answer = this.#patches.get(key) ?? this.#execution.lookUp("patch", key);
+      this.#patches.set(key, answer);
+      return answer;
+    };
+    return this.#take("ctx.patched", undefined, async (scope) => valueIn<boolean>(await scope.lookUp(ask)), true);
+  }
+
+  /** The messages of the session's last exchanges. */
+  async history(exchanges = 50): Promise<Message[]> {
+    return (await this.#lookUp<Message[] | null>("history", { count: count(exchanges, "exchanges", 0) })) ?? [];
+  }
+
+  /** The time, recorded. */
+  now(): Promise<Date> {
+    return this.#recorded("now", () => new Date().toISOString()).then((time) => new Date(time));
+  }
+
+  /** A number from 0 up to 1, recorded. */
+  random(): Promise<number> {
+    return this.#recorded("random", Math.random);
+  }
+
+  /** A random UUID, recorded. */
+  uuid(): Promise<string> {
+    return this.#recorded("uuid", () => crypto.randomUUID());
+  }
+
+  /**
+   * Ends this run, and starts the agent again with an empty journal. The new run takes over the session, the labels, the
+   * parent and the signals that wait: `return await ctx.continueAsNew(state)`.
+   */
+  continueAsNew(input?: unknown): Promise<never> {
+    const execution = this.#execution;
+    if (this.#scope().step) throw new TypeError("a step cannot continue its run; call ctx.continueAsNew in the agent");
+    const what = "the input of the new run";
+    const copy = JSON.parse(encode(input, what));
+    return this.#take("ctx.continueAsNew", undefined, async () => {
+      await parse(execution.definition.input, copy, what, "invalid_input");
+      if (execution.undo) execution.undo.checkReached();
+      else execution.finish({ continue: { input: copy } });
+      return await new Promise<never>(() => {});
+    });
+  }
+
+  /** Streams a piece of output. Inside a step it is not streamed again by a replay. Await it to keep the reader's pace. */
+  chunk(data: unknown): Promise<void> {
+    const what = `a chunk of '${this.agent}'`;
+    if (this.#execution.definition.hasTextChunks && typeof data !== "string") {
+      throw new TypeError(`${what} is a string; use ctx.progress, or a generator with a schema as \`chunk\``);
+    }
+    return this.#emit("chunk", data, what).pace();
+  }
+
+  /** Sends a `progress` event to those who watch the run now. The run keeps the latest value. */
+  progress(data: unknown): void {
+    this.#emit("progress", data, "the progress");
+  }
+
+  /** Adds to the usage of the current step, which counts against the budget as soon as the step is recorded. */
+  reportUsage(usage: { tokensIn?: number; tokensOut?: number; cost?: number; model?: string }): void {
+    checkOptions(usage, "tokensIn tokensOut cost model", "ctx.reportUsage");
+    const { tokensIn = 0, tokensOut = 0, cost = 0, model } = usage;
+    if (!(Number.isFinite(cost) && cost >= 0)) throw new RangeError("a cost is a finite number that is not negative");
+    const owner = this.#scope().step ?? this.#execution;
+    owner.usage = {
+      tokens_in: (owner.usage?.tokens_in ?? 0) + count(tokensIn, "tokensIn", 0),
+      tokens_out: (owner.usage?.tokens_out ?? 0) + count(tokensOut, "tokensOut", 0),
+      cost: (owner.usage?.cost ?? 0) + cost,
+      model: model ? clipped(String(model), 128) : owner.usage?.model,
+    };
+  }
+
+  /** A callback may carry the place of another run, as in a queue that runs share. */
+  #scope(): Scope {
+    const scope = place.getStore()?.scope;
+    return scope?.execution === this.#execution ? scope : this.#execution.root;
+  }
+
+  #take<T>(
+    what: string,
+    signal: AbortSignal | undefined,
+    work: (scope: Scope) => Promise<T>,
+    isWait = false,
+  ): Promise<T> {
+    if (signal !== undefined && !(signal instanceof AbortSignal)) throw new TypeError(`${what} takes an AbortSignal`);
+    const scope = this.#scope();
+    scope.admit(what);
+    return (scope.step ?? this.#execution).unawaited.track(work(scope), isWait ? what : undefined, signal);
+  }
+
+  #recorded<T>(kind: string, body: () => T): Promise<T> {
+    const plan = { fields: { kind }, body, options: {} };
+    return this.#take(`ctx.${kind}`, undefined, (scope) => takeStep(scope, scope.key(kind), plan) as Promise<T>);
+  }
+
+  #lookUp<T>(type: string, fields: Fields): Promise<T> {
+    const ask = () => this.#execution.lookUp(type, `${type}:${this.#lookups++}`, fields);
+    return this.#take(`ctx.${type}`, undefined, async (scope) => valueIn<T>(await scope.lookUp(ask)));
+  }
+
+  async #accept(answer: Frame, value: unknown, schema: Schema | undefined, what: string): Promise<never> {
+    try {
+      return (await parse(schema, exact(value ?? null, what, "invalid_input"), what, "invalid_input")) as never;
+    } catch (error) {
+      // Other code has written the journal, and may have accepted the value.
+      if (!(answer.replayed && this.#execution.frame.changed && error instanceof MeshError)) throw error;
+      this.#execution.stall(answer.key, error.message);
+      return await new Promise<never>(() => {});
+    }
+  }
+
+  #emit(type: string, data: unknown, what: string): Scope {
+    checkJson(data, what, "invalid_output");
+    const scope = this.#scope();
+    if (scope.step && type === "chunk") scope.step.hasChunks = true;
+    if (!scope.isClosed) this.#execution.tell(type, scope.step?.key ?? "body", { data: data ?? null });
+    return scope;
+  }
+
+  /** From now on, a retry may give copied steps other inputs. */
+  #ids() {
+    const { frame, link, isOver } = this.#execution;
+    if (frame.earlier?.length && !this.#hasReadId && !isOver) link.send({ type: "read_id", id: frame.id });
+    this.#hasReadId = true;
+    return frame;
+  }
+}
+
+function valueIn<T>(answer: Frame): T {
+  if (answer.error) throw fromWire(answer.error);
+  return answer.value as T;
 }

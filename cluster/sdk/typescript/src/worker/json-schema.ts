@@ -25,7 +25,12 @@ export function checkKeywords(schema: Keywords | boolean, root = schema as Keywo
   if (schema.pattern) new RegExp(schema.pattern, "u");
   const { properties, $defs, definitions, prefixItems, allOf, anyOf, oneOf } = schema;
   const groups = [properties, $defs, definitions, prefixItems, allOf, anyOf, oneOf];
-  const inner = [schema.items, schema.additionalProperties, schema.not, ...groups.flatMap((all) => Object.values(all ?? {}))];
+  const inner = [
+    schema.items,
+    schema.additionalProperties,
+    schema.not,
+    ...groups.flatMap((all) => Object.values(all ?? {})),
+  ];
   for (const each of inner) checkKeywords(each ?? true, root);
 }
 
@@ -54,7 +59,10 @@ export function violations(schema: Keywords | boolean, value: unknown, root = sc
   const matches = (all: Keywords[]) => all.filter((each) => violations(each, value, root).length === 0).length;
   const type = value === null ? "null" : Array.isArray(value) ? "array" : typeof value;
   const types: string[] = [schema.type ?? type].flat();
-  need(types.includes(type) || (types.includes("integer") && Number.isInteger(value)), `be of the type ${types.join(" or ")}`);
+  need(
+    types.includes(type) || (types.includes("integer") && Number.isInteger(value)),
+    `be of the type ${types.join(" or ")}`,
+  );
   const choices: string[] | undefined = ("const" in schema ? [schema.const] : schema.enum)?.map(canonical);
   if (choices) need(choices.includes(canonical(value)), `be one of ${choices.join(", ")}`);
   if (typeof value === "number") {

@@ -27,7 +27,8 @@ export function count<T extends number | undefined>(value: T, what: string, leas
 /** Rounds up to whole milliseconds. */
 export function duration<T extends number | undefined>(value: T, what: string, least = 1): T {
   if (value === undefined) return value;
-  if (typeof value === "number" && value >= 0 && Math.ceil(value) >= least && value <= YEAR_MS) return Math.ceil(value) as T;
+  if (typeof value === "number" && value >= 0 && Math.ceil(value) >= least && value <= YEAR_MS)
+    return Math.ceil(value) as T;
   throw new RangeError(`${what} is a number of milliseconds from ${least} up to 365 days, not ${shown(value)}`);
 }
 

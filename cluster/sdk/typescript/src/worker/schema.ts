@@ -62,7 +62,9 @@ export function jsonSchemaOf(schema: Schema, side: "input" | "output", what: str
   const standard = standardOf(schema);
   try {
     if (standard && !standard.jsonSchema) {
-      throw new Error(`this schema of ${standard.vendor} lacks Standard JSON Schema; upgrade the library, or convert it`);
+      throw new Error(
+        `this schema of ${standard.vendor} lacks Standard JSON Schema; upgrade the library, or convert it`,
+      );
     }
     const found = standard ? { ...standard.jsonSchema[side]({ target: "draft-2020-12" }) } : schema;
     if (!isPlainObject(found)) throw new Error('give a library\'s schema, or an object such as { type: "string" }');
@@ -75,7 +77,12 @@ export function jsonSchemaOf(schema: Schema, side: "input" | "output", what: str
 }
 
 /** The value as the schema produces it. JSON has no `undefined`, so `null` also stands for a value that is left out. */
-export async function parse(schema: Schema | undefined, value: unknown, what: string, code: ErrorCode): Promise<unknown> {
+export async function parse(
+  schema: Schema | undefined,
+  value: unknown,
+  what: string,
+  code: ErrorCode,
+): Promise<unknown> {
   if (schema === undefined) return value;
   const standard = standardOf(schema);
   let problems: string[];

@@ -1,0 +1,298 @@
+// `ctx.chat`: the node calls the model, and the worker executes the tools that the model asks for.
+
+import { MeshError } from "../errors.ts";
+import { checkJson, decode, encode, exact, isPlainObject } from "../values.ts";
+import type { Context, RunFile } from "./context.ts";
+import { clipped, digest, escaped, type Fields } from "./frames.ts";
+import { checkOptions, count, text } from "./options.ts";
+import { describeError } from "./records.ts";
+import { type JsonSchema, jsonSchemaOf, type Parsed, parse, type Schema } from "./schema.ts";
+import type { Scope } from "./scope.ts";
+import { type Step, stepFields, takeStep } from "./steps.ts";
+
+const REPAIRS_MAX = 2;
+const ROLES = ["system", "user", "assistant", "tool"];
+const OPTIONS = "system tools output history files stream temperature maxTokens maxTurns parameters mcp signal";
+
+export interface ToolCall {
+  id: string;
+  name: string;
+  /** JSON text, as the model has written it. */
+  arguments: string;
+}
+
+export interface Message {
+  role: "system" | "user" | "assistant" | "tool";
+  content: string;
+  tool_calls?: ToolCall[];
+  tool_call_id?: string;
+  name?: string;
+}
+
+/** A function that a model may call. `tool` makes one. */
+export interface Tool {
+  readonly name: string;
+  readonly description: string;
+  readonly input: Schema | undefined;
+  readonly parameters: JsonSchema;
+  readonly run: (input: never, ctx: Context, step: Step) => unknown;
+}
+
+export interface ChatOptions<S extends Schema | undefined = undefined> {
+  system?: string;
+  tools?: readonly Tool[];
+  /** The schema of the answer. The model is asked again, at most twice, while its answer does not match. */
+  output?: S;
+  /** How many exchanges of the session come before the prompt. `true` means 50. */
+  history?: boolean | number;
+  /** Elements of `ctx.files`, which go with the last message of the user. */
+  files?: readonly RunFile[];
+  /** Whether the run's readers get the text as it is written. By default they do, unless there is an `output`. */
+  stream?: boolean;
+  temperature?: number;
+  maxTokens?: number;
+  /** How often the model may call tools before the chat fails with `max_iterations`. The default is 10. */
+  maxTurns?: number;
+  /** Further fields of the provider's request, such as `top_p` or `reasoning_effort`. */
+  parameters?: Record<string, unknown>;
+  /** An agent whose MCP servers lend their tools. */
+  mcp?: string;
+  signal?: AbortSignal;
+}
+
+/**
+ * Defines a tool for `ctx.chat`. Each call is a step, and may take steps of its own or ask a person.
+ * The model gets the result as text or JSON, or else the error.
+ *
+ * @example
+ * const lookUp = tool({
+ *   name: "look_up",
+ *   description: "Finds an order.",
+ *   input: { type: "object", properties: { id: { type: "integer" } }, required: ["id"] },
+ *   run: ({ id }) => orders.find(id),
+ * });
+ */
+export function tool<const S extends Schema | undefined = undefined>(definition: {
+  name: string;
+  description?: string;
+  /** The schema of an object. Without one, the tool takes no arguments. */
+  input?: S;
+  run: (input: Parsed<S>, ctx: Context, step: Step) => unknown;
+}): Tool {
+  checkOptions(definition, "name description input run", "a tool");
+  const { name, description = "", input, run } = definition;
+  if (!/^[\w-]{1,64}$/.test(text(name, "a tool's name")) || typeof run !== "function") {
+    throw new TypeError(
+      `the tool '${name}' needs a name of up to 64 letters, digits, '_' and '-', and a function \`run\``,
+    );
+  }
+  const what = `the input of the tool '${name}'`;
+  const parameters = input ? jsonSchemaOf(input, "input", what) : { type: "object", properties: {} };
+  if (parameters.type !== "object") throw new TypeError(`${what} must be an object, since models call tools with one`);
+  return { name, description, input, parameters, run };
+}
+
+/** One call of `ctx.chat`. Creating it checks the arguments. */
+export class Chat {
+  readonly #context: Context;
+  readonly #scope: Scope;
+  readonly #options: ChatOptions<Schema | undefined>;
+  readonly #tools: Map<string, Tool>;
+  /** The MCP server of each tool that the node calls. */
+  readonly #servers = new Map<string, string>();
+  readonly #messages: Fields[];
+  readonly #fields: Fields & { tools?: Fields[] };
+  /** Providers want an object, so any other answer stands in a field `value`. */
+  readonly #isWrapped: boolean;
+
+  constructor(
+    context: Context,
+    scope: Scope,
+    model: string,
+    prompt: string | readonly Message[],
+    options: ChatOptions<Schema | undefined>,
+  ) {
+    checkOptions(options, OPTIONS, "ctx.chat");
+    const { system, tools = [], output, history, temperature, parameters } = options;
+    const { execution } = scope;
+    execution.require(parameters || options.mcp ? "chat_options" : "chat", "this ctx.chat");
+    if (!Array.isArray(tools) || !tools.every((each) => each?.parameters)) {
+      throw new TypeError("tools is a list of what `tool` returns");
+    }
+    [this.#context, this.#scope, this.#options] = [context, scope, options];
+    this.#tools = new Map(tools.map((each) => [each.name, each]));
+    if (this.#tools.size < tools.length) throw new TypeError("two tools have the same name");
+    if (temperature !== undefined && !(typeof temperature === "number" && temperature >= 0)) {
+      throw new RangeError("temperature is a number that is not negative");
+    }
+    count(options.maxTurns, "maxTurns");
+    let schema = output && jsonSchemaOf(output, "input", "the output of ctx.chat");
+    this.#isWrapped = schema !== undefined && schema.type !== "object";
+    if (schema && this.#isWrapped) {
+      const { $defs, $schema: _, ...value } = schema;
+      schema = { type: "object", properties: { value }, required: ["value"], $defs };
+    }
+    const given = messagesOf(prompt, options.files ?? [], context.files);
+    const instructions = system ? [text(system, "system")] : [];
+    while (given[0]?.role === "system") instructions.push(given.shift()?.content as string);
+    if (schema)
+      instructions.push(`Your final answer is only JSON that matches this schema:\n${JSON.stringify(schema)}`);
+    this.#messages =
+      instructions.length > 0 ? [{ role: "system", content: instructions.join("\n\n") }, ...given] : given;
+    const asked = digest(JSON.stringify(given));
+    this.#fields = {
+      model: text(model, "the model's name"),
+      schema,
+      history: history === true ? 50 : count(history || undefined, "history"),
+      // A generator's chunks are what it yields.
+      stream: !!(options.stream ?? (!output && !execution.definition.contract.streaming)),
+      temperature,
+      max_tokens: count(options.maxTokens, "maxTokens"),
+      parameters,
+      // The part after the dot counts only for changed code. In a retry, concurrent chats may have swapped their keys.
+      digest: `${scope.isConcurrent || scope.isWaiting ? asked : "chat"}.${asked}`,
+    };
+    for (const { name, description, parameters } of tools) this.#offer({ name, description, parameters });
+    checkJson(this.#fields, "the options of ctx.chat");
+  }
+
+  /** Its steps take their turns among those of the function, so their keys have no slash. */
+  async run(key: string): Promise<unknown> {
+    const { output, mcp, maxTurns = 10 } = this.#options;
+    const lent = mcp ? await this.#request<Fields[]>("mcp", `${key}.tools`, { agent: text(mcp, "mcp") }) : [];
+    for (const each of lent) {
+      const name = each.name as string;
+      if (this.#tools.has(name)) throw new TypeError(`the agent '${mcp}' also has a tool '${name}'; rename yours`);
+      this.#servers.set(name, each.server as string);
+      this.#offer(each);
+    }
+    for (let [round, turns, repairs, calls] = [0, 0, 0, 0]; ; round++) {
+      type Reply = { text: string; calls?: ToolCall[]; reasoning?: unknown };
+      const fields = { ...this.#fields, messages: [...this.#messages] };
+      const reply = await this.#request<Reply>("chat", `${key}.model#${round}`, fields);
+      const asked = reply.calls?.length ? this.#withUniqueIds(reply.calls) : undefined;
+      this.#messages.push({ role: "assistant", content: reply.text, tool_calls: asked, reasoning: reply.reasoning });
+      if (asked) {
+        if (++turns === maxTurns) {
+          const hint = "raise maxTurns, or tell the model in `system` when to answer";
+          throw new MeshError("max_iterations", `the model still called tools after ${turns} turns`, { hint });
+        }
+        const results = asked.map((call) => this.#resultOf(call, `${key}.tool.${escaped(call.name)}#${calls++}`));
+        this.#messages.push(...(await Promise.all(results)));
+        continue;
+      }
+      if (!output) return reply.text;
+      try {
+        const what = "the model's answer";
+        const value = exact(jsonIn(reply.text), what);
+        const isWrapped = this.#isWrapped && isPlainObject(value) && Object.keys(value).join() === "value";
+        return await parse(output, isWrapped ? value.value : value, what, "invalid_output");
+      } catch (error) {
+        if (!(error instanceof MeshError)) throw error;
+        const hint = "simplify the schema, or use a stronger model";
+        if (++repairs > REPAIRS_MAX) throw new MeshError(error.code, error.message, { hint });
+        const content = `${error.message}. Answer again, with only JSON that matches the schema.`;
+        this.#messages.push({ role: "user", content: content.toWellFormed() });
+      }
+    }
+  }
+
+  #offer(description: Fields): void {
+    this.#fields.tools = [...(this.#fields.tools ?? []), description];
+  }
+
+  async #request<T>(type: string, key: string, fields: Fields): Promise<T> {
+    return (await this.#scope.execution.wait(this.#scope, type, key, fields, this.#options.signal)).value as T;
+  }
+
+  /** The model is told of a tool's error, so that it can try something else. */
+  async #resultOf(call: ToolCall, key: string): Promise<Fields> {
+    const { name } = call;
+    const { signal, mcp } = this.#options;
+    const server = this.#servers.get(name);
+    const isSent = this.#scope.execution.definition.recordSteps !== false && call.arguments.length <= 16 << 10;
+    const purpose = { kind: "tool", name: clipped(name, 128), arguments: isSent ? call.arguments : undefined };
+    const fields = { ...stepFields("tool", name), parks: true, purpose, digest: digest(call.arguments) };
+    const shown = isSent ? { input: shownArguments(call.arguments), always: true } : undefined;
+    const body = (step: Step) => this.#call(call, step);
+    let content: unknown;
+    try {
+      content = await (server
+        ? this.#request("mcp", key, { agent: mcp, server, call })
+        : takeStep(this.#scope, key, { fields, body, options: { signal }, shown }));
+    } catch (error) {
+      signal?.throwIfAborted();
+      content = `Error: ${describeError(error).message.replace(/^Error: /, "")}`;
+    }
+    return { role: "tool", content, tool_call_id: call.id, name };
+  }
+
+  async #call({ name, arguments: written }: ToolCall, step: Step): Promise<string> {
+    const found = this.#tools.get(name);
+    if (!found) {
+      const names = [...this.#tools.keys(), ...this.#servers.keys()].join(", ") || "none";
+      throw new MeshError("invalid_input", `there is no tool '${name.slice(0, 64)}'; the tools are ${names}`);
+    }
+    const what = `the call of ${name}`;
+    const given = exact(decode(written.trim() || "{}"), what, "invalid_input");
+    const input = await parse(found.input, given, what, "invalid_input");
+    const result = await found.run(input as never, this.#context, step);
+    if (typeof result === "string") return result.toWellFormed();
+    // A model reads a date as text, so `toJSON` loses nothing here.
+    const asText = (_: string, part: unknown) => {
+      if (typeof part === "bigint") return String(part);
+      const isOpaque = part instanceof Map || part instanceof Set || part instanceof Promise || part instanceof Error;
+      if (isOpaque) checkJson(part, `the tool '${name}' has run, but a part of its result`, "invalid_output");
+      return part;
+    };
+    return JSON.stringify(result ?? null, asText) ?? "null";
+  }
+
+  /** Providers repeat or omit the ids of calls, and refuse a conversation in which they do. */
+  #withUniqueIds(calls: ToolCall[]): ToolCall[] {
+    const used = new Set(["", ...this.#messages.map((message) => message.tool_call_id)]);
+    return calls.map((call, index) => {
+      const id = used.has(call.id) ? `call_${this.#messages.length}_${index}` : call.id;
+      used.add(id);
+      return { ...call, id };
+    });
+  }
+}
+
+function messagesOf(prompt: string | readonly Message[], files: readonly RunFile[], all: readonly RunFile[]): Fields[] {
+  const given: readonly Message[] = typeof prompt === "string" ? [{ role: "user", content: prompt }] : prompt;
+  const isMessage = (each: Message) => ROLES.includes(each?.role) && typeof each.content === "string";
+  if (!Array.isArray(given) || given.length === 0 || !given.every(isMessage)) {
+    throw new TypeError(`a prompt is a string, or a list of { role, content } with the roles ${ROLES.join(", ")}`);
+  }
+  const messages: Fields[] = JSON.parse(encode(given, "the prompt"));
+  const question = messages.findLast((each) => each.role === "user");
+  // The node has the bytes, so the message only names them.
+  const attach = [...new Set(files.map((file) => all.indexOf(file)))];
+  if (attach.length === 0) return messages;
+  if (attach.includes(-1) || !question)
+    throw new TypeError("files are elements of ctx.files, and go with a user's message");
+  question.attach = attach;
+  return messages;
+}
+
+/** Models put prose and code fences around JSON. A text without any may still be the value, as for an `enum`. */
+function jsonIn(answer: string): unknown {
+  const between = (first: string, last: string) => answer.slice(answer.indexOf(first), answer.lastIndexOf(last) + 1);
+  for (const part of [answer, between("{", "}"), between("[", "]")]) {
+    try {
+      return decode(part);
+    } catch {
+      // The next part may be JSON.
+    }
+  }
+  return answer.trim();
+}
+
+function shownArguments(written: string): unknown {
+  try {
+    return JSON.parse(encode(decode(written), ""));
+  } catch {
+    return written;
+  }
+}

@@ -1,0 +1,96 @@
+// Calls of other agents.
+
+import { MeshError } from "../errors.ts";
+import { encode, exact } from "../values.ts";
+import type { Agent } from "./agent.ts";
+import { checkOptions, count, duration, text } from "./options.ts";
+import type { Scope } from "./scope.ts";
+import { pausesOf, type Retry } from "./steps.ts";
+
+// Another child would fail in the same way, defy a cancel, or repeat an effect.
+const FINAL = ["invalid_input", "invalid_output", "too_large", "budget_exceeded", "child_canceled", "outcome_unknown"];
+
+export interface CallOptions {
+  session?: string;
+  /** Variables that the child gets beside its input. */
+  context?: Record<string, unknown>;
+  timeoutMs?: number;
+  /** A limit for the child and all its children. */
+  budget?: { tokens?: number; cost?: number };
+  /** Cancels the child. The call then rejects with the signal's reason. */
+  signal?: AbortSignal;
+}
+
+export interface TraverseOptions<Settle extends boolean = boolean> extends CallOptions {
+  /** How many children run at once. The default is 200. */
+  concurrency?: number;
+  /** A new child follows a failed one after a durable pause. */
+  retry?: number | Retry;
+  /** Return each child's outcome as `Promise.allSettled` does, instead of failing with the first error. */
+  settle?: Settle;
+}
+
+/** Those of a `call` frame. They are a copy, since a replay may send them after the caller has changed the input. */
+export function childFields(agent: Agent | string, input: unknown, options: CallOptions) {
+  const name = text(typeof agent === "object" ? agent?.name : agent, "the agent or its name");
+  const { session, context, budget } = options;
+  if (budget) checkOptions(budget, "tokens cost", "a budget");
+  if (!((budget?.cost ?? 0) >= 0)) throw new RangeError("a budget's cost is a number that is not negative");
+  return {
+    agent: name,
+    input: JSON.parse(encode(input, `the input for '${name}'`)),
+    session: session === undefined ? undefined : text(session, "a session"),
+    context: context && JSON.parse(encode({ ...context }, `the context for '${name}'`)),
+    timeout_ms: duration(options.timeoutMs, "timeoutMs"),
+    budget: budget && {
+      tokens: count(budget.tokens, "a budget's tokens", 0),
+      cost: budget.cost && Number(budget.cost),
+    },
+  };
+}
+
+/** Checks the arguments, and returns the function that calls the children. Each item has its index in its key. */
+export function traverse(inputs: Iterable<unknown>, agent: Agent | string, options: TraverseOptions) {
+  checkOptions(options, "concurrency retry settle session context timeoutMs budget signal", "ctx.traverse");
+  if (typeof inputs !== "object" || !inputs?.[Symbol.iterator]) {
+    throw new TypeError("ctx.traverse takes a list of inputs, and then an agent");
+  }
+  const children = Array.from(inputs, (input) => childFields(agent, input, options));
+  const concurrency = count(options.concurrency ?? 200, "concurrency");
+  const pauses = pausesOf(options.retry, FINAL);
+  return async (scope: Scope, key: string): Promise<unknown[]> => {
+    const { execution } = scope;
+    const failure = new AbortController();
+    const signal = options.signal ? AbortSignal.any([failure.signal, options.signal]) : failure.signal;
+    const call = async (fields: (typeof children)[number], item: number) => {
+      for (let [attempt, own] = [1, `${key}.${item}`]; ; own = `${key}.${item}~${++attempt}`) {
+        try {
+          const { value } = await execution.wait(scope, "call", own, fields, signal);
+          return exact(value ?? null, `the output of '${fields.agent}'`);
+        } catch (error) {
+          if (signal.aborted || !(error instanceof MeshError)) throw error;
+          const ms = pauses(error, attempt);
+          const details = { ...error.details, item };
+          if (ms === undefined) throw Object.assign(error, { message: `${error.message} (item ${item})`, details });
+          await execution.wait(scope, "sleep", `${key}.${item}~${attempt + 1}~wait`, { ms }, signal);
+        }
+      }
+    };
+    const results: unknown[] = Array(children.length);
+    const queue = children.entries();
+    const work = async () => {
+      for (const [item, fields] of queue) {
+        try {
+          const value = await call(fields, item);
+          results[item] = options.settle ? { status: "fulfilled", value } : value;
+        } catch (reason) {
+          if (!options.settle) failure.abort(reason);
+          signal.throwIfAborted();
+          results[item] = { status: "rejected", reason };
+        }
+      }
+    };
+    await Promise.all(Array.from({ length: Math.min(concurrency, children.length) }, work));
+    return results;
+  };
+}

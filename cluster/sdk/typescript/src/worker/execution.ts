@@ -1,0 +1,265 @@
+// One execution of a run: calls the agent's function, and matches the node's answers to its requests.
+
+import { setImmediate } from "node:timers";
+import { fromWire, MeshError } from "../errors.ts";
+import { checkJson, exact } from "../values.ts";
+import type { Definition } from "./agent.ts";
+import { Context } from "./context.ts";
+import { clipped, type Fields, type Frame, type Link, type Outcome, type RunFrame } from "./frames.ts";
+import { clock, Grant, type Permit } from "./grant.ts";
+import { Journal, UNDO } from "./journal.ts";
+import { Unawaited } from "./pending.ts";
+import { describeError } from "./records.ts";
+import { parse } from "./schema.ts";
+import { type Request, Scope } from "./scope.ts";
+import { locationIn } from "./source.ts";
+import type { ActiveStep, Usage } from "./steps.ts";
+import { Undo } from "./undo.ts";
+
+/** How long the functions of a stopped execution's steps may clean up. */
+const CLEANUP_MS = 5000;
+const UNSURE =
+  "the retry cannot tell whether this concurrent step has the same item as before. If it has, retry with " +
+  "--accept-changes. For new runs, give the step its item as the option `input`";
+
+export class Execution {
+  readonly link: Link;
+  readonly frame: RunFrame;
+  readonly definition: Definition;
+  readonly journal: Journal;
+  readonly root: Scope;
+  readonly undo: Undo | undefined;
+  readonly unawaited = new Unawaited();
+  /** The usage that belongs to no step. */
+  usage: Usage | undefined;
+  /** The function gets no more outcomes, and the node hears no more of it. */
+  isOver = false;
+  readonly #onEnd: () => void;
+  readonly #grant: Grant;
+  readonly #requests = new Map<string, Request>();
+  readonly #lookups = new Map<string, (frame: Frame) => void>();
+  readonly #executing = new Map<ActiveStep, Promise<void>>();
+  #blamed: WeakMap<object, string> | undefined;
+  #controller: AbortController | undefined;
+  #hasEnded = false;
+
+  constructor(link: Link, frame: RunFrame, definition: Definition, onEnd: () => void) {
+    [this.link, this.frame, this.definition, this.#onEnd] = [link, frame, definition, onEnd];
+    this.journal = new Journal(frame.order);
+    this.root = new Scope(this, "");
+    this.undo = frame.undo && new Undo(this, frame.undo);
+    this.#grant = new Grant(frame);
+  }
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.isOver) this.#controller.abort();
+    return this.#controller.signal;
+  }
+
+  async start(): Promise<void> {
+    if (this.frame.undo?.length === 0) return this.finish({});
+    try {
+      const output = await this.#call();
+      if (this.undo) this.undo.checkReached();
+      else this.finish({ output });
+    } catch (error) {
+      if (this.undo) this.undo.checkReached();
+      else this.fail(error);
+    }
+  }
+
+  async #call(): Promise<unknown> {
+    const { definition, root } = this;
+    const what = (part: string) => `${part} of '${definition.name}'`;
+    const given = exact(this.frame.input ?? null, what("the input"), "invalid_input");
+    const input = await parse(definition.input, given, what("the input"), "invalid_input");
+    if (this.isOver) return;
+    const context = new Context(this);
+    const stream = async () => {
+      for await (const chunk of definition.run(input, context) as AsyncIterable<unknown>) {
+        await context.chunk(await parse(definition.chunk, chunk, what("a chunk"), "invalid_output"));
+        if (this.isOver) break;
+      }
+    };
+    let result: unknown;
+    try {
+      result = await root.enter(() => (definition.contract.streaming ? stream() : definition.run(input, context)));
+    } finally {
+      if (!root.isInTurn && !root.isLive && root.isWaiting) {
+        this.stall(
+          "body",
+          "a timer or I/O outside a step has ended the function while its recorded steps were replayed",
+        );
+      }
+    }
+    if (this.unawaited.size > 0) await this.unawaited.settle();
+    if (definition.contract.streaming) return;
+    if ((result as AsyncIterable<unknown> | undefined)?.[Symbol.asyncIterator]) {
+      throw new MeshError("invalid_output", `${what("the output")} is a stream; write the agent as \`async *run\``);
+    }
+    const output = await parse(definition.output, result, what("the output"), "invalid_output");
+    checkJson(output, what("the output"), "invalid_output");
+    return output ?? null;
+  }
+
+  receive(frame: Frame): void {
+    const { type, key } = frame;
+    const request = this.#requests.get(key);
+    if (type === "stop") return void this.stop();
+    if (type === "describe") this.#write({ type: "described", key, location: locationIn(request?.stack) });
+    if (this.isOver) return;
+    this.#grant.renew(frame);
+    this.undo?.receive(frame);
+    if (type === "order") {
+      for (const each of frame.keys ?? []) this.journal.list(each);
+    } else if (type === "result" && this.#lookups.has(key)) {
+      this.#lookups.get(key)?.(frame);
+      this.#lookups.delete(key);
+    } else if (request && type === "execute") {
+      const [idempotencyKey, traceparent] = [() => frame.idempotency_key ?? "", () => frame.traceparent ?? undefined];
+      setImmediate(() => this.#execute(request, { idempotencyKey, traceparent, wantsInput: !!frame.record_input }));
+    } else if (request && type === "absent") {
+      const isBlind = request.step && request.step.plan.fields.digest === undefined && request.scope.isConcurrent;
+      if (isBlind && this.journal.ended.has(key)) this.stall(key, UNSURE, request);
+      this.journal.withdraw(key);
+      request.scope.withdraw(request);
+    } else if (request && (type === "result" || type === "recorded" || type === "canceled")) {
+      this.#requests.delete(key);
+      request.answer = type === "recorded" ? { ...frame, ...request.step?.outcome } : frame;
+      this.journal.list(key);
+      request.scope.wake();
+    }
+  }
+
+  /** Sends a request, or begins its step under the grant. */
+  send(request: Request): void {
+    const { type, key, fields, step } = request;
+    const isRecorded = this.journal.ended.has(key);
+    if (this.undo && !isRecorded && !key.startsWith(UNDO)) return;
+    this.#requests.set(key, request);
+    const mayBegin = () =>
+      !this.link.isDraining && this.#grant.allows(fields, this.#requests.size + this.#lookups.size - 1);
+    if (!step || isRecorded || this.journal.open.has(key) || !mayBegin()) {
+      this.tell(type, key, step ? { ...fields, clock: clock() } : fields);
+      return;
+    }
+    // The function's turn ends first. The grant may run out meanwhile.
+    setImmediate(() => {
+      if (step.isOver || this.isOver) return;
+      const begun = mayBegin() || undefined;
+      this.tell(type, key, { ...fields, begun, clock: clock() });
+      if (!begun) return;
+      this.link.flush(); // The step's function may block.
+      this.#execute(request, this.#grant.permit(key, (fields.of as string | undefined) ?? key));
+    });
+  }
+
+  /** The value of a request that the node carries out. */
+  async wait(scope: Scope, type: string, key: string, fields: Fields, signal?: AbortSignal): Promise<Frame> {
+    const answer = await scope.request(type, key, fields, signal);
+    if (!answer.error) return answer;
+    throw this.blame(fromWire(answer.error, { agent: type === "call" ? (fields.agent as string) : undefined }), key);
+  }
+
+  /** The answer to a frame that is no step. */
+  lookUp(type: string, key: string, fields?: Fields): Promise<Frame> {
+    this.tell(type, key, fields);
+    return new Promise((resolve) => this.#lookups.set(key, resolve));
+  }
+
+  tell(type: string, key: string, fields?: Fields): void {
+    // Readers have had the chunks of a function that is replayed for an undo.
+    if (!this.isOver && !(this.undo && key === "body")) this.#write({ type, key, ...fields });
+  }
+
+  end(step: ActiveStep, fields: Fields): void {
+    this.tell("end", step.key, { ...fields, clock: clock() });
+  }
+
+  /** The connection has sent another `end` in place of the step's own. */
+  replaceOutcome(key: string, outcome: Outcome): void {
+    const step = this.#requests.get(key)?.step;
+    if (step) step.outcome = outcome;
+  }
+
+  cancel(key: string): void {
+    this.#requests.delete(key);
+    if (this.undo && !key.startsWith(UNDO)) return;
+    this.#grant.cancels++;
+    this.tell("cancel", key);
+  }
+
+  /** Notes the step that an error comes from, which tells a retry where to continue. */
+  blame<T>(error: T, key: string): T {
+    this.#blamed ??= new WeakMap();
+    if (Object(error) === error) this.#blamed.set(error as object, key);
+    return error;
+  }
+
+  require(feature: string, what: string): void {
+    if (this.link.features.includes(feature)) return;
+    throw new MeshError("unsupported", `the node is too old for ${what}`, { hint: "upgrade the mesh" });
+  }
+
+  /** The journal does not fit this code. The node then stops the execution. */
+  stall(key: string, reason: string, at?: { stack?: string | undefined }): void {
+    const location = locationIn(at?.stack);
+    this.tell("stall", key, { reason: clipped(location ? `${reason} (at ${location})` : reason, 1000) });
+    this.#freeze();
+  }
+
+  fail(error: unknown): void {
+    if (this.isOver) return;
+    const described = describeError(error);
+    const trace = error instanceof Error && !(error instanceof MeshError) ? `\n${error.stack}` : "";
+    this.link.log(`run ${this.frame.run} of ${this.definition.name} failed: ${described.message}${trace}`);
+    const cause = error instanceof AggregateError ? error.errors?.at(-1) : (error as Error | undefined)?.cause;
+    this.finish({ error: described, step: this.#blamed?.get(error as object) ?? this.#blamed?.get(cause) });
+  }
+
+  finish(fields: Fields): void {
+    if (this.isOver) return;
+    this.root.close();
+    this.#write({ type: "finish", ...fields, usage: this.usage, clock: clock() });
+    this.#hasEnded = true;
+    this.#freeze();
+    this.#onEnd();
+  }
+
+  /** What the function waits for never settles, so that no `catch` mistakes the stop for a failed step. */
+  async stop(): Promise<void> {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    const working = [...this.#executing].filter(([step]) => !step.isWaiting).map(([, ended]) => ended);
+    this.#freeze();
+    if (working.length > 0) await within(CLEANUP_MS, Promise.all(working));
+    this.#write({ type: "stopped" });
+    this.#onEnd();
+  }
+
+  #freeze(): void {
+    this.isOver = true;
+    this.root.close();
+    this.undo?.scope?.close();
+    this.#controller?.abort();
+  }
+
+  #execute({ step }: Request, permit: Permit): void {
+    if (!step || step.isOver || this.isOver) return;
+    const ended = step.execute(permit).then(() => void this.#executing.delete(step));
+    this.#executing.set(step, ended);
+  }
+
+  #write(frame: Fields): void {
+    frame.id = this.frame.id;
+    this.link.send(frame);
+  }
+}
+
+/** Waits for a promise, but no longer than that. */
+export async function within(ms: number, promise: Promise<unknown>): Promise<void> {
+  const { promise: expired, resolve } = Promise.withResolvers<void>();
+  const timer = setTimeout(resolve, Math.min(ms, 2 ** 31 - 1));
+  await Promise.race([promise, expired]).finally(() => clearTimeout(timer));
+}

@@ -1,0 +1,75 @@
+// The frames of the worker protocol, as far as this worker reads them.
+
+import { hash } from "node:crypto";
+import type { WireError } from "../errors.ts";
+
+export type Fields = Record<string, unknown>;
+
+export interface Outcome {
+  value?: unknown;
+  error?: WireError | null;
+}
+
+/** What the node says about one execution. */
+export interface Frame extends Outcome {
+  type: string;
+  key: string;
+  keys?: string[];
+  until?: number;
+  after?: number;
+  idempotency_key?: string;
+  traceparent?: string | null | undefined;
+  record_input?: boolean | undefined;
+  replayed?: boolean;
+}
+
+export interface RunFrame extends Frame {
+  id: number;
+  agent: string;
+  run: string;
+  attempt: number;
+  input?: unknown;
+  session?: string | null;
+  owner?: string | null;
+  parent?: string | null;
+  user?: string;
+  labels?: Record<string, string>;
+  context?: Fields | null;
+  files?: { name: string; media_type: string; size: number }[];
+  ephemeral?: boolean;
+  changed?: boolean;
+  diagnostics?: boolean;
+  earlier?: string[];
+  undo?: string[];
+  order?: { ended: string[]; optional: string[]; open: string[]; seen: number; copied: number; exact: boolean };
+  grant?: { seed: string; ask: string[]; open_max: number; spans?: boolean; record_input?: boolean };
+}
+
+/** An execution's way to its node. */
+export interface Link {
+  readonly features: readonly string[];
+  readonly isDraining: boolean;
+  /** Queues a frame. Those of one turn of the event loop share a message. */
+  send(frame: Fields): void;
+  flush(): void;
+  /** A promise to wait for if too much is unsent. */
+  backlog(): Promise<void> | undefined;
+  log(message: string): void;
+}
+
+export const digest = (text: string): string => hash("sha256", text).slice(0, 24);
+
+/** At most `limit` UTF-16 units, and no half of a character. */
+export const clipped = (text: string, limit: number): string => text.slice(0, limit).toWellFormed();
+
+/** Text of at most `limit` bytes that is as unique as the whole. */
+export function shortened(text: string, limit: number): string {
+  const fits = text.length * 3 <= limit || new TextEncoder().encode(text).length <= limit;
+  return fits ? text : `${clipped(text.replaceAll("/", "."), 20)}~${digest(text)}`;
+}
+
+/** A name as part of a key. */
+export function escaped(name: string): string {
+  const percent = (sign: string) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`;
+  return shortened(name.replace(/[%/#~:@]/g, percent), 96);
+}

@@ -1,0 +1,177 @@
+// What a step returns or throws, as JSON for the journal. Only this SDK reads it back, so it keeps more types than JSON.
+
+import { Buffer } from "node:buffer";
+import { fromWire, MeshError, type WireError } from "../errors.ts";
+import { DEPTH_MAX, isExactNumber, isPlainObject, refusal } from "../values.ts";
+import type { ErrorClass } from "./agent.ts";
+import { clipped } from "./frames.ts";
+
+const TEXT_MAX = 16_000;
+const BUILT_IN = [MeshError, TypeError, RangeError, SyntaxError, ReferenceError, URIError, AggregateError, Error];
+// Errors of HTTP clients carry their request.
+const SECRET = /token$|secret|password|authorization|cookie|api_?key|^(headers|config|request|options)$/i;
+
+type Path = (string | number)[];
+interface ErrorRecord {
+  classes: string[];
+  name: string;
+  message: string;
+  stack: string;
+  fields: unknown;
+}
+
+/** The class that an error had before it was rebuilt as one of its bases. */
+const lostClasses = new WeakMap<object, string>();
+
+/** Plain data stays as it is. Anything else becomes `{"$js": TYPE, "value": ...}`, or is refused. */
+export function pack(value: unknown, what: string, path: Path = []): unknown {
+  const tagged = (type: string, content?: unknown) => ({ $js: type, value: content });
+  const inner = (item: unknown, key: string | number) => pack(item, what, [...path, key]);
+  if (value === null || typeof value === "boolean") return value;
+  if (value === undefined) return tagged("undefined");
+  if (typeof value === "bigint") return tagged("BigInt", String(value));
+  if (typeof value === "string") return value.isWellFormed() ? value : tagged("String", JSON.stringify(value));
+  if (typeof value === "number") {
+    return Object.is(value, -0) ? tagged("Number", "-0") : isExactNumber(value) ? value : tagged("Number", `${value}`);
+  }
+  if (path.length * 3 > DEPTH_MAX) throw refusal(value, Array(DEPTH_MAX + 1), what, "invalid_output");
+  if (Array.isArray(value)) return Array.from(value, inner);
+  if (isPlainObject(value)) {
+    const entries = Object.entries(value).map(([key, item]) => [key, inner(item, key)] as const);
+    const isAmbiguous = entries.some(([key]) => key === "$js" || !key.isWellFormed());
+    return isAmbiguous
+      ? tagged(
+          "Object",
+          entries.map(([key, item]) => [inner(key, key), item]),
+        )
+      : Object.fromEntries(entries);
+  }
+  if (value instanceof Error) return tagged("Error", packError(value, path));
+  switch (value.constructor) {
+    case Date:
+      return tagged("Date", (value as Date).toJSON());
+    case URL:
+      return tagged("URL", (value as URL).href);
+    case Map:
+    case Set:
+      return tagged(value.constructor.name, Array.from(value as Iterable<unknown>, inner));
+    case Uint8Array:
+    case Buffer:
+      return tagged(value.constructor.name, Buffer.from(value as Uint8Array).toString("base64"));
+  }
+  throw refusal(value, path, what, "invalid_output");
+}
+
+function packError(error: Error, path: Path): ErrorRecord {
+  const fields: Record<string, unknown> = {};
+  for (const name of Object.getOwnPropertyNames(error)) {
+    // A chain of causes may be a cycle.
+    if (name === "message" || name === "stack" || SECRET.test(name) || path.length > 8) continue;
+    try {
+      const field = pack(Reflect.get(error, name), "", [...path, name]);
+      if (JSON.stringify(field).length <= 4 * TEXT_MAX) fields[name] = field;
+    } catch {
+      // A field that is no data, such as a socket, is left out.
+    }
+  }
+  const [message, stack] = [clipped(String(error.message), TEXT_MAX), clipped(String(error.stack), TEXT_MAX / 4)];
+  return { classes: classesOf(error), name: clipped(String(error.name), 128), message, stack, fields };
+}
+
+function classesOf(error: object): string[] {
+  const prototype = Object.getPrototypeOf(error);
+  return prototype && prototype !== Object.prototype ? [prototype.constructor.name, ...classesOf(prototype)] : [];
+}
+
+export function unpack(record: unknown, classes: readonly ErrorClass[]): unknown {
+  if (typeof record !== "object" || record === null) return record;
+  const inner = (item: unknown) => unpack(item, classes);
+  if (Array.isArray(record)) return record.map(inner);
+  const { $js: type, value } = record as { $js?: string; value: string & [unknown, unknown][] & ErrorRecord };
+  const pairs = () => inner(value) as [string, unknown][];
+  switch (type) {
+    case "undefined":
+      return undefined;
+    case "BigInt":
+      return BigInt(value);
+    case "String":
+      return JSON.parse(value);
+    case "Number":
+      return Number(value);
+    case "Date":
+      return new Date(value ?? Number.NaN);
+    case "URL":
+      return new URL(value);
+    case "Map":
+      return new Map(pairs());
+    case "Set":
+      return new Set(pairs());
+    case "Object":
+      return Object.fromEntries(pairs());
+    case "Buffer":
+      return Buffer.from(value, "base64");
+    case "Uint8Array":
+      return new Uint8Array(Buffer.from(value, "base64"));
+    case "Error":
+      return unpackError(value, classes);
+  }
+  return Object.fromEntries(Object.entries(record).map(([key, item]) => [key, inner(item)]));
+}
+
+/** An instance of the nearest class that is known. Its constructor does not run. */
+function unpackError(record: ErrorRecord, classes: readonly ErrorClass[]): Error {
+  const known: ErrorClass[] = [...classes, ...BUILT_IN, DOMException];
+  const kind = record.classes.flatMap((name) => known.filter((each) => each.name === name))[0] ?? Error;
+  const error: Error =
+    kind === DOMException
+      ? new DOMException(record.message, record.name)
+      : Reflect.construct(Error, [record.message], kind);
+  const define = (name: string, value: unknown, enumerable: boolean) =>
+    Object.defineProperty(error, name, { value, enumerable, writable: true, configurable: true });
+  for (const [name, value] of Object.entries(record.fields as object)) {
+    define(name, unpack(value, classes), name !== "cause" && name !== "errors");
+  }
+  if (error.name !== record.name) define("name", record.name, false);
+  if (kind.name !== record.classes[0]) lostClasses.set(error, String(record.classes[0]));
+  return define("stack", record.stack, false);
+}
+
+/** The protocol's `error` for anything that was thrown. It can always be sent. */
+export function describeError(error: unknown): WireError {
+  if (!(error instanceof Error)) {
+    const shown = Object(error) === error ? JSON.stringify(attempt(() => pack(error, ""), "an object")) : String(error);
+    return { code: "handler_error", message: clipped(shown, TEXT_MAX) };
+  }
+  const lost = lostClasses.get(error);
+  const type = lost ?? error.constructor.name;
+  const details = { type, traceback: clipped(String(error.stack), TEXT_MAX) };
+  const message = clipped(String(error.message), TEXT_MAX);
+  if (error instanceof MeshError) {
+    // A child's failure keeps the type and the stack of its origin.
+    const own = attempt(() => JSON.parse(JSON.stringify(error.details).replace(/\\ud[89a-f]../g, "?")), {});
+    const hint = error.hint && clipped(String(error.hint), 1000);
+    return { code: clipped(String(error.code), 128), message, hint, details: { ...details, ...own } };
+  }
+  const hint = lost && `to catch it with instanceof after its step, list ${lost} in the agent's \`errors\``;
+  return { code: "handler_error", message: `${error.name === "Error" ? type : error.name}: ${message}`, hint, details };
+}
+
+/** Like `describeError`, with what `rebuildError` needs. */
+export function recordError(error: unknown): WireError {
+  const described = describeError(error);
+  const thrown = attempt(() => pack(error, ""), undefined) ?? pack(new Error(described.message), "");
+  return { ...described, details: { ...described.details, thrown: JSON.stringify(thrown) } };
+}
+
+export function rebuildError(error: WireError, classes: readonly ErrorClass[]): unknown {
+  const thrown = error.details?.thrown;
+  return typeof thrown === "string" ? unpack(JSON.parse(thrown), classes) : fromWire(error);
+}
+
+function attempt<T>(action: () => T, otherwise: T): T {
+  try {
+    return action();
+  } catch {
+    return otherwise;
+  }
+}

@@ -1,0 +1,305 @@
+// Makes a function deterministic: it gets one outcome for each macrotask, in the journal's order.
+//
+// JavaScript runs the microtasks that follow from an outcome in a fixed order. So a function that awaits only its context
+// takes the same steps in every execution, however it combines promises, and counting them gives each a stable key.
+// Such a macrotask is a turn. Code that runs outside a turn was woken by something that a replay cannot repeat.
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import { nextTick } from "node:process";
+import { setImmediate } from "node:timers";
+import { MeshError } from "../errors.ts";
+import type { Execution } from "./execution.ts";
+import { escaped, type Fields, type Frame } from "./frames.ts";
+import type { Lane } from "./journal.ts";
+import type { ActiveStep } from "./steps.ts";
+
+/** The scope of the running code, and the number of the last call that this chain of awaits has made in it. */
+export const place = new AsyncLocalStorage<{ scope: Scope; call: number }>();
+
+/** A frame that waits for its outcome. */
+export interface Request {
+  readonly type: string;
+  readonly key: string;
+  readonly fields: Fields;
+  readonly scope: Scope;
+  readonly signal: AbortSignal | undefined;
+  readonly step: ActiveStep | undefined;
+  readonly outcome: PromiseWithResolvers<Frame>;
+  answer?: Frame;
+  /** Where the function made it. Only a replay on changed code notes that. */
+  stack?: string | undefined;
+}
+
+/** The agent's function, or that of one step. Each has its own keys and its own order. */
+export class Scope {
+  readonly execution: Execution;
+  readonly step: ActiveStep | undefined;
+  /** The key of the latest outcome that the function has got. */
+  latest = "";
+  /** It has had two requests open at once. */
+  isConcurrent = false;
+  isInTurn = false;
+  isClosed = false;
+  readonly #prefix: string;
+  readonly #lane: Lane;
+  readonly #counts = new Map<string, number>();
+  readonly #awaited = new Map<string, Request>();
+  /** Keys whose positions lie ahead although the function no longer waits for them, and the reverse. */
+  readonly #dropped = new Set<string>();
+  readonly #passed = new Set<string>();
+  /** What comes before any further outcome: answers without a position, and those whose position was passed. */
+  readonly #first: (Pick<Request, "answer" | "outcome"> & { key?: string })[] = [];
+  /** The frames that wait for the end of the replay. */
+  #held: { request: Request; isCancel: boolean }[] = [];
+  /** Each has whether it was aborted outside a turn. */
+  readonly #signals = new Map<AbortSignal, { isForeign: boolean; listener: () => void }>();
+  #position = 0;
+  #calls = 0;
+  #chunks = 0;
+  #isScheduled = false;
+
+  constructor(execution: Execution, prefix: string, step?: ActiveStep) {
+    [this.execution, this.step, this.#prefix] = [execution, step, prefix];
+    this.#lane = execution.journal.lane(prefix);
+  }
+
+  /** Everything recorded was handed out. */
+  get isLive(): boolean {
+    return this.#position >= this.#lane.recorded;
+  }
+
+  get isWaiting(): boolean {
+    return this.#awaited.size > 0 || this.#first.some((each) => each.key !== undefined);
+  }
+
+  /** Calls the scope's function, in its first turn. */
+  enter<T>(body: () => T): T {
+    this.#beginTurn();
+    return place.run({ scope: this, call: 0 }, body);
+  }
+
+  /**
+   * Notes a call of the context. After a timer or I/O it is safe only if the function is one chain of awaits: it waits
+   * for nothing else, and has made no call since this chain's last. Otherwise timing would decide which call gets which key.
+   */
+  admit(what: string): void {
+    if (this.isClosed) return;
+    if (!this.isInTurn) {
+      const from = place.getStore();
+      if (this.isWaiting || from?.scope !== this || from.call !== this.#calls) {
+        const hint = "await I/O inside a step, and use ctx.sleep or ctx.timeout instead of a timer";
+        this.#refuse(
+          `${what} follows a timer, I/O or a lock outside a step, and a replay could take another order`,
+          hint,
+        );
+      }
+      this.#beginTurn();
+    }
+    place.enterWith({ scope: this, call: ++this.#calls });
+  }
+
+  key(name: string, kind = ""): string {
+    const count = this.#counts.get(kind + name) ?? 0;
+    this.#counts.set(kind + name, count + 1);
+    return `${this.#prefix}${kind}${escaped(name)}#${count}`;
+  }
+
+  /** Resolves with the outcome in its turn, or rejects when `signal` aborts. It never settles once the execution stops. */
+  request(type: string, key: string, fields: Fields, signal?: AbortSignal, step?: ActiveStep): Promise<Frame> {
+    const { execution } = this;
+    if (signal && !this.isClosed) this.#watch(signal);
+    if (this.#awaited.size > 0) {
+      this.isConcurrent = true;
+      if (!execution.frame.order?.exact) this.#refuse("concurrent steps need a newer node", "upgrade the mesh");
+    }
+    const request: Request = { type, key, fields, scope: this, signal, step, outcome: Promise.withResolvers() };
+    if (this.isClosed) return this.#unavailable();
+    if (signal?.aborted) return Promise.reject(signal.reason);
+    if (execution.frame.changed) request.stack = new Error().stack;
+    this.#awaited.set(key, request);
+    if (this.#passed.has(key)) this.#first.push(request);
+    if (execution.journal.ended.has(key) || (this.isLive && this.#held.length === 0)) execution.send(request);
+    else this.#held.push({ request, isCancel: false });
+    if (this.#position < this.#lane.keys.length || this.#held.length > 0) this.wake();
+    return request.outcome.promise;
+  }
+
+  /** For an answer that has no position. It comes in a turn of its own, before any further outcome. */
+  lookUp(ask: () => Promise<Frame | undefined>, isAwaited = true): Promise<Frame> {
+    if (this.isClosed) return this.#unavailable();
+    const entry: Pick<Request, "answer" | "outcome"> = { outcome: Promise.withResolvers() };
+    this.#first.push(isAwaited ? Object.assign(entry, { key: "" }) : entry);
+    // The node decides a patch by the steps that it was asked for, so those of this turn go first.
+    setImmediate(async () => {
+      if (this.isClosed) return;
+      this.#next();
+      entry.answer = (await ask()) ?? { type: "result", key: "" };
+      this.wake();
+    });
+    return entry.outcome.promise;
+  }
+
+  /** Slows a stream down to its connection. In a turn, whether it yields must not depend on the connection. */
+  async pace(): Promise<void> {
+    const { link } = this.execution;
+    if (!this.isInTurn) await link.backlog();
+    else if (++this.#chunks % 256 === 0) await this.lookUp(async () => void (await link.backlog()), false);
+  }
+
+  /** The step no longer has the position of its copy. */
+  withdraw(request: Request): void {
+    if (this.#first.includes(request)) this.#first.splice(this.#first.indexOf(request), 1);
+    this.wake();
+  }
+
+  wake(): void {
+    if (this.#isScheduled || this.isClosed) return;
+    this.#isScheduled = true;
+    setImmediate(() => {
+      this.#isScheduled = false;
+      if (!this.isClosed) this.#handOut();
+    });
+  }
+
+  /** The function has ended, or must go no further. With a reason, what it still waits for is canceled. */
+  close(reason?: unknown): void {
+    if (this.isClosed) return;
+    for (const request of this.#awaited.values()) {
+      // A signal that nobody has got returns to the run's queue.
+      if (reason !== undefined || request.type === "receive") this.#cancel(request, reason);
+      else request.step?.abort();
+    }
+    this.isClosed = true;
+    for (const { request, isCancel } of this.#held.splice(0)) {
+      if (this.execution.journal.open.has(request.key)) this.execution.tell("skip", request.key);
+      else if (isCancel) this.execution.cancel(request.key);
+    }
+    for (const [signal, { listener }] of this.#signals) signal.removeEventListener("abort", listener);
+  }
+
+  #beginTurn(): void {
+    this.isInTurn = true;
+    // A tick that a microtask schedules runs when no microtask is left.
+    queueMicrotask(() => nextTick(this.#endTurn));
+  }
+
+  readonly #endTurn = () => {
+    this.isInTurn = false;
+  };
+
+  #handOut(): void {
+    const next = this.#next();
+    const entry = this.#first[0] ?? next;
+    if (!entry?.answer) {
+      if (!entry) this.#checkProgress();
+      return;
+    }
+    if (entry === this.#first[0]) this.#first.shift();
+    else this.#position++;
+    // An earlier execution has canceled the step, and this one is expected to do so too.
+    if (entry.answer.type !== "canceled") {
+      if (entry.key) this.latest = entry.key;
+      this.#awaited.delete(entry.key ?? "");
+      this.#beginTurn();
+      entry.outcome.resolve(entry.answer);
+    }
+    const hasMore = this.#position < this.#lane.keys.length || this.#first.length > 0 || this.#held.length > 0;
+    if (hasMore || this.#lane.recorded > 0) this.wake();
+  }
+
+  /** The request at the next position, if the function has made it. Sends the held frames once the replay is over. */
+  #next(): Request | undefined {
+    const { keys } = this.#lane;
+    for (; this.#position < keys.length; this.#position++) {
+      const key = keys[this.#position] as string;
+      if (key === "" || this.#dropped.delete(key)) continue;
+      // The function may yet ask for it, after a lookup or after I/O.
+      const mayAsk = this.#first.length > 0 || this.#awaited.size === 0;
+      if (this.#awaited.has(key) || mayAsk || this.execution.journal.requires(key)) break;
+      this.#passed.add(key);
+    }
+    for (const { request, isCancel } of this.isLive ? this.#held.splice(0) : []) {
+      if (isCancel) this.execution.cancel(request.key);
+      else this.execution.send(request);
+    }
+    return this.#awaited.get(keys[this.#position] ?? "");
+  }
+
+  /** No outcome is due. A function that waits for the context cannot go on by itself, since `admit` would refuse it. */
+  #checkProgress(): void {
+    const [waiting] = this.#awaited.values();
+    if (!waiting) return;
+    const { execution } = this;
+    if (!this.isLive) {
+      const missing = this.#lane.keys[this.#position] as string;
+      const fresh = this.#held.find(({ request }) => !execution.journal.open.has(request.key))?.request;
+      const action = fresh ? `takes the new step ${fresh.key}` : `waits for step ${waiting.key}`;
+      execution.stall(missing, `the code ${action} where the journal has step ${missing}`, fresh ?? waiting);
+    } else if (execution.undo && this === execution.root) {
+      execution.undo.checkReached();
+    } else if (
+      !this.step?.hasTimeout &&
+      [...this.#awaited.values()].every((each) => each.answer?.type === "canceled")
+    ) {
+      execution.stall(
+        waiting.key,
+        `the code waits for step ${waiting.key}, which an earlier execution canceled`,
+        waiting,
+      );
+    }
+  }
+
+  #watch(signal: AbortSignal): void {
+    const refuse = () => {
+      const hint = "use the option timeoutMs, or ctx.timeout(ms) instead of AbortSignal.timeout(ms)";
+      this.#refuse("a timer or I/O aborts the signal of a step, which a replay cannot repeat", hint);
+    };
+    // The timer of `AbortSignal.timeout` would not even fire in a run that parks.
+    const isTimer = Object.getOwnPropertySymbols(signal).some((each) => each.description === "kTimeout");
+    if (isTimer || this.#signals.get(signal)?.isForeign) refuse();
+    if (this.#signals.has(signal)) return;
+    const listener = () => {
+      watched.isForeign = !this.#isWithinTurn();
+      const requests = [...this.#awaited.values()].filter((each) => each.signal === signal);
+      if (watched.isForeign && requests.length > 0) refuse();
+      for (const request of this.isClosed ? [] : requests) this.#cancel(request, signal.reason);
+    };
+    const watched = { isForeign: false, listener };
+    this.#signals.set(signal, watched);
+    signal.addEventListener("abort", listener);
+  }
+
+  #isWithinTurn(): boolean {
+    const outer = this.step?.outer;
+    return this.isInTurn || (outer ? outer.#isWithinTurn() : false);
+  }
+
+  #cancel(request: Request, reason: unknown): void {
+    const { key } = request;
+    this.#awaited.delete(key);
+    this.#dropped.add(key);
+    this.withdraw(request);
+    request.step?.abort(reason);
+    const isUnsent = this.#held.some((each) => each.request === request) && !this.execution.journal.open.has(key);
+    if (isUnsent) this.#held = this.#held.filter((each) => each.request !== request);
+    else if (this.isLive && this.#held.length === 0) this.execution.cancel(key);
+    else this.#held.push({ request, isCancel: true });
+    if (reason !== undefined && !this.execution.isOver) request.outcome.reject(reason);
+  }
+
+  #unavailable(): Promise<never> {
+    if (this.execution.isOver || !this.step) return new Promise(() => {});
+    return Promise.reject(
+      new MeshError("canceled", `the step ${this.step.key} has ended, so it can take no more steps`),
+    );
+  }
+
+  /** The function cannot catch this. An ephemeral run is never replayed, so it may do anything. */
+  #refuse(message: string, hint: string): void {
+    const { execution } = this;
+    if (execution.frame.ephemeral) return;
+    if (this.isLive && !execution.undo) execution.fail(new MeshError("not_replayable", message, { hint }));
+    else
+      execution.stall(this.#lane.keys[this.#position] ?? "body", `${message}; ${hint}`, { stack: new Error().stack });
+  }
+}

@@ -1,0 +1,217 @@
+// Executes a step at least once, and records it once.
+
+import { MeshError } from "../errors.ts";
+import { clipped, digest, type Fields, type Outcome, shortened } from "./frames.ts";
+import type { Permit } from "./grant.ts";
+import { checkOptions, count, duration } from "./options.ts";
+import { Unawaited } from "./pending.ts";
+import { pack, rebuildError, recordError, unpack } from "./records.ts";
+import { Scope } from "./scope.ts";
+
+/** What a step's function is given. */
+export interface Step {
+  /** Aborts when the step times out or is canceled, or when its run leaves this worker. Pass it to `fetch`. */
+  readonly signal: AbortSignal;
+  /** The same each time this step is executed or tried. Pass it to an API that must not act twice. */
+  readonly idempotencyKey: string;
+  /** The number of this try, from 1. */
+  readonly attempt: number;
+  /** The W3C trace context of the step, if the run has a trace. */
+  readonly traceparent: string | undefined;
+}
+
+/** Each try is recorded, and each pause is a durable sleep. An error's `details.retry_after_ms` replaces the pause. */
+export interface Retry {
+  /** The number of tries in all. The default is 3. */
+  attempts?: number;
+  /** The first pause, by default 500. Each further one is `backoff` times as long, plus up to 10% of jitter. */
+  delayMs?: number;
+  /** The default is 2. */
+  backoff?: number;
+  /** The default is 30,000, or `delayMs` if that is more. */
+  maxDelayMs?: number;
+  /** Whether to try again after this error. The answer must depend only on the error. */
+  when?: (error: unknown) => boolean;
+}
+
+export interface StepOptions<T = unknown> {
+  /** The number of tries, or a policy. */
+  retry?: number | Retry;
+  /** A try that takes longer is aborted, and fails with `step_timeout`. */
+  timeoutMs?: number;
+  /** The step is never executed twice. If it was interrupted, it fails with `outcome_unknown`. */
+  once?: boolean;
+  /** Is called with the step's result if the run is canceled or times out later, or fails with `undoOnFailure`. */
+  undo?: (result: T, step: Step) => unknown;
+  /** What the step works on. A replay with another value stalls, and a retry of the run finds the step by it. */
+  input?: unknown;
+  /** Cancels the step, which then rejects with the signal's reason. */
+  signal?: AbortSignal;
+}
+
+export interface Usage {
+  tokens_in: number;
+  tokens_out: number;
+  cost: number;
+  model?: string;
+}
+
+/** Gives the pause after the try with this number, or undefined if its error is final. */
+export type Pauses = (error: unknown, attempt: number) => number | undefined;
+
+export function pausesOf(retry: number | Retry | undefined, finalCodes: readonly string[]): Pauses {
+  if (retry === undefined) return () => undefined;
+  const policy = typeof retry === "number" ? { attempts: retry } : retry;
+  checkOptions(policy, "attempts delayMs backoff maxDelayMs when", "a retry");
+  const attempts = count(policy.attempts ?? 3, "the number of attempts");
+  const delay = duration(policy.delayMs ?? 500, "delayMs", 0);
+  const longest = duration(policy.maxDelayMs ?? Math.max(30_000, delay), "maxDelayMs", 0);
+  const { backoff = 2, when = () => true } = policy;
+  if (!(backoff >= 1) || typeof when !== "function")
+    throw new TypeError("backoff is at least 1, and `when` is a function");
+  return (error, attempt) => {
+    const coded = error instanceof MeshError ? error : undefined;
+    if (attempt >= attempts || finalCodes.includes(coded?.code ?? "") || !when(error)) return undefined;
+    const named = coded?.details?.retry_after_ms;
+    const usual = Math.min(delay && delay * backoff ** (attempt - 1), longest) * (1 + Math.random() / 10);
+    return Math.min(Math.ceil(typeof named === "number" && named >= 0 ? named : usual), 365 * 86_400_000);
+  };
+}
+
+export interface StepPlan {
+  /** Those of the `step` frame. Without a `digest`, a concurrent step gets one of the outcome that it follows. */
+  fields: Fields;
+  body(step: Step): unknown;
+  options: StepOptions<never>;
+  pauses?: Pauses;
+  /** The input to show, and whether to show it although the node has not asked for it. */
+  shown?: { input: unknown; always: boolean };
+}
+
+/** Each try is a step, `KEY`, `KEY~2` and so on, and each pause is a sleep. */
+export async function takeStep(scope: Scope, first: string, plan: StepPlan): Promise<unknown> {
+  const { execution } = scope;
+  const { signal, undo } = plan.options;
+  const classes = execution.definition.errors ?? [];
+  // A closure hides its item. The outcome that led to the step tells a retry whether the key still means the same.
+  const isPlaced = plan.fields.digest === undefined && (scope.isConcurrent || scope.isWaiting);
+  const fields: Fields = { ...plan.fields, values: !execution.definition.hasTextChunks || undefined };
+  fields.digest ??= isPlaced ? digest(scope.latest) : "step";
+  for (let [attempt, key] = [1, first]; ; key = `${first}~${++attempt}`) {
+    if (undo) execution.undo?.expect(key, plan);
+    const step = new ActiveStep(scope, key, attempt, plan);
+    const outcome = await scope.request("step", key, attempt > 1 ? { ...fields, of: first } : fields, signal, step);
+    // The first execution gets a copy of the record too, so that it sees just what a replay will.
+    if (!outcome.error) return unpack(outcome.value, classes);
+    const error = rebuildError(outcome.error, classes);
+    const ms = plan.pauses?.(error, attempt);
+    if (ms === undefined) throw execution.blame(error, key);
+    await execution.wait(scope, "sleep", `${first}~${attempt + 1}~wait`, { ms }, signal);
+  }
+}
+
+/** One try of a step, from its request until it has ended or was canceled. */
+export class ActiveStep {
+  readonly outer: Scope;
+  readonly key: string;
+  readonly plan: StepPlan;
+  readonly unawaited = new Unawaited();
+  usage: Usage | undefined;
+  hasChunks = false;
+  /** What the `end` frame has said. */
+  outcome: Outcome | undefined;
+  isOver = false;
+  readonly #attempt: number;
+  #scope: Scope | undefined;
+  #controller: AbortController | undefined;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(outer: Scope, key: string, attempt: number, plan: StepPlan) {
+    [this.outer, this.key, this.#attempt, this.plan] = [outer, key, attempt, plan];
+  }
+
+  get hasTimeout(): boolean {
+    return this.plan.options.timeoutMs !== undefined;
+  }
+
+  /** Its function waits for the context, which gives a stopped execution no answer. */
+  get isWaiting(): boolean {
+    return this.#scope?.isWaiting ?? false;
+  }
+
+  /** Resolves when the function has returned, which may be long after a timeout. */
+  async execute(permit: Permit): Promise<void> {
+    const { timeoutMs } = this.plan.options;
+    const scope = new Scope(this.outer.execution, `${shortened(this.key, 256)}/`, this);
+    this.#scope = scope;
+    const controller = () => this.#signalController();
+    const step: Step = {
+      attempt: this.#attempt,
+      get signal() {
+        return controller().signal;
+      },
+      get idempotencyKey() {
+        return permit.idempotencyKey();
+      },
+      get traceparent() {
+        return permit.traceparent();
+      },
+    };
+    if (timeoutMs !== undefined) {
+      const expire = () => {
+        const error = new MeshError("step_timeout", `the step '${this.key}' did not finish within ${timeoutMs} ms`);
+        this.#end({ error: recordError(error) }, permit, error);
+        controller().abort(error);
+      };
+      this.#timer = setTimeout(expire, Math.min(timeoutMs, 2 ** 31 - 1));
+    }
+    try {
+      const result = await scope.enter(() => this.plan.body(step));
+      if (this.unawaited.size > 0) await this.unawaited.settle();
+      this.#end({ value: pack(result, `the result of the step '${this.key}'`) }, permit);
+    } catch (error) {
+      this.#end({ error: recordError(error) }, permit);
+    }
+  }
+
+  abort(reason: unknown = new DOMException("the run has ended or left this worker", "AbortError")): void {
+    if (this.isOver) return;
+    this.#close(reason);
+    if (this.#scope) this.#signalController().abort(reason);
+  }
+
+  #signalController(): AbortController {
+    this.#controller ??= new AbortController();
+    return this.#controller;
+  }
+
+  #close(reason: unknown): void {
+    this.isOver = true;
+    clearTimeout(this.#timer);
+    const isWaiting = this.isWaiting;
+    this.#scope?.close(
+      isWaiting ? (reason ?? new DOMException(`the step ${this.key} has ended`, "AbortError")) : undefined,
+    );
+  }
+
+  #end(outcome: Outcome, permit: Permit, reason?: unknown): void {
+    if (this.isOver) return;
+    const { execution } = this.outer;
+    const { shown, pauses } = this.plan;
+    this.#close(reason);
+    this.outcome = outcome;
+    if (this.#scope?.isLive === false) execution.tell("skip", `${shortened(this.key, 256)}/`);
+    if (outcome.error && this.hasChunks && pauses) {
+      const error = rebuildError(outcome.error, execution.definition.errors ?? []);
+      try {
+        if (pauses(error, this.#attempt) !== undefined) execution.tell("reset", this.key);
+      } catch {
+        // `takeStep` asks the policy again, and gives its error to the function.
+      }
+    }
+    const isShown = (shown?.always || permit.wantsInput) && execution.definition.recordSteps !== false;
+    execution.end(this, { ...outcome, usage: this.usage, input: isShown ? shown?.input : undefined });
+  }
+}
+
+export const stepFields = (kind: string, name: string): Fields => ({ kind, name: clipped(name, 128) });

@@ -1,0 +1,197 @@
+// Keeps a set of agents attached to the mesh.
+
+import { existsSync, readFileSync } from "node:fs";
+import { hostname } from "node:os";
+import { MeshError } from "../errors.ts";
+import { findNodes, NO_NODE_HINT, type NodeOptions } from "../nodes.ts";
+import type { Agent, Definition } from "./agent.ts";
+import { Connection, type Service } from "./connection.ts";
+import { within } from "./execution.ts";
+import { count, duration } from "./options.ts";
+import { type Address, probe, Socket } from "./socket.ts";
+import { sourceDigest } from "./source.ts";
+
+const WELCOME_SECONDS = 30;
+const SILENCE_SECONDS = 12;
+const CONNECTED = "/readyz?connected=true";
+/** The options of an agent that an older node would ignore, by the feature that they need. */
+const FEATURES = {
+  triggers: ["schedule", "channels"],
+  flow_control: ["rate", "concurrencyKey"],
+  undo_on_failure: ["undoOnFailure"],
+} as const;
+
+export interface WorkerOptions extends NodeOptions {
+  /** How many runs this process executes at once. A run that only waits takes no slot. The default is 64. */
+  slots?: number;
+  /** How long the steps in progress may take when the worker stops. The default is 30,000. */
+  drainTimeoutMs?: number;
+  /** A PEM file with the only certificates to trust. The default is `MESHNODE_CA_FILE`. */
+  caFile?: string;
+  /** Gets the worker's messages. By default they go to standard error. */
+  log?: (message: string) => void;
+}
+
+/** Like `findNodes`. A worker can also use a node's Unix socket, which needs no token and no HTTP address. */
+export function addressesOf(options: WorkerOptions): Address[] {
+  const { MESHNODE_NODE, MESHNODE_DATA, MESHNODE_CA_FILE } = process.env;
+  const urls = options.url ?? (options.data === undefined ? MESHNODE_NODE || undefined : undefined);
+  const names = (typeof urls === "string" ? urls.split(",") : (urls ?? [])).map((name) => name.trim());
+  if (names.length > 0 && names.every((name) => name.startsWith("unix:"))) return names.map((url) => ({ url }));
+  const caFile = options.caFile ?? MESHNODE_CA_FILE;
+  const ca = caFile && existsSync(caFile) ? readFileSync(caFile, "utf8") : undefined;
+  if (caFile && !ca?.includes("-----BEGIN")) throw new TypeError(`the CA file ${caFile} is missing, or is no PEM file`);
+  const found = findNodes(options).map((node) => ({ ...node, ca }));
+  const data = options.data ?? MESHNODE_DATA;
+  return urls === undefined && data && !options.token ? [{ url: `unix:${data}/api.sock` }, ...found] : found;
+}
+
+export function serviceOf(agents: Iterable<Agent>, options: WorkerOptions): Service {
+  const definitions = new Map<string, Definition>();
+  for (const definition of (Symbol.iterator in Object(agents) ? agents : []) as Iterable<Definition>) {
+    if (!definition?.contract) throw new TypeError("a worker serves a list of what `agent` returns");
+    const known = definitions.get(definition.name) ?? definition;
+    if (known !== definition) throw new TypeError(`two agents have the name '${definition.name}'; rename one of them`);
+    definitions.set(definition.name, definition);
+  }
+  if (definitions.size === 0) throw new TypeError("a worker needs a list of agents, as in serve([shout])");
+  const hello = {
+    type: "hello",
+    protocol: 1,
+    instance: `${hostname()}-${process.pid}-${crypto.randomUUID().slice(0, 8)}`,
+    slots: count(options.slots ?? 64, "slots"),
+    features: ["order", "diagnostics"],
+    agents: [...definitions.values()].map((each) => ({ ...each.contract, source: sourceDigest(each) })),
+    worker: process.env.MESHNODE_WORKER || undefined,
+  };
+  return { definitions, hello, log: options.log ?? ((message) => console.error(`meshnode: ${message}`)) };
+}
+
+/**
+ * Serves agents from now on, and moves to the next node whenever its connection ends. `serve` does the same for a
+ * whole process.
+ *
+ * @example
+ * await using worker = new Worker([shout], { url: "http://localhost:7950", token });
+ * await worker.ready;
+ */
+export class Worker {
+  /** Resolves when a node has stored the contracts. The worker waits for a node for as long as that takes. */
+  readonly ready: Promise<void>;
+  /** Resolves after `close`. Rejects for an error that another attempt cannot fix, such as a refused token. */
+  readonly closed: Promise<void>;
+  readonly #service: Service;
+  readonly #options: WorkerOptions;
+  readonly #connections = new Set<Connection>();
+  readonly #welcome = Promise.withResolvers<void>();
+  readonly #closing = Promise.withResolvers<void>();
+  #isClosing = false;
+  #wasWelcomed = false;
+
+  constructor(agents: Iterable<Agent>, options: WorkerOptions = {}) {
+    this.#service = serviceOf(agents, options);
+    this.#options = options;
+    duration(options.drainTimeoutMs, "drainTimeoutMs", 0);
+    addressesOf(options);
+    this.closed = this.#run();
+    const closedEarly = async () => {
+      await this.closed;
+      throw new MeshError("connection_failed", "the worker was closed before it reached a node");
+    };
+    this.ready = Promise.race([this.#welcome.promise, closedEarly()]);
+    this.ready.catch(() => {});
+  }
+
+  /** Takes no more runs, lets the steps in progress end, and disconnects. Open runs continue on other workers. */
+  async close(options: Pick<WorkerOptions, "drainTimeoutMs"> = {}): Promise<void> {
+    const timeoutMs = options.drainTimeoutMs ?? this.#options.drainTimeoutMs ?? 30_000;
+    this.#isClosing = true;
+    const drained = [...this.#connections].map((connection) => {
+      if (timeoutMs === 0) return connection.leave("was left");
+      connection.send({ type: "drain" });
+      return connection.drain(timeoutMs, "was left");
+    });
+    await Promise.all(drained);
+    this.#closing.resolve();
+    await this.closed.catch(() => {});
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  async #run(): Promise<void> {
+    const reported = new Set<string>();
+    for (let [turn, failures] = [0, 0]; !this.#isClosing; turn++) {
+      // A restarted local node may have another port.
+      const nodes = addressesOf(this.#options);
+      const [node, began] = [nodes[turn % nodes.length], performance.now()];
+      const error = node
+        ? await this.#attach(node, nodes)
+        : new MeshError("connection_failed", "no node runs on this machine", { hint: NO_NODE_HINT });
+      if (this.#isClosing) break;
+      if (performance.now() - began > 5000) failures = 0;
+      if (failures === 0) reported.clear();
+      const message = `${error.message}${error.hint ? ` (${error.hint})` : ""}; trying again`;
+      if (!reported.has(message)) this.#service.log(message);
+      reported.add(message);
+      const rounds = Math.floor(++failures / (nodes.length || 1));
+      if (rounds > 0) await within(Math.min(50 * 2 ** rounds, 2000) * (0.5 + Math.random() / 2), this.#closing.promise);
+    }
+    await this.#closing.promise;
+  }
+
+  /** Serves through one node, and returns why that ended. */
+  async #attach(node: Address, nodes: Address[]): Promise<MeshError> {
+    let socket: Socket;
+    try {
+      socket = await Socket.open(node, "/v1/workers/connect");
+    } catch (error) {
+      // A key may be unknown only to a node that is catching up.
+      if (error instanceof MeshError && (error.code !== "connection_denied" || this.#wasWelcomed)) return error;
+      throw error;
+    }
+    if (this.#isClosing) return await socket.close().then(() => new MeshError("canceled"));
+    const connection = new Connection(socket, node.url, this.#service);
+    this.#connections.add(connection);
+    connection.onFrame = (frame) => frame.type === "welcome" && this.#greet(connection, String(frame.node));
+    const watch = this.#watch(connection, node, nodes);
+    socket.closed.then(() => {
+      clearInterval(watch);
+      this.#connections.delete(connection);
+    });
+    return await connection.ending.promise;
+  }
+
+  #greet(connection: Connection, node: string): void {
+    const { definitions, log } = this.#service;
+    for (const [feature, names] of Object.entries(FEATURES)) {
+      const used = names.find((name) => [...definitions.values()].some((each) => each[name]));
+      if (!used || connection.features.includes(feature)) continue;
+      connection.ending.reject(
+        new MeshError("unsupported", `the node is too old for ${used}`, { hint: "upgrade the mesh" }),
+      );
+      return void connection.leave("is too old");
+    }
+    this.#wasWelcomed = true;
+    log(`serving ${[...definitions.keys()].join(", ")} through the node ${node}`);
+    this.#welcome.resolve();
+  }
+
+  /** Counts ticks and not time, so that a step which blocks this process is not taken for a silent node. */
+  #watch(connection: Connection, node: Address, nodes: Address[]) {
+    const others = nodes.filter((each) => each !== node);
+    let [ticks, silent, heard] = [0, 0, 0];
+    return setInterval(async () => {
+      silent = connection.socket.heard === heard ? silent + 1 : 0;
+      heard = connection.socket.heard;
+      if (++ticks === WELCOME_SECONDS && connection.features.length === 0) void connection.leave("has sent no welcome");
+      if (others.length === 0) return;
+      if (silent >= SILENCE_SECONDS) void connection.leave("has stopped responding");
+      if (ticks % 10 !== 0 || (await probe(node, CONNECTED)) !== 503) return;
+      const statuses = await Promise.all(others.map((other) => probe(other, CONNECTED)));
+      // A node that is shutting down answers 503 too, and the current steps may still finish.
+      if (statuses.includes(200) && !connection.isDraining) void connection.leave("is cut off from its mesh");
+    }, 1000);
+  }
+}
