@@ -2,7 +2,8 @@
 
 import { MeshError } from "../errors.ts";
 import { checkJson, decode, encode, exact, isPlainObject } from "../values.ts";
-import type { Context, RunFile } from "./context.ts";
+import type { Context } from "./context.ts";
+import type { RunFile } from "./context-types.ts";
 import { clipped, digest, escaped, type Fields } from "./frames.ts";
 import { checkOptions, count, text } from "./options.ts";
 import { describeError } from "./records.ts";

@@ -6,6 +6,7 @@ import { checkJson, encode, exact } from "../values.ts";
 import type { Agent } from "./agent.ts";
 import { Chat, type ChatOptions, type Message } from "./chat.ts";
 import { type CallOptions, childFields, type TraverseOptions, traverse } from "./children.ts";
+import type { Answer, AskOptions, RunFile, WaitOptions } from "./context-types.ts";
 import type { Execution } from "./execution.ts";
 import { clipped, digest, escaped, type Fields, type Frame } from "./frames.ts";
 import { canonical } from "./json-schema.ts";
@@ -14,38 +15,6 @@ import { pack } from "./records.ts";
 import { jsonSchemaOf, type Parsed, parse, type Schema } from "./schema.ts";
 import { place, type Scope } from "./scope.ts";
 import { pausesOf, type Step, type StepOptions, stepFields, takeStep } from "./steps.ts";
-
-/** A file that the caller sent with the input. */
-export interface RunFile {
-  readonly name: string;
-  readonly mediaType: string;
-  readonly size: number;
-  /** The whole content. It is not recorded, and each execution may read it again. */
-  bytes(): Promise<Uint8Array>;
-}
-
-export interface WaitOptions<S extends Schema | undefined = undefined> {
-  /** What the answer or the signal must match. */
-  schema?: S;
-  timeoutMs?: number;
-  signal?: AbortSignal;
-}
-
-export interface AskOptions<S extends Schema | undefined = undefined> extends WaitOptions<S> {
-  /** The callers who may answer, by name or by a pattern such as `ops-*`. */
-  approvers?: readonly string[];
-  /** The caller that started the run may not answer. */
-  excludeOwner?: boolean;
-}
-
-/** A person's answer, with who gave it and why. */
-export interface Answer<T> {
-  value: T;
-  by: string | undefined;
-  comment: string | undefined;
-  /** The API key or JWT subject that answered. `by` is only what that caller has said. */
-  credential: string | undefined;
-}
 
 type Typed<S, Otherwise> = S extends Schema ? Parsed<S> : Otherwise;
 
@@ -407,7 +376,7 @@ export class Context {
     } catch (error) {
       // Other code has written the journal, and may have accepted the value.
       if (!(answer.replayed && this.#execution.frame.changed && error instanceof MeshError)) throw error;
-      this.#execution.stall(answer.key, error.message);
+      this.#execution.stall(this.#scope(), answer.key, error.message);
       return await new Promise<never>(() => {});
     }
   }

@@ -88,6 +88,7 @@ export class Execution {
     } finally {
       if (!root.isInTurn && !root.isLive && root.isWaiting) {
         this.stall(
+          root,
           "body",
           "a timer or I/O outside a step has ended the function while its recorded steps were replayed",
         );
@@ -121,7 +122,11 @@ export class Execution {
       setImmediate(() => this.#execute(request, { idempotencyKey, traceparent, wantsInput: !!frame.record_input }));
     } else if (request && type === "absent") {
       const isBlind = request.step && request.step.plan.fields.digest === undefined && request.scope.isConcurrent;
-      if (isBlind && this.journal.ended.has(key)) this.stall(key, UNSURE, request);
+      if (isBlind && this.journal.ended.has(key)) {
+        // The node begins the step all the same, and would wait for its end unless the stall lies inside it.
+        this.stall(request.scope, `${key}/item`, UNSURE, request);
+        request.step?.abort();
+      }
       this.journal.withdraw(key);
       request.scope.withdraw(request);
     } else if (request && (type === "result" || type === "recorded" || type === "canceled")) {
@@ -139,7 +144,9 @@ export class Execution {
     if (this.undo && !isRecorded && !key.startsWith(UNDO)) return;
     this.#requests.set(key, request);
     const mayBegin = () =>
-      !this.link.isDraining && this.#grant.allows(fields, this.#requests.size + this.#lookups.size - 1);
+      !this.link.isDraining &&
+      !this.root.isStalled &&
+      this.#grant.allows(fields, this.#requests.size + this.#lookups.size - 1);
     if (!step || isRecorded || this.journal.open.has(key) || !mayBegin()) {
       this.tell(type, key, step ? { ...fields, clock: clock() } : fields);
       return;
@@ -202,15 +209,15 @@ export class Execution {
     throw new MeshError("unsupported", `the node is too old for ${what}`, { hint: "upgrade the mesh" });
   }
 
-  /** The journal does not fit this code. The node then stops the execution. */
-  stall(key: string, reason: string, at?: { stack?: string | undefined }): void {
+  /** The journal does not fit this code. The node stops the execution once the steps in progress have ended. */
+  stall(scope: Scope, key: string, reason: string, at?: { stack?: string | undefined }): void {
     const location = locationIn(at?.stack);
     this.tell("stall", key, { reason: clipped(location ? `${reason} (at ${location})` : reason, 1000) });
-    this.#freeze();
+    this.root.isStalled = scope.isStalled = true;
   }
 
   fail(error: unknown): void {
-    if (this.isOver) return;
+    if (this.isOver || this.root.isStalled) return;
     const described = describeError(error);
     const trace = error instanceof Error && !(error instanceof MeshError) ? `\n${error.stack}` : "";
     this.link.log(`run ${this.frame.run} of ${this.definition.name} failed: ${described.message}${trace}`);
@@ -219,7 +226,7 @@ export class Execution {
   }
 
   finish(fields: Fields): void {
-    if (this.isOver) return;
+    if (this.isOver || this.root.isStalled) return;
     this.root.close();
     this.#write({ type: "finish", ...fields, usage: this.usage, clock: clock() });
     this.#hasEnded = true;

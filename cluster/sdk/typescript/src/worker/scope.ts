@@ -40,6 +40,8 @@ export class Scope {
   isConcurrent = false;
   isInTurn = false;
   isClosed = false;
+  /** It gets no further outcome and makes no further request, but its steps in progress may end. */
+  isStalled = false;
   readonly #prefix: string;
   readonly #lane: Lane;
   readonly #counts = new Map<string, number>();
@@ -113,7 +115,7 @@ export class Scope {
       if (!execution.frame.order?.exact) this.#refuse("concurrent steps need a newer node", "upgrade the mesh");
     }
     const request: Request = { type, key, fields, scope: this, signal, step, outcome: Promise.withResolvers() };
-    if (this.isClosed) return this.#unavailable();
+    if (this.isClosed || this.isStalled) return this.#unavailable();
     if (signal?.aborted) return Promise.reject(signal.reason);
     if (execution.frame.changed) request.stack = new Error().stack;
     this.#awaited.set(key, request);
@@ -126,12 +128,12 @@ export class Scope {
 
   /** For an answer that has no position. It comes in a turn of its own, before any further outcome. */
   lookUp(ask: () => Promise<Frame | undefined>, isAwaited = true): Promise<Frame> {
-    if (this.isClosed) return this.#unavailable();
+    if (this.isClosed || this.isStalled) return this.#unavailable();
     const entry: Pick<Request, "answer" | "outcome"> = { outcome: Promise.withResolvers() };
     this.#first.push(isAwaited ? Object.assign(entry, { key: "" }) : entry);
     // The node decides a patch by the steps that it was asked for, so those of this turn go first.
     setImmediate(async () => {
-      if (this.isClosed) return;
+      if (this.isClosed || this.isStalled) return;
       this.#next();
       entry.answer = (await ask()) ?? { type: "result", key: "" };
       this.wake();
@@ -157,7 +159,7 @@ export class Scope {
     this.#isScheduled = true;
     setImmediate(() => {
       this.#isScheduled = false;
-      if (!this.isClosed) this.#handOut();
+      if (!this.isClosed && !this.isStalled) this.#handOut();
     });
   }
 
@@ -234,7 +236,7 @@ export class Scope {
       const missing = this.#lane.keys[this.#position] as string;
       const fresh = this.#held.find(({ request }) => !execution.journal.open.has(request.key))?.request;
       const action = fresh ? `takes the new step ${fresh.key}` : `waits for step ${waiting.key}`;
-      execution.stall(missing, `the code ${action} where the journal has step ${missing}`, fresh ?? waiting);
+      execution.stall(this, missing, `the code ${action} where the journal has step ${missing}`, fresh ?? waiting);
     } else if (execution.undo && this === execution.root) {
       execution.undo.checkReached();
     } else if (
@@ -242,6 +244,7 @@ export class Scope {
       [...this.#awaited.values()].every((each) => each.answer?.type === "canceled")
     ) {
       execution.stall(
+        this,
         waiting.key,
         `the code waits for step ${waiting.key}, which an earlier execution canceled`,
         waiting,
@@ -262,7 +265,7 @@ export class Scope {
       watched.isForeign = !this.#isWithinTurn();
       const requests = [...this.#awaited.values()].filter((each) => each.signal === signal);
       if (watched.isForeign && requests.length > 0) refuse();
-      for (const request of this.isClosed ? [] : requests) this.#cancel(request, signal.reason);
+      for (const request of this.isClosed || this.isStalled ? [] : requests) this.#cancel(request, signal.reason);
     };
     const watched = { isForeign: false, listener };
     this.#signals.set(signal, watched);
@@ -288,7 +291,7 @@ export class Scope {
   }
 
   #unavailable(): Promise<never> {
-    if (this.execution.isOver || !this.step) return new Promise(() => {});
+    if (this.execution.isOver || this.isStalled || !this.step) return new Promise(() => {});
     return Promise.reject(
       new MeshError("canceled", `the step ${this.step.key} has ended, so it can take no more steps`),
     );
@@ -297,9 +300,12 @@ export class Scope {
   /** The function cannot catch this. An ephemeral run is never replayed, so it may do anything. */
   #refuse(message: string, hint: string): void {
     const { execution } = this;
-    if (execution.frame.ephemeral) return;
-    if (this.isLive && !execution.undo) execution.fail(new MeshError("not_replayable", message, { hint }));
+    if (execution.frame.ephemeral || this.isStalled) return;
+    if (this.isLive && !execution.undo && !execution.root.isStalled)
+      execution.fail(new MeshError("not_replayable", message, { hint }));
     else
-      execution.stall(this.#lane.keys[this.#position] ?? "body", `${message}; ${hint}`, { stack: new Error().stack });
+      execution.stall(this, this.#lane.keys[this.#position] || `${this.#prefix}body`, `${message}; ${hint}`, {
+        stack: new Error().stack,
+      });
   }
 }

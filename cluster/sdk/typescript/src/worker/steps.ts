@@ -96,7 +96,7 @@ export async function takeStep(scope: Scope, first: string, plan: StepPlan): Pro
   // A closure hides its item. The outcome that led to the step tells a retry whether the key still means the same.
   const isPlaced = plan.fields.digest === undefined && (scope.isConcurrent || scope.isWaiting);
   const fields: Fields = { ...plan.fields, values: !execution.definition.hasTextChunks || undefined };
-  fields.digest ??= isPlaced ? digest(scope.latest) : "step";
+  fields.digest ??= isPlaced ? digest(`${scope.latest} ${first}`) : "step";
   for (let [attempt, key] = [1, first]; ; key = `${first}~${++attempt}`) {
     if (undo) execution.undo?.expect(key, plan);
     const step = new ActiveStep(scope, key, attempt, plan);
@@ -195,7 +195,7 @@ export class ActiveStep {
   }
 
   #end(outcome: Outcome, permit: Permit, reason?: unknown): void {
-    if (this.isOver) return;
+    if (this.isOver || this.#scope?.isStalled) return;
     const { execution } = this.outer;
     const { shown, pauses } = this.plan;
     this.#close(reason);

@@ -36,7 +36,8 @@ export class Undo {
   /** The replay can go no further. */
   checkReached(): void {
     const missing = [...this.#keys].find((key) => !this.#plans.has(key));
-    if (missing) this.#execution.stall(missing, `the code has no undo function for the step ${missing}`);
+    if (missing)
+      this.#execution.stall(this.#execution.root, missing, `the code has no undo function for the step ${missing}`);
   }
 
   async #undoAll(): Promise<void> {

@@ -1,0 +1,35 @@
+// What the methods of a context take and return.
+
+import type { Schema } from "./schema.ts";
+
+/** A file that the caller sent with the input. */
+export interface RunFile {
+  readonly name: string;
+  readonly mediaType: string;
+  readonly size: number;
+  /** The whole content. It is not recorded, and each execution may read it again. */
+  bytes(): Promise<Uint8Array>;
+}
+
+export interface WaitOptions<S extends Schema | undefined = undefined> {
+  /** What the answer or the signal must match. */
+  schema?: S;
+  timeoutMs?: number;
+  signal?: AbortSignal;
+}
+
+export interface AskOptions<S extends Schema | undefined = undefined> extends WaitOptions<S> {
+  /** The callers who may answer, by name or by a pattern such as `ops-*`. */
+  approvers?: readonly string[];
+  /** The caller that started the run may not answer. */
+  excludeOwner?: boolean;
+}
+
+/** A person's answer, with who gave it and why. */
+export interface Answer<T> {
+  value: T;
+  by: string | undefined;
+  comment: string | undefined;
+  /** The API key or JWT subject that answered. `by` is only what that caller has said. */
+  credential: string | undefined;
+}
