@@ -1,0 +1,300 @@
+// What is particular to the TypeScript worker: promises, signals, values, errors and schemas.
+
+import assert from "node:assert/strict";
+import { after, describe, test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
+import { Client, type Run } from "../src/index.ts";
+import { keyedDigest } from "../src/worker/grant.ts";
+import { type Agent, agent, type Context, MeshError, type StandardSchema, Worker } from "../src/worker/index.ts";
+import { startNode, until } from "./helpers.ts";
+
+const node = await startNode();
+const options = { url: node.url, token: node.token, log: () => {} };
+const client = new Client({ url: node.url, token: node.token });
+const workers: Worker[] = [];
+let agents = 0;
+
+after(async () => {
+  await Promise.all(workers.map((worker) => worker.close({ drainTimeoutMs: 0 })));
+  await node.stop();
+});
+
+async function serving(...served: Agent[]): Promise<Worker> {
+  const worker = new Worker(served, options);
+  workers.push(worker);
+  await worker.ready;
+  return worker;
+}
+
+type Body = (ctx: Context) => unknown;
+
+async function start(body: Body, more: { errors?: (typeof OutOfStock)[] } = {}) {
+  const defined = agent({ name: `case-${agents++}`, ...more, run: (_, ctx) => body(ctx) });
+  const worker = await serving(defined);
+  const run = await client.start(defined, null);
+  const replaceWorker = async () => {
+    await worker.close({ drainTimeoutMs: 0 });
+    await serving(defined);
+  };
+  return { run, replaceWorker };
+}
+
+const outputOf = async (body: Body) => await (await start(body)).run.result();
+const asks = (run: Run) => until("the run asks", async () => (await run.questions()).length);
+
+/** What `body` returns in the first execution and in a replay. */
+async function twice(body: Body, more = {}): Promise<unknown[]> {
+  const seen: unknown[] = [];
+  const { run, replaceWorker } = await start(async (ctx) => {
+    seen.push(await body(ctx));
+    await ctx.ask("Go on?");
+  }, more);
+  await asks(run);
+  await replaceWorker();
+  await run.resume("yes");
+  await run.result();
+  assert.ok(seen.length > 1);
+  return seen;
+}
+
+class OutOfStock extends Error {
+  item = "tea";
+}
+
+/** A day, which JSON carries as text. */
+const day: StandardSchema<string, Date> = {
+  "~standard": {
+    version: 1,
+    vendor: "test",
+    validate: async (value) => {
+      await pause(1);
+      const date = new Date(value as string);
+      return Number.isNaN(date.getTime()) ? { issues: [{ message: "is no day" }] } : { value: date };
+    },
+    jsonSchema: { input: () => ({ type: "string" }), output: () => ({}) },
+  },
+};
+
+describe("a worker", { concurrency: true }, () => {
+  test("gives back a step's value as it was", async () => {
+    const value = () => ({
+      scalars: [undefined, null, Number.NaN, -0, 2 ** 60, 1e300, 2n ** 70n, "\ud83d", "é".repeat(70_000)],
+      objects: [new Date(5), new Map([[1, new Set([new Date(6)])]]), Uint8Array.of(1, 255), new URL("a:b")],
+      lookalike: { $js: "Date", value: 3, absent: undefined },
+      hostile: JSON.parse('{"__proto__": {"a": 1}}'),
+    });
+    const seen = await twice(async (ctx) => [await ctx.step("all", value), await ctx.step("none", () => {})]);
+    for (const each of seen) assert.deepEqual(each, [value(), undefined]);
+  });
+
+  test("gives back a step's error as its class, if it knows that", async () => {
+    class Unlisted extends RangeError {}
+    const thrown = [new OutOfStock("none", { cause: new TypeError("why") }), new Unlisted("odd"), "text"];
+    const body = (ctx: Context) =>
+      Promise.all(thrown.map((error) => ctx.step("fail", () => Promise.reject(error)).catch((caught) => caught)));
+    for (const [listed, unlisted, text] of (await twice(body, { errors: [OutOfStock] })) as unknown[][]) {
+      assert.ok(listed instanceof OutOfStock && listed.cause instanceof TypeError);
+      assert.deepEqual([listed.message, listed.item, text], ["none", "tea", "text"]);
+      assert.equal((unlisted as Error).constructor, RangeError);
+    }
+    const hint = /list Unlisted in the agent's `errors`/;
+    await assert.rejects(
+      outputOf((ctx) => ctx.step("fail", () => Promise.reject(thrown[1]))),
+      { hint },
+    );
+  });
+
+  test("refuses a value that would change, and names the fix", async () => {
+    const cycle: unknown[] = [];
+    cycle.push(cycle);
+    const outputs: [unknown, RegExp][] = [
+      [{ when: new Date() }, /Date at \/when; send date.toISOString/],
+      [[1, undefined], /undefined at \/1; use null/],
+      [5n, /BigInt; send it as a string/],
+      [new Map(), /Object.fromEntries/],
+      [{ error: new Error("x") }, /an error at \/error; throw it/],
+      [2 ** 60, /beyond 2\^53/],
+      [cycle, /a cycle/],
+    ];
+    for (const [output, message] of outputs) {
+      await assert.rejects(
+        outputOf(() => output),
+        { code: "invalid_output", message },
+      );
+    }
+    const instance = (ctx: Context) => ctx.step("make", () => [new (class Cart {})()]);
+    await assert.rejects(outputOf(instance), { code: "invalid_output", message: /instance of Cart at \/0/ });
+    await serving(agent({ name: "identity", run: (input) => input }));
+    const headers = { authorization: `Bearer ${node.token}`, "content-type": "application/json" };
+    const body = '{"input": [9007199254740993]}';
+    const answer = await fetch(`${node.url}/v1/agents/identity/run`, { method: "POST", headers, body });
+    assert.match(await answer.text(), /9007199254740993, which is beyond 2\^53/);
+  });
+
+  test("takes contracts and types from schemas", async () => {
+    const weekday = agent({ name: "weekday", input: day, run: (date) => date.getUTCDay() });
+    const total = agent({
+      name: "total",
+      input: {
+        type: "object",
+        properties: { prices: { type: "array", items: { type: "number" } } },
+        required: ["prices"],
+      },
+      output: { type: "integer" },
+      run: async ({ prices }, ctx) => prices.reduce((a, b) => a + b) + (await ctx.call(weekday, "2026-12-29")),
+    });
+    const letters = agent({
+      name: "letters",
+      chunk: { type: "object", properties: { letter: { type: "string" } }, required: ["letter"] },
+      async *run(word: string) {
+        for (const letter of word.repeat(300)) yield { letter };
+      },
+    });
+    await serving(weekday, total, letters);
+    assert.equal((await client.call(total, { prices: [1, 2] })) satisfies number, 5);
+    assert.equal((await client.call(letters, "ab"))[599]?.letter, "b");
+    await assert.rejects(client.call(total, { prices: [0.5] }), { code: "invalid_output", message: /integer/ });
+    await assert.rejects(client.call(weekday, "soon"), { code: "invalid_input", message: /is no day/ });
+    // @ts-expect-error: the prices are numbers
+    await assert.rejects(client.call(total, { prices: ["1"] }), { code: "invalid_input" });
+    // @ts-expect-error: the output is a number
+    agent({ name: "wrong", output: { type: "integer" }, run: () => "five" });
+    assert.throws(() => agent({ name: "typo", input: { tipe: "string" }, run() {} }), /'tipe' is not supported/);
+    // @ts-expect-error: there is no such option
+    assert.throws(() => agent({ name: "typo", timeout: 5, run() {} }), /no option 'timeout'/);
+  });
+
+  test("lets one chain of awaits do I/O between its steps", async () => {
+    const seen = await twice(async (ctx) => {
+      await pause(20);
+      const first = await ctx.random();
+      await pause(20);
+      return [first, ...(await Promise.all([ctx.random(), ctx.random()]))];
+    });
+    assert.deepEqual(seen[0], seen[1]);
+  });
+
+  test("refuses code whose order depends on a timer, even if it catches errors", async () => {
+    const never = (ctx: Context, signal?: AbortSignal) => ctx.receive("never", { signal });
+    const late = async (ctx: Context, ms: number) => {
+      await pause(ms);
+      return await ctx.step("work", () => ms);
+    };
+    const bodies: Body[] = [
+      (ctx) => Promise.all([late(ctx, 1), late(ctx, 300)]),
+      (ctx) => ctx.step("outer", () => Promise.all([late(ctx, 1), late(ctx, 300)])),
+      (ctx) => Promise.race([never(ctx), pause(1)]).then(() => ctx.step("fallback", () => 1)),
+      (ctx) => never(ctx, AbortSignal.timeout(3_600_000)),
+      (ctx) => {
+        const controller = new AbortController();
+        setTimeout(() => controller.abort());
+        return never(ctx, controller.signal);
+      },
+    ];
+    for (const body of bodies) {
+      await assert.rejects(
+        outputOf((ctx) => (body(ctx) as Promise<unknown>).catch(() => "caught")),
+        { code: "not_replayable" },
+      );
+    }
+  });
+
+  test("stalls a replay that takes another path", async () => {
+    const { run, replaceWorker } = await start(async (ctx) => {
+      await ctx.step(ctx.attempt === 1 ? "old" : "new", () => 1);
+      await ctx.ask("Go on?");
+    });
+    await asks(run);
+    await replaceWorker();
+    await run.resume("yes");
+    const { reason } = await until("the run stalls", async () => (await run.get()).stalled);
+    assert.match(reason, /new step new#0 where the journal has step old#0/);
+  });
+
+  test("never gives a retry's step the result of another item", async () => {
+    for (const hasInput of [false, true]) {
+      let isBroken = true;
+      const { run } = await start(async (ctx) => {
+        const fetched = Promise.withResolvers<void>();
+        const save = (item: string) => ctx.step("save", () => item, hasInput ? { input: item } : {});
+        // A retry repeats the failed step, so that the two saves swap their keys.
+        const flaky = ctx.step("flaky", () => (isBroken ? Promise.reject(new Error("broken")) : 1));
+        const first = flaky.catch(() => {}).then(() => save("a").finally(fetched.resolve));
+        const slow = ctx.step("slow", () => (isBroken ? fetched.promise : undefined));
+        const saved = await Promise.all([first, slow.then(() => save("b"))]);
+        await flaky;
+        return saved;
+      });
+      await assert.rejects(run.result(), /broken/);
+      isBroken = false;
+      const retry = await run.retry();
+      const info = await until("the retry ends or stalls", () =>
+        retry.get().then((now) => (now.ended || now.stalled) && now),
+      );
+      assert.ok(info && ((!hasInput && info.stalled) || `${info.output}` === "a,b"), JSON.stringify(info));
+    }
+  });
+
+  test("finishes a step that was not awaited, and reports such a wait", async () => {
+    const forgotten = (ctx: Context) => void ctx.step("mail", () => Promise.reject(new MeshError("bounced")));
+    await assert.rejects(outputOf(forgotten), { code: "bounced" });
+    await assert.rejects(
+      outputOf((ctx) => void ctx.ask("Sure?")),
+      /ctx.ask was never awaited/,
+    );
+  });
+
+  test("aborts a step at its timeout, and keeps its idempotency key for the next try", async () => {
+    const tries: [string, unknown][] = [];
+    const output = await outputOf((ctx) =>
+      ctx.step(
+        "slow",
+        ({ signal, idempotencyKey, attempt }) =>
+          new Promise((resolve) => {
+            if (attempt === 3) return resolve(idempotencyKey);
+            signal.addEventListener("abort", () => tries.push([idempotencyKey, signal.reason.code]));
+          }),
+        { timeoutMs: 20, retry: { delayMs: 1 } },
+      ),
+    );
+    assert.deepEqual(tries, Array(2).fill([output, "step_timeout"]));
+    assert.equal(keyedDigest("seed", "upper#0"), "9fe8532cd8ab96bebbfad1c1b45ed16e");
+  });
+
+  test("undoes concurrent steps with their values, and runs no catch block for a cancel", async () => {
+    const events: unknown[] = [];
+    const { run } = await start(async (ctx) => {
+      const book = (id: bigint) => ctx.step("book", () => id, { undo: (booked) => events.push(booked) });
+      await Promise.all([book(1n), book(2n)]);
+      await ctx.ask("Pay?").catch(() => events.push("caught"));
+    });
+    await asks(run);
+    await run.cancel();
+    await until("the run ends", async () => (await run.get()).ended);
+    assert.deepEqual(events.sort(), [1n, 2n]);
+  });
+
+  test("gives the signal of an aborted receive to the next one", async () => {
+    const { run } = await start(async (ctx) => {
+      const early = await ctx.receive("paid", { signal: ctx.timeout(1) }).catch((error) => error.name);
+      await ctx.ask("Paid?");
+      return [early, await ctx.receive("paid")];
+    });
+    await asks(run);
+    await run.signal("paid", 40);
+    await run.resume("yes");
+    assert.deepEqual(await run.result(), ["TimeoutError", 40]);
+  });
+
+  test("ends for a refused token, and waits for a node that is not there", async () => {
+    const lonely = agent({ name: "lonely", run() {} });
+    await assert.rejects(new Worker([lonely], { ...options, token: "wrong" }).ready, { code: "connection_denied" });
+    const worker = new Worker([lonely], {
+      ...options,
+      url: `unix:${node.data}/absent.sock,unix:${node.data}/api.sock`,
+    });
+    workers.push(worker);
+    await worker.ready;
+    assert.equal(await client.call(lonely, null), null);
+  });
+});
