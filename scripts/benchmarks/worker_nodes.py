@@ -5,6 +5,7 @@ import asyncio
 import contextlib
 import itertools
 import os
+import sys
 import time
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
@@ -81,6 +82,28 @@ async def serve_runs(bench: Bench) -> tuple[Run, Run, Run]:
 async def runs(options: argparse.Namespace) -> list[Figure]:
     async with new_bench(options) as bench:
         return await measure_runs(*await serve_runs(bench), options)
+
+
+async def languages(options: argparse.Namespace) -> list[Figure]:
+    """The same runs, served by another process."""
+    if getattr(options, "python", False):
+        command = [sys.executable, str(Path(__file__).with_name("worker_agents.py"))]
+    else:
+        command = [f"{os.environ['MESHNODE_TYPESCRIPT']}/bin/node", str(Path(__file__).with_name("worker_agents.ts"))]
+    async with new_bench(options) as bench:
+        node, call = bench.nodes[0], bench.caller.call
+        place = {"MESHNODE_NODE": node.addresses["http"], "MESHNODE_DATA": str(node.data)}
+        worker = await asyncio.create_subprocess_exec(*command, env=os.environ | place)
+        try:
+            async with asyncio.timeout(60):
+                while "parent" not in {agent.name for agent in await bench.caller.catalog()}:
+                    await asyncio.sleep(0.1)
+            return await measure_runs(
+                lambda: call("increment", 0), lambda: call("chain"), lambda: call("parent"), options
+            )
+        finally:
+            worker.kill()
+            await worker.wait()
 
 
 def cpu_seconds(node: Node) -> float:
@@ -180,4 +203,4 @@ async def parked(options: argparse.Namespace) -> list[Figure]:
 
 
 if __name__ == "__main__":
-    report(runs, cpu, calls, sessions, parked)
+    report(runs, cpu, calls, sessions, languages, parked)

@@ -5,6 +5,7 @@
   cpu       the CPU time of a mesh of one node under load
   calls     beside OpenAgentMesh
   sessions  new sessions and actors
+  languages a TypeScript worker beside a Python worker, each in a process of its own, with the same caller
   parked    runs that wait for a person; measured once
 
 The systems take turns, each time with new servers and a new process. The caller and the worker share that process, and
@@ -29,8 +30,9 @@ from meshlocal import Failure
 from rounds import Rate, System, add_options, compare
 from workloads import CALL, CHILDREN_RUN, EMPTY_RUN, RUN_RATE, STEP_RATE, STEPS_RUN, STREAM_RATE
 
-MEASUREMENTS = ["runs", "delays", "cpu", "calls", "sessions", "parked"]
+MEASUREMENTS = ["runs", "delays", "cpu", "calls", "sessions", "languages", "parked"]
 DBOS = {1: "DBOS with one copy", 3: "DBOS with three copies"}
+PYTHON_WORKER = "a Python worker"
 TARGETS = {
     (DBOS[1], EMPTY_RUN): 1.0,
     (DBOS[1], STEPS_RUN): 0.8,
@@ -39,6 +41,7 @@ TARGETS = {
     (DBOS[1], STEP_RATE): 3,
     ("OpenAgentMesh", CALL): 1.5,
     ("OpenAgentMesh", STREAM_RATE): 5,
+    **{(PYTHON_WORKER, name): 1.0 for name in (EMPTY_RUN, STEPS_RUN, CHILDREN_RUN, RUN_RATE, STEP_RATE)},
 }
 
 
@@ -74,6 +77,9 @@ async def beside_peers(name: str, options: argparse.Namespace, hosts: Sequence[H
     peers = []
     if name == "calls":
         peers.append(peer("OpenAgentMesh", "worker_peers.py", "openagentmesh"))
+    elif name == "languages":
+        python = functools.partial(in_process, "worker_nodes.py", name, options, hosts, binary=None, python=True)
+        peers.append(System(PYTHON_WORKER, python))
     elif name == "runs":
         for copies in [3] if hosts else DBOS:
             peers += [peer(DBOS[copies], "worker_peers.py", "dbos", form, copies) for form in ("threads", "async")]
