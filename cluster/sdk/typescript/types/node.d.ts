@@ -3,7 +3,7 @@
 interface NodeStream extends AsyncIterable<Uint8Array> {
   on(event: "data", listener: (data: Uint8Array) => void): this;
   on(event: "end" | "close" | "error", listener: () => void): this;
-  write(text: string): boolean;
+  write(text: string, onWritten?: () => void): boolean;
   end(text?: string): void;
   resume(): this;
   unref?(): void;
@@ -80,6 +80,7 @@ declare module "node:child_process" {
 }
 
 declare module "node:fs" {
+  export function appendFileSync(path: string, text: string): void;
   export function existsSync(path: string): boolean;
   export function lstatSync(path: string): { mtimeMs: number };
   export function mkdirSync(path: string, options?: { recursive?: boolean }): void;
@@ -111,4 +112,27 @@ declare module "node:test" {
 
 declare module "node:url" {
   export function pathToFileURL(path: string): URL;
+}
+
+declare module "node:http" {
+  export interface IncomingMessage extends AsyncIterable<Uint8Array<ArrayBuffer>> {
+    readonly method: string;
+    readonly url: string;
+    readonly headers: Record<string, string>;
+  }
+  export interface ServerResponse {
+    statusCode: number;
+    writeHead(status: number, headers?: Record<string, string>): this;
+    write(data: Uint8Array | string, onWritten?: () => void): void;
+    end(data?: Uint8Array | string): void;
+    destroy(): void;
+    on(event: "close", listener: () => void): void;
+  }
+  export interface Server {
+    listen(port: number, host: string, onListening: () => void): void;
+    address(): { port: number };
+    close(): this;
+    closeAllConnections(): void;
+  }
+  export function createServer(handle: (request: IncomingMessage, response: ServerResponse) => unknown): Server;
 }

@@ -77,6 +77,8 @@ const CALL_MS = 300_000;
  */
 export class Client {
   readonly #transport: Transport;
+  /** By an agent's path: the start of a key that makes the client's node lead the run, which saves round trips. */
+  readonly #prefixes = new Map<string, string>();
 
   constructor(options: NodeOptions = {}) {
     checkOptions(options, "url token data", "a client");
@@ -94,7 +96,7 @@ export class Client {
   ): Promise<Output> {
     checkOptions(options, CALLING, "call");
     const deadline = new Deadline(`the call of '${nameOf(agent)}'`, options, CALL_MS);
-    const request = await runRequest(agent, input, options);
+    const request = await this.#runRequest(agent, input, options);
     const run = await this.#transport.json<RunInfo>({ ...request, waits: true }, deadline).catch((error) => {
       throw attributed(error, agent, request);
     });
@@ -115,7 +117,7 @@ export class Client {
   ): AsyncGenerator<Chunk> {
     checkOptions(options, `${CALLING} onReset onQuestion`, "stream");
     const deadline = new Deadline(`the stream of '${nameOf(agent)}'`, options, CALL_MS);
-    const request = await runRequest(agent, input, options);
+    const request = await this.#runRequest(agent, input, options);
     const run: { id?: string } = {};
     const events = this.#transport.events(request, deadline, undefined, () => `${pathOf(run.id ?? "")}/events`);
     try {
@@ -133,7 +135,7 @@ export class Client {
   ): Promise<Run<Output, Chunk>> {
     checkOptions(options, `${CALLING} ${START_FIELDS}`, "start");
     const deadline = new Deadline(`the start of '${nameOf(agent)}'`, options);
-    const request = await runRequest(agent, input, options);
+    const request = await this.#runRequest(agent, input, options);
     const headers = { ...request.headers, Prefer: "respond-async" };
     const run = await this.#transport.json<RunInfo>({ ...request, headers }, deadline).catch((error) => {
       throw attributed(error, agent, request);
@@ -170,23 +172,24 @@ export class Client {
     const deadline = new Deadline("the list of agents", options);
     return (await this.#transport.json<{ agents: AgentInfo[] }>({ path: "/v1/agents" }, deadline)).agents;
   }
+
+  async #runRequest(agent: Named, input: unknown, options: StartOptions): Promise<Request> {
+    const path = `/v1/agents/${segment(nameOf(agent), "an agent's name")}/run`;
+    const fields = [`"input":${encode(input, `the input for '${nameOf(agent)}'`)}`];
+    for (const [name, value] of Object.entries(options)) {
+      if (value === undefined || !IN_BODY.has(name)) continue;
+      fields.push(`"${name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)}":${encode(value, name)}`);
+    }
+    if (options.files !== undefined) fields.push(`"files":${JSON.stringify(await encodeFiles(options.files))}`);
+    const headers = { "Idempotency-Key": idempotencyKey(options.idempotencyKey, this.#prefixes.get(path)) };
+    const onHeaders = (answer: Headers) => this.#prefixes.set(path, answer.get("Meshnode-Key-Prefix") ?? "");
+    return { method: "POST", path, body: `{${fields.join(",")}}`, headers, onHeaders };
+  }
 }
 
 type Named = string | { readonly name: string };
 
 const nameOf = (agent: Named) => (typeof agent === "string" ? agent : agent?.name);
-
-async function runRequest(agent: Named, input: unknown, options: StartOptions): Promise<Request> {
-  const path = `/v1/agents/${segment(nameOf(agent), "an agent's name")}/run`;
-  const fields = [`"input":${encode(input, `the input for '${nameOf(agent)}'`)}`];
-  for (const [name, value] of Object.entries(options)) {
-    if (value === undefined || !IN_BODY.has(name)) continue;
-    fields.push(`"${name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)}":${encode(value, name)}`);
-  }
-  if (options.files !== undefined) fields.push(`"files":${JSON.stringify(await encodeFiles(options.files))}`);
-  const headers = { "Idempotency-Key": idempotencyKey(options.idempotencyKey) };
-  return { method: "POST", path, body: `{${fields.join(",")}}`, headers };
-}
 
 async function encodeFiles(given: Iterable<Blob>): Promise<object[]> {
   const files = Symbol.iterator in Object(given) ? [...given] : undefined;
@@ -214,7 +217,9 @@ function attributed(error: unknown, agent: Named, request: Request, run?: string
   if (!(error instanceof MeshError) || error.run) return error;
   const key = request.headers?.["Idempotency-Key"];
   let { hint, details } = error;
-  if (error.code === "timeout" && details.accepted === "no") {
+  if (error.code === "connection_failed") {
+    details = { ...details, idempotency_key: key };
+  } else if (error.code === "timeout" && details.accepted === "no") {
     hint = "no run was started; try again later, or with a longer timeoutMs";
   } else if (error.code === "timeout") {
     details = { ...details, idempotency_key: key };

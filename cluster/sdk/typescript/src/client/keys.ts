@@ -1,9 +1,10 @@
-/** The caller's idempotency key, or a random one, so that the client can repeat a request safely. */
-export function idempotencyKey(given: string | undefined): string {
+/** The caller's idempotency key, or a random one after `prefix`, so that the client can repeat a request safely. */
+export function idempotencyKey(given: string | undefined, prefix = ""): string {
   if (given === undefined) {
     // `crypto.randomUUID` is missing on pages without HTTPS.
-    return Array.from(crypto.getRandomValues(new Uint32Array(4)), (word) => word.toString(16).padStart(8, "0")).join(
-      "",
+    return (
+      prefix +
+      Array.from(crypto.getRandomValues(new Uint32Array(4)), (word) => word.toString(16).padStart(8, "0")).join("")
     );
   }
   // `fetch` would strip spaces at the ends.

@@ -17,13 +17,16 @@ export interface Request {
   once?: boolean;
   /** The node answers only when a run has ended. */
   waits?: boolean;
+  /** Gets the headers of a successful response. */
+  onHeaders?: (headers: Headers) => void;
 }
 
 /** A node sends a comment after 15 s of silence. */
 const STREAM_SILENCE_MS = 45_000;
 const ANSWER_MS = 10_000;
 const UPLOAD_BYTES_PER_MS = 20;
-const NOT_CONNECTED = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|E(HOST|NET)UNREACH|CONNECT_TIMEOUT|Connection ?refused/i;
+const NOT_CONNECTED =
+  /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|E(HOST|NET)UNREACH|CONNECT_TIMEOUT|Connection ?refused|certificate/i;
 const BROWSER_HINT = "check the URL, and that the node was started with --cors-origin and this page's origin";
 
 /** A failure after which another node, or a later request, may succeed. */
@@ -57,7 +60,13 @@ export class Transport {
   }
 
   async json<T>(request: Request, deadline: Deadline): Promise<T> {
-    return decode(await this.request(request, deadline, (response) => response.text())) as T;
+    const text = await this.request(request, deadline, (response) => response.text());
+    try {
+      return decode(text) as T;
+    } catch {
+      const message = `${this.#nodes[0]?.url} did not answer with JSON: ${text.slice(0, 200)}`;
+      throw new MeshError("mesh_error", message, { hint: "check that this is the URL of a node" });
+    }
   }
 
   /** What `read` makes of a successful response. */
@@ -119,7 +128,7 @@ export class Transport {
 
   async #send(
     node: NodeAddress | undefined,
-    { method, path, body, headers: own }: Request,
+    { method, path, body, headers: own, onHeaders }: Request,
     deadline: Deadline,
     connection: AbortController,
     limitMs: number,
@@ -137,7 +146,10 @@ export class Transport {
     const sent = fetch(node.url + path, { method, body, headers, signal: connection.signal, cache: "no-store" });
     const response = await deadline.watch(sent, limitMs + (body?.length ?? 0) / UPLOAD_BYTES_PER_MS, interrupt);
     this.#hasConnected = true;
-    if (response.ok) return response;
+    if (response.ok) {
+      onHeaders?.(response.headers);
+      return response;
+    }
     const { status } = response;
     const problem = problemIn(
       await deadline.watch(response.text(), ANSWER_MS, interrupt),
@@ -166,8 +178,9 @@ export class Transport {
     deadline.check();
     const rounds = Math.floor(failures / Math.max(this.#nodes.length, 1));
     if (once && (rounds > 0 || !wasRefused)) throw error;
-    // A mesh that was never reached is more likely misconfigured than restarting.
-    if (kind === "unreachable" && rounds > 0 && !this.#hasConnected) throw error;
+    // A mesh that was never reached is more likely misconfigured than restarting. It gets a few more tries if
+    // the request may have arrived.
+    if (kind === "unreachable" && rounds > (deadline.wasRefused ? 0 : 3) && !this.#hasConnected) throw error;
     if (kind !== "silent" && rounds > 0)
       await deadline.sleep(Math.min(50 * 2 ** rounds, 2000) * (0.5 + Math.random() / 2));
   }

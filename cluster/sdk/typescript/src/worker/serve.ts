@@ -22,6 +22,21 @@ export interface CheckedRun {
   attached?: boolean;
 }
 
+type Collector = (agents: Iterable<Agent>, options?: WorkerOptions) => void;
+let collector: Collector | undefined;
+
+/** @internal While `load` imports files, their calls of `serve` return at once, so that one worker serves them all. */
+export async function collectServed(load: (add: Collector) => Promise<void>) {
+  const found = { agents: [] as Agent[], options: {} as WorkerOptions };
+  collector = (agents, options) => {
+    found.agents.push(...agents);
+    Object.assign(found.options, options);
+  };
+  await load(collector);
+  collector = undefined;
+  return found;
+}
+
 /**
  * Serves agents until SIGTERM or SIGINT, and then drains. A second signal ends the process at once.
  *
@@ -33,6 +48,7 @@ export interface CheckedRun {
  */
 export async function serve(agents: Iterable<Agent>, options: WorkerOptions = {}): Promise<void> {
   checkOptions(options, "url token data slots drainTimeoutMs caFile log", "serve");
+  if (collector) return collector(agents, options);
   if (process.argv.includes("--check")) return report(await check(agents, options));
   const worker = new Worker(agents, options);
   const log = options.log ?? ((message: string) => console.error(`meshnode: ${message}`));

@@ -1,0 +1,62 @@
+// What `meshnode worker FILE...` and `meshnode dev` run.
+
+import { existsSync } from "node:fs";
+import { pathToFileURL } from "node:url";
+import { MeshError } from "./errors.ts";
+import type { Agent } from "./worker/agent.ts";
+import { collectServed, serve } from "./worker/serve.ts";
+
+const USAGE = `usage: meshnode worker FILE... [--slots N] [--check]
+
+Serves the agents that the files export or pass to serve(), until SIGTERM or SIGINT.
+
+  --slots N  how many runs to execute at once
+  --check    replay the open runs against this code without executing a step; exit with 1 if some would stall`;
+
+/** Ends the process, also if a file has left a timer or a connection open. */
+export async function main(words: string[]): Promise<never> {
+  try {
+    if (words.includes("--help") || words.includes("-h")) console.log(USAGE);
+    else await work(words);
+  } catch (error) {
+    const hint = error instanceof MeshError && error.hint ? ` (${error.hint})` : "";
+    console.error(error instanceof MeshError ? `meshnode worker: ${error.message}${hint}` : error);
+    process.exitCode = words.includes("--check") || (error as MeshError)?.code === "usage" ? 2 : 1;
+  }
+  // Writes to a pipe may be pending.
+  for (const stream of [process.stdout, process.stderr]) await new Promise<void>((done) => stream.write("", done));
+  process.exit();
+}
+
+async function work(words: string[]): Promise<void> {
+  const files: string[] = [];
+  const flags: { slots?: number } = {};
+  const rest = words.flatMap((word) => (word.startsWith("--slots=") ? word.split("=") : word))[Symbol.iterator]();
+  for (const word of rest) {
+    if (word === "--slots") {
+      const count = rest.next().value ?? "";
+      if (!/^[1-9]\d{0,8}$/.test(count)) throw new MeshError("usage", "--slots takes a whole number of at least 1");
+      flags.slots = Number(count);
+    } else if (/^[^-].*\.m?[jt]s$/.test(word)) {
+      if (!existsSync(word)) throw new MeshError("usage", `there is no file ${word}`);
+      files.push(word);
+    } else if (word !== "--check") {
+      throw new MeshError("usage", `'${word}' is neither an option nor a .ts or .js file\n${USAGE}`);
+    }
+  }
+  const { agents, options } = await collectServed(async (add) => {
+    for (const file of files)
+      add(
+        Object.values(await import(pathToFileURL(file).href))
+          .flat()
+          .filter(isAgent),
+      );
+  });
+  if (agents.length === 0) {
+    const hint = "write `export const NAME = agent({...})`";
+    throw new MeshError("usage", `no agent is exported by ${files.join(", ")}`, { hint });
+  }
+  await serve(agents, { ...options, ...flags });
+}
+
+const isAgent = (value: unknown): value is Agent => "hasTextChunks" in Object(value);
