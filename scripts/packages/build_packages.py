@@ -14,6 +14,7 @@ from pathlib import Path
 from bundle import FILES, ROOT, Bundle, PackageError, collect, copy_text
 from debian_package import build_deb
 from licences import write_licences
+from npm_archive import MISSING, build_npm_archive, has_compiler
 from python_wheels import build_daemon_wheel, build_sdk_wheel
 from versions import common_version
 
@@ -55,6 +56,10 @@ def build(binary: Path, output: Path, scratch: Path) -> None:
         archive(ROOT / "cluster/helm/meshnode", scratch / f"meshnode-chart-{version}.tgz"),
         bundle.licences,
     ]
+    if has_compiler():
+        files.append(build_npm_archive(scratch))
+    else:
+        print(f"package: skipped: {MISSING}", file=sys.stderr)
     sums = scratch / "SHA256SUMS"
     sums.write_text("".join(map(checksum_line, files)))
     # Only now, so that a failed build leaves the directory as it was.

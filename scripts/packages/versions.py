@@ -1,4 +1,4 @@
-"""The one version number. Run as a program, this fails unless the daemon, the SDK and the chart agree."""
+"""The one version number. Run as a program, this fails unless the daemon, the SDKs and the chart agree."""
 
 import re
 import sys
@@ -9,6 +9,7 @@ PLACES = [
     ("Sources/MeshDaemon/Daemon/Daemon.swift", r'static let version = "(.*)"'),
     ("cluster/sdk/python/meshnode/__init__.py", r'^__version__ = "(.*)"'),
     ("cluster/sdk/python/pyproject.toml", r'^version = "(.*)"'),
+    ("cluster/sdk/typescript/package.json", r'^  "version": "(.*)"'),
     ("cluster/helm/meshnode/Chart.yaml", r"^version: (.*)"),
     ("cluster/helm/meshnode/Chart.yaml", r'^appVersion: "(.*)"'),
 ]

@@ -1,0 +1,69 @@
+"""The npm archive of the TypeScript SDK. It holds JavaScript, because Node strips no types below node_modules.
+
+usage: npm_archive.py DIRECTORY
+"""
+
+import json
+import os
+import shutil
+import sys
+import tarfile
+import tempfile
+from pathlib import Path
+
+from bundle import ROOT, PackageError, run
+
+SDK = ROOT / "cluster/sdk/typescript"
+CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "meshnode")
+TOOLS = Path(os.environ.get("MESHNODE_TYPESCRIPT") or CACHE / "typescript")
+TSC = (TOOLS / "bin/node", TOOLS / "lib/node_modules/typescript/bin/tsc")
+MISSING = "the npm archive needs Node and TypeScript; install micromamba, and run scripts/setup --typescript"
+
+
+def has_compiler() -> bool:
+    return all(file.exists() for file in TSC)
+
+
+def build_npm_archive(scratch: Path) -> Path:
+    package, settings = scratch / "npm/package", scratch / "npm/tsconfig.json"
+    package.mkdir(parents=True)
+    options = {"noEmit": False, "declaration": True, "stripInternal": True}
+    options_and_places = {**options, "rootDir": str(SDK / "src"), "outDir": str(package / "dist")}
+    sources = [str(SDK / "src"), str(SDK / "types")]
+    project = {"extends": str(SDK / "tsconfig.json"), "compilerOptions": options_and_places, "include": sources}
+    settings.write_text(json.dumps(project))
+    run(*TSC, "--project", settings)
+
+    manifest = json.loads((SDK / "package.json").read_text())
+    for name, source in manifest["exports"].items():
+        stem = source.replace("./src/", "./dist/").removesuffix(".ts")
+        manifest["exports"][name] = {"types": f"{stem}.d.ts", "default": f"{stem}.js"}
+    (package / "package.json").write_text(json.dumps(manifest, indent=2) + "\n")
+    shutil.copyfile(SDK / "README.md", package / "README.md")
+    shutil.copyfile(ROOT / "LICENSE", package / "LICENSE")
+
+    target = scratch / f"meshnode-{manifest['version']}.tgz"
+    with tarfile.open(target, "w:gz") as archive:
+        for file in sorted(each for each in package.rglob("*") if each.is_file()):
+            entry = tarfile.TarInfo(str(file.relative_to(package.parent)))
+            entry.size = file.stat().st_size
+            with file.open("rb") as content:
+                archive.addfile(entry, content)
+    return target
+
+
+def main() -> None:
+    if len(sys.argv) != 2 or sys.argv[1].startswith("-"):
+        sys.exit("usage: npm_archive.py DIRECTORY")
+    try:
+        if not has_compiler():
+            raise PackageError(MISSING)
+        Path(sys.argv[1]).mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(prefix="meshnode-npm-") as scratch:
+            print(shutil.copy(build_npm_archive(Path(scratch)), sys.argv[1]))
+    except (PackageError, OSError) as error:
+        sys.exit(f"package: {error}")
+
+
+if __name__ == "__main__":
+    main()
