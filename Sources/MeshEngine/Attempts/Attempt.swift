@@ -167,7 +167,7 @@ package final class Attempt: Sendable {
         }
     }
 
-    private enum Decision {
+    private indirect enum Decision {
         case wait
         /// With a reason if the run actor must be told.
         case leave(RunActor.Release?)

@@ -6,15 +6,15 @@ package import MeshWorkers
 
 /// Owns one run: its status and its journal. It never waits, so it answers while a step is executing.
 package struct RunActor: CommandActor {
-    package enum Command: Codable, Sendable {
+    package indirect enum Command: Codable, Sendable {
         // From clients.
         /// Answers an `Admission`, and the snapshot if it has recorded the request's claim.
-        indirect case start(RunRequest)
+        case start(RunRequest)
         /// Answers the `RunRecord`, or null, and the journal from an index.
         case read(from: Int?)
         case watch(node: String)
         /// Ends the step of an open question.
-        indirect case answer(StepEnd, audit: AuditEntry? = nil)
+        case answer(StepEnd, audit: AuditEntry? = nil)
         /// An entry follows the answer if the run has not ended at once.
         case cancel
         /// Stops the run like a cancel, but with an error.
@@ -45,19 +45,19 @@ package struct RunActor: CommandActor {
         /// The attempt has ended without finishing or parking the run.
         case release(token: String, Release)
         /// `ordinal` counts the steps that this attempt begins, so that a repeated message is recognized.
-        indirect case begin(attempt: Int, ordinal: Int, step: StepStart, wait: Wait?)
+        case begin(attempt: Int, ordinal: Int, step: StepStart, wait: Wait?)
         case end(attempt: Int, step: StepEnd)
         /// Ends a step, and begins it first unless `begin` has arrived. It has lasted for `milliseconds`.
-        indirect case record(attempt: Int, ordinal: Int, start: StepStart, end: StepEnd, milliseconds: UInt64)
+        case record(attempt: Int, ordinal: Int, start: StepStart, end: StepEnd, milliseconds: UInt64)
         case cancelWait(attempt: Int, key: String)
         /// Nil ends the step's wait.
-        indirect case awaitProvider(attempt: Int, key: String, ProviderWaits.Call?)
+        case awaitProvider(attempt: Int, key: String, ProviderWaits.Call?)
         /// Records a step that has received the signal as canceled, and puts the signal back in the queue.
         case returnSignal(attempt: Int, key: String, RunSignal)
         /// `entries` is the length of the journal that the attempt has seen. A `RunStall` may follow as an entry.
         case park(attempt: Int, entries: Int, stall: String?, step: String? = nil)
         /// The exchange for the session follows as an entry.
-        indirect case finish(attempt: Int, end: RunEnd, next: RunRequest? = nil)
+        case finish(attempt: Int, end: RunEnd, next: RunRequest? = nil)
 
         // From other actors, and from timers.
         /// `user` is the session's end user.

@@ -3,7 +3,7 @@ internal import MeshDocuments
 
 /// How a chat or embedding model's requests are authenticated: a key or a renewed token, and headers.
 struct ModelAccess: Sendable {
-    enum Credential: Sendable {
+    indirect enum Credential: Sendable {
         case key(APIKey.Source)
         case oauth(OAuthClient)
         case command(TokenCommand)
