@@ -13,7 +13,7 @@ from urllib.parse import quote
 from .. import _tracing
 from .._errors import InvalidOutput, InvocationMismatch, MeshError
 from .._network._address import find_nodes
-from .._network._http import GaveUp, Transport, segment
+from .._network._http import GaveUp, Response, Transport, segment
 from .._values import _json
 from .._values._contract import AgentContract, CatalogEntry
 from .._values._durations import Seconds, milliseconds
@@ -43,6 +43,8 @@ class Client(Schedules, Documents):
             find_nodes(url, data, token, ca_file)  # Reports a malformed URL where it was written.
         self._transport = Transport(lambda: find_nodes(url, data, token, ca_file))
         self._contracts: dict[str, tuple[float, AgentContract]] = {}
+        self._key_prefixes: dict[str, str] = {}
+        """By agent: what the node last suggested for our own idempotency keys, so that it leads their runs."""
 
     @property
     def url(self) -> str:
@@ -77,7 +79,7 @@ class Client(Schedules, Documents):
         """
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy)
         path, body = await self._prepare(name, "call", payload, options, files)
-        headers = _headers(delivery, idempotency_key)
+        headers = self._run_headers(name, delivery, idempotency_key)
         try:
             response = await self._transport.request(
                 "POST", path, body, headers=headers, timeout=timeout, repeatable=delivery == "durable"
@@ -85,6 +87,8 @@ class Client(Schedules, Documents):
         except MeshError as error:
             _attribute(error, agent_name(name), headers)
             raise
+        if delivery == "durable":
+            self._note_key_prefix(name, response)
         return outcome(response.json(), output_type(name) if returns is None else returns)
 
     async def stream(
@@ -118,7 +122,7 @@ class Client(Schedules, Documents):
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy)
         path, body = await self._prepare(name, "stream", payload, options, files)
         root: list[str] = []
-        headers = _headers(delivery, idempotency_key)
+        headers = self._run_headers(name, delivery, idempotency_key)
         events = self._transport.events(
             path,
             body,
@@ -172,12 +176,13 @@ class Client(Schedules, Documents):
         posting = {"webhook": webhook, "webhook_secret": webhook_secret}
         options |= {field: value for field, value in posting.items() if value is not None}
         path, body = await self._prepare(name, "send", payload, options, files)
-        headers = {**_headers("durable", idempotency_key), "Prefer": "respond-async"}
+        headers = {**self._run_headers(name, "durable", idempotency_key), "Prefer": "respond-async"}
         try:
             response = await self._transport.request("POST", path, body, headers=headers, timeout=timeout)
         except MeshError as error:
             _attribute(error, agent_name(name), headers, goes_on=False)
             raise
+        self._note_key_prefix(name, response)
         return Run(self._transport, response.json()["id"], output_type(name))
 
     def get_run(self, id: str) -> Run:
@@ -189,10 +194,12 @@ class Client(Schedules, Documents):
         await self._ready()
         name = agent_name(name)
         try:
-            contract = _contract(await self._transport.get(f"/v1/agents/{segment(name)}"))
+            response = await self._transport.request("GET", f"/v1/agents/{segment(name)}")
         except MeshError as error:
             error.agent = name
             raise
+        self._note_key_prefix(name, response)
+        contract = _contract(response.json())
         self._contracts[name] = (time.monotonic(), contract)
         return contract
 
@@ -277,6 +284,12 @@ class Client(Schedules, Documents):
             body = await asyncio.to_thread(with_files, body, files)
         return f"/v1/agents/{segment(name)}/run", body
 
+    def _run_headers(self, agent: Target, delivery: Delivery, idempotency_key: str | None) -> dict[str, str]:
+        return _headers(delivery, idempotency_key, self._key_prefixes.get(agent_name(agent), ""))
+
+    def _note_key_prefix(self, agent: Target, response: Response) -> None:
+        self._key_prefixes[agent_name(agent)] = response.headers.get("Meshnode-Key-Prefix", "")
+
     async def _checked_contract(self, name: str, verb: Literal["call", "stream", "send", "subscribe"]) -> AgentContract:
         """A recent contract that allows the verb. Only a fresh one can refuse it."""
         if (cached := self._contracts.get(name)) is not None:
@@ -308,11 +321,11 @@ class Client(Schedules, Documents):
         return response.body if response.headers.get("Content-Type") == "application/octet-stream" else response.json()
 
 
-def _headers(delivery: Delivery, idempotency_key: str | None) -> dict[str, str]:
+def _headers(delivery: Delivery, idempotency_key: str | None, prefix: str = "") -> dict[str, str]:
     if not isinstance(idempotency_key, str | None):
         raise TypeError(f"idempotency_key is a str, not {type(idempotency_key).__name__}")
     if delivery == "durable":
-        return {"Idempotency-Key": idempotency_key or os.urandom(16).hex(), **_tracing.headers()}
+        return {"Idempotency-Key": idempotency_key or prefix + os.urandom(16).hex(), **_tracing.headers()}
     if delivery != "ephemeral" or idempotency_key is not None:
         raise ValueError("delivery is 'durable', or 'ephemeral' without an idempotency key")
     return {"Meshnode-Delivery": "ephemeral", **_tracing.headers()}
