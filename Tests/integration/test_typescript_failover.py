@@ -5,6 +5,7 @@ MESHNODE_NODEJS names another program for the worker and the client, such as an 
 
 import functools
 import http.server
+import json
 import os
 import subprocess
 import threading
@@ -83,10 +84,11 @@ class Failover(MeshCase):
         self.mesh.wait_members(3)
         self.mesh.wait_replicas()
         self.urls = ",".join(node.addresses["http"] for node in self.nodes)
-        self.keys = {
-            role: self.nodes[0].request("POST", "/v1/apikeys", {"name": role, "role": role}).json["key"]
-            for role in ("invoker", "worker")
-        }
+        self.keys = {role: self.create_key(role) for role in ("invoker", "worker")}
+
+    def create_key(self, role):
+        body = json.dumps({"name": role, "role": role})
+        return self.nodes[0].request("POST", "/v1/apikeys", body, {"Content-Type": "application/json"}).json["key"]
 
     def spawn(self, file, role, until):
         environment = self.environment | {"MESHNODE_NODE": self.urls, "MESHNODE_API_KEY": self.keys[role]}

@@ -1,7 +1,7 @@
+import type { Agent } from "../agent-type.ts";
 import { MeshError } from "../errors.ts";
 import type { NodeOptions } from "../nodes.ts";
 import { encode } from "../values.ts";
-import type { Agent } from "../worker/agent.ts";
 import { checkOptions } from "../worker/options.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
 import { idempotencyKey } from "./keys.ts";

@@ -1,5 +1,6 @@
 // The definition of an agent. It imports nothing from Node, so a browser may load one to call it with types.
 
+import type { Agent } from "../agent-type.ts";
 import type { Context } from "./context.ts";
 import { checkOptions, count, duration, text } from "./options.ts";
 import { type Accepted, jsonSchemaOf, type Parsed, type Schema } from "./schema.ts";
@@ -43,12 +44,7 @@ export interface AgentOptions {
   errors?: readonly ErrorClass[];
 }
 
-/** An agent that takes `Input`, returns `Output`, and streams `Chunk`. Pass it to `serve`, or to a call for its types. */
-export interface Agent<Input = never, Output = unknown, Chunk = unknown> {
-  readonly name: string;
-  /** Only for the compiler. */
-  readonly "~types"?: { input: (input: Input) => void; output: Output; chunk: Chunk };
-}
+export type { Agent };
 
 /** An agent as a worker sees it. */
 export interface Definition extends AgentOptions {
