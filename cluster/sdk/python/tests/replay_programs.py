@@ -258,7 +258,7 @@ class Execution:
         return await self.step(number, lambda: Execution(self.trial, self.ctx, number).block(block))
 
 
-async def search(seeds, *, real_node=False, stops_at_first=False, timeout=40):
+async def search(seeds, *, real_node=False, stops_at_first=False, timeout=40, grants=True):
     """What went wrong, one line for each run."""
     mesh, trials, problems = Mesh(), {}, []
 
@@ -298,6 +298,8 @@ async def search(seeds, *, real_node=False, stops_at_first=False, timeout=40):
         else:
             node = await exits.enter_async_context(FakeNode(mesh, skip_sleeps=False))
         for first in range(0, len(seeds), BATCH):
+            if not real_node:
+                node._grants = grants
             batch = itertools.product(seeds[first : first + BATCH], (True, False))
             await asyncio.gather(*(check(Trial(*each)) for each in batch))
             if problems and stops_at_first:
@@ -313,9 +315,10 @@ if __name__ == "__main__":
     parser.add_argument("--seed", type=int, default=0)
     parser.add_argument("--programs", type=int, default=100)
     parser.add_argument("--real-node", action="store_true", help="use the program in $MESHNODE")
+    parser.add_argument("--asking", action="store_true", help="the fake node grants no steps")
     options = parser.parse_args()
     logging.getLogger("meshnode").setLevel(logging.ERROR)
     seeds = range(options.seed, options.seed + options.programs)
-    found = asyncio.run(search(seeds, real_node=options.real_node, stops_at_first=True))
+    found = asyncio.run(search(seeds, real_node=options.real_node, stops_at_first=True, grants=not options.asking))
     print("\n".join(found) or f"{len(seeds)} programs from seed {options.seed} replayed exactly")
     sys.exit(bool(found))

@@ -21,9 +21,10 @@ pytestmark = [
 ]
 
 
-async def test_generated_programs_see_the_same_in_every_execution():
+@pytest.mark.parametrize("grants", [False, True])
+async def test_generated_programs_see_the_same_in_every_execution(grants):
     have_failed = [1096, 1320, 1352, 1471, 1518, 1527, 1577, 13110, 13262, 13722]
-    assert await search([*range(10), *have_failed]) == []
+    assert await search([*range(10), *have_failed], grants=grants) == []
 
 
 async def test_a_planted_reordering_is_caught(monkeypatch):

@@ -13,6 +13,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from .._siphash import siphash
+
 _DEV_NODES = ("alpha", "beta", "gamma", "delta", "epsilon", "zeta", "eta", "theta", "iota")
 
 
@@ -137,27 +139,4 @@ def _is_listening(directory: Path) -> bool:
 
 def _project_key(project: Path) -> str:
     name = "".join(letter for letter in project.name if letter.isascii() and letter.isalnum())
-    return f"{name[:12]}-{_siphash(os.fsencode(project)) >> 32:08x}"
-
-
-def _siphash(data: bytes) -> int:
-    """SipHash-2-4 with a key of zero, which names the directories of `meshnode dev`."""
-    mask = (1 << 64) - 1
-    v = [0x736F6D6570736575, 0x646F72616E646F6D, 0x6C7967656E657261, 0x7465646279746573]
-
-    def rounds(count: int) -> None:
-        for a, b, bits, swaps in [(0, 1, 13, True), (2, 3, 16, False), (0, 3, 21, False), (2, 1, 17, True)] * count:
-            v[a] = (v[a] + v[b]) & mask
-            v[b] = ((v[b] << bits | v[b] >> 64 - bits) & mask) ^ v[a]
-            if swaps:
-                v[a] = (v[a] << 32 | v[a] >> 32) & mask
-
-    padded = data + bytes(7 - len(data) % 8) + bytes([len(data) & 0xFF])
-    for start in range(0, len(padded), 8):
-        word = int.from_bytes(padded[start : start + 8], "little")
-        v[3] ^= word
-        rounds(2)
-        v[0] ^= word
-    v[2] ^= 0xFF
-    rounds(4)
-    return v[0] ^ v[1] ^ v[2] ^ v[3]
+    return f"{name[:12]}-{siphash(os.fsencode(project)) >> 32:08x}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
+import sys
 import time
 from collections import deque
 from collections.abc import AsyncIterator
@@ -21,11 +22,22 @@ _BATCH_BYTES = 256 << 10
 _BACKLOG_BYTES = 1 << 20
 
 
+def clock() -> int:
+    """Milliseconds that also pass while the process is frozen or the machine sleeps."""
+    if sys.platform == "linux":
+        return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
+    if sys.platform == "darwin":
+        return time.clock_gettime_ns(time.CLOCK_MONOTONIC) // 1_000_000
+    return time.monotonic_ns() // 1_000_000
+
+
 class Connection:
     def __init__(self, websocket: aiohttp.ClientWebSocketResponse, *, is_check: bool = False) -> None:
         self._socket, self.is_check = websocket, is_check
         self.features: list[str] = []
         """What the node has announced in its `welcome`."""
+        self.is_draining = False
+        """The worker or the node has sent `drain`."""
         self.messages = 0
         """How many have arrived, including the ping that a node sends every second."""
         self._outbox: deque[bytes] = deque()

@@ -14,7 +14,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, NamedTuple, NoReturn, Protocol
 
 from .._errors import ConnectionDenied, NotFound, from_wire, node_too_old
-from .._network._connection import Connection, Frame
+from .._network._connection import Connection, Frame, clock
 from .._network._http import segment
 from .._processes import ChildProcesses
 from .._state._files import Files
@@ -22,6 +22,7 @@ from .._threads import Observer, current_observer, serves_thread
 from .._values import _exceptions, _json
 from .._values._usage import Usage
 from ._awaits import Awaits
+from ._grant import Grant
 from ._open_keys import OpenKeys
 from ._options import Body, Options
 from ._order import LOOKUPS, Order
@@ -93,6 +94,7 @@ class Execution(abc.ABC):
         """None in an ephemeral run, on a node of 0.2.0, and in some runs that 0.2.0 began."""
         self.is_ordered: bool = frame.get("order", {}).get("exact", False)
         """Every execution of the run has followed the journal's order."""
+        self._grant = Grant(frame) if "grant" in frame else None
         self.usage = Usage()
         self.awaits = Awaits()
         self.has_plain_results = False
@@ -147,6 +149,8 @@ class Execution(abc.ABC):
 
     def receive(self, frame: Frame) -> None:
         kind = frame["type"]
+        if self._grant is not None:
+            self._grant.receive(frame)
         if kind in ("chunk", "reset", "result") and (listener := self.listeners.get(frame["key"])):
             listener(frame)
         if kind == "stop":
@@ -167,13 +171,33 @@ class Execution(abc.ABC):
     def send_note(self, events: list[Frame]) -> None:
         if self.undo is None and not self.is_stopped:
             self.connection.send({"type": "note", "id": self.id, "events": events})
+            if self._grant is not None:
+                self._grant.barriers += 1
 
     def send(self, kind: str, key: str, fields: Frame, field: str | None = None, value: bytes = b"") -> None:
         if self.is_stopped:
             raise asyncio.CancelledError
         if self.undo is not None and key == "body":  # Readers have had the handler's chunks.
             return
-        self.connection.send({"type": kind, "id": self.id, "key": key, **fields}, field, value)
+        frame = {"type": kind, "id": self.id, "key": key, **fields}
+        if self._grant is not None:
+            if kind in ("step", "end"):
+                frame["clock"] = clock()
+            if kind == "step":
+                self._grant.open.add(key)
+            elif kind == "cancel":
+                self._grant.open.discard(key)
+                self._grant.barriers += 1
+        self.connection.send(frame, field, value)
+
+    def _send_new_step(self, order: Order, grant: Grant, key: str, fields: Frame) -> None:
+        # Behind a backlog, a step that blocks the loop would not show in its run.
+        is_open = order.is_live and not self.connection.is_draining and not self.connection.is_congested
+        if is_open and grant.covers(fields, len(self.requests)):
+            self.send("step", key, {**fields, "begun": True})
+            order.begin(grant.execute(key, fields))
+        else:
+            self.send("step", key, fields)
 
     async def request(
         self, kind: str, key: str, fields: Frame, field: str | None = None, value: bytes = b"", *, shield: bool = False
@@ -196,7 +220,10 @@ class Execution(abc.ABC):
                 scope.sleep = None
                 if self.is_ordered and self.order.is_live and self.timeouts.has_branches:
                     self.order.record(REQUEST, key, [key])
-            send = functools.partial(self.send, kind, key, fields, field, value)
+            if kind == "step" and self._grant is not None and self.order.is_new(key):
+                send = functools.partial(self._send_new_step, self.order, self._grant, key, fields)
+            else:
+                send = functools.partial(self.send, kind, key, fields, field, value)
             self.order.ask(kind, key, send, at_once=self.undo is not None and self.undo.contains(scope))
         answer: asyncio.Future[Frame] = self.loop.create_future()
         self.requests[key] = Request(kind, answer, scope)

@@ -81,6 +81,8 @@ class Order:
         """A heap of the outcomes that are awaited."""
         self._lookups: dict[str, Frame | None] = {}
         self._fresh: deque[tuple[str, str, Action]] = deque()
+        self._begun: dict[str, Frame] = {}
+        """The `execute` frames of steps that begin under a grant."""
         self._held: dict[_Held, None] = {}
         self._held_by_key: dict[str, list[_Held]] = {}
         self._latest = Position(-1, OUTCOME, "")
@@ -93,6 +95,18 @@ class Order:
 
     def has_recorded(self, key: str) -> bool:
         return key in self._outcomes and self._outcomes[key].number < self._recorded
+
+    def is_new(self, key: str) -> bool:
+        return key not in self.asked and key not in self._open and key not in self._outcomes
+
+    def begin(self, execute: Frame) -> None:
+        """Starts a step's function when the node's answer could come: with the function at rest and its outcomes seen.
+
+        The additional turn of the loop writes the step's frame, and reads a `stop` that is waiting.
+        """
+        self._begun[execute["key"]] = execute
+        self.wake()
+        self.is_stirring = True
 
     def ask(self, kind: str, key: str, send: Action, *, at_once: bool = False) -> None:
         """Sends a request now, or once the replay is over."""
@@ -125,6 +139,7 @@ class Order:
         """The function no longer waits for an answer."""
         self._awaited.discard(key)
         self._lookups.pop(key, None)
+        self._begun.pop(key, None)
         self.wake()
 
     def cancel(self, key: str, send: Action) -> None:
@@ -219,7 +234,7 @@ class Order:
         return ready[0].key if ready else None, new
 
     def wake(self) -> None:
-        has_work = not self.is_live or self._due or self._fresh or self._lookups or self._takers
+        has_work = not self.is_live or self._due or self._fresh or self._lookups or self._takers or self._begun
         if has_work and not self._is_scheduled:
             self._check_soon(0)
 
@@ -230,15 +245,25 @@ class Order:
     def _check(self, turns: int) -> None:
         """Callbacks run in order. So the function is at rest if it has scheduled none since this one."""
         self._is_scheduled = False
-        if self._function.is_stopped or self._pauses:
+        if self._function.is_stopped:
             return
-        if self.is_stirring and turns < _TURNS_MAX:
+        if self._pauses:
+            self._start_begun()
+        elif self.is_stirring and turns < _TURNS_MAX:
             self._check_soon(turns + 1)
         elif self._hand_out():
             self.handed_out += 1
             self.wake()
         elif not self.is_live:
             self._function.watch_replay()
+        else:
+            self._start_begun()
+
+    def _start_begun(self) -> None:
+        begun, self._begun = self._begun, {}
+        for key, frame in begun.items():
+            self._awaited.discard(key)
+            self._function.answer(frame)
 
     def _hand_out(self) -> bool:
         first, ready = self._first_expected(), self._next()

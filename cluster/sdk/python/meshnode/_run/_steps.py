@@ -35,7 +35,7 @@ class ActiveStep:
     """The step whose function is executing."""
 
     key: str
-    idempotency_key: str
+    idempotency_key: str | Callable[[], str]
     traceparent: str | None = None
     usage: Usage = field(default_factory=Usage)
     has_chunks: bool = False

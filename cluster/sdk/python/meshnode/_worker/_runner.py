@@ -11,7 +11,7 @@ from collections.abc import Callable
 from .. import _tracing
 from .._changes._tracker import Tracker
 from .._errors import MeshError, from_wire
-from .._network._connection import Connection, Frame
+from .._network._connection import Connection, Frame, clock
 from .._run import _stalls
 from .._run._context import Context, current_context
 from .._run._execution import Execution
@@ -188,7 +188,8 @@ class Runner(Execution):
             # An undo, a retry or a test may replay the run.
             if "error" in fields or self.frame["order"].get("verify"):
                 self.order.flush()
-        self.connection.send({"type": "finish", "id": self.id, **fields, **self.usage.fields()}, field, value)
+        frame = {"type": "finish", "id": self.id, "clock": clock(), **fields, **self.usage.fields()}
+        self.connection.send(frame, field, value)
         self._abandon_steps()
         for cleanup in (
             self.cleanups if "error" not in fields and self.undo is None and not self.connection.is_check else ()

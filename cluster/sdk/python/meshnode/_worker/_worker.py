@@ -14,7 +14,7 @@ import aiohttp
 
 from .._errors import ConnectionDenied, ConnectionFailed, MeshError, from_wire, node_too_old
 from .._network._address import Address
-from .._network._connection import Connection, Frame
+from .._network._connection import Connection, Frame, clock
 from .._network._http import NETWORK_ERRORS, Transport, backoff, unreachable
 from .._run._jobs import follow_jobs
 from .._run._loop import prepare_loop
@@ -152,6 +152,7 @@ class Worker:
             "protocol": PROTOCOL,
             "instance": self._instance,
             "slots": self._slots,
+            "clock": clock(),
             "features": self._features,
             "agents": [handler.declaration for handler in self.agents.values()],
             "actors": [actor.contract for actor in self.actors.values()],
@@ -176,6 +177,7 @@ class _Attachment:
 
     def drain(self) -> None:
         self.connection.send({"type": "drain"})
+        self.connection.is_draining = True
         self._is_draining.set()
 
     async def _run(self) -> None:
@@ -235,6 +237,7 @@ class _Attachment:
                 names = ", ".join([*self._worker.agents, *(each.path for each in self._worker.actors.values())])
                 log.info("serving %s through the node %s", names, frame.get("node"))
             elif kind == "drain":
+                self.connection.is_draining = True
                 self._is_draining.set()
                 self._end(ConnectionFailed(f"the node at {self._node} is going away"))
             elif kind == "error":

@@ -8,7 +8,7 @@ import re
 import time
 from collections.abc import Callable
 
-from .._network._connection import Frame
+from .._network._connection import Frame, clock
 from ._model import as_step
 from ._peer import Peer
 from ._replay import differs, first_unasked
@@ -27,6 +27,7 @@ class FakeAttempt:
         self.run = run
         self._asked: set[str] = set()
         self._skipped: list[str] = []
+        self._barriers = 0
 
     def begin(self, peer: Peer) -> None:
         run = self.run
@@ -43,11 +44,19 @@ class FakeAttempt:
         if run.is_ordered:
             given["order"] = run.order.recorded(run.steps, executes_steps=not run.undoing)
             given["order"]["verify"] = run.node.pacing is not None
+        if run.is_ordered and run.node._grants and not run.undoing:
+            given["grant"] = {"seed": run.id, "ask": ["undo"], "open_max": 250}
+            given |= self._term()
         parent = {"parent": run.parent.id} if run.parent else {}
         fields = {"agent": run.agent, "run": run.id, "attempt": run.attempts, "input": run.request.get("input")}
         run.send("run", **fields, **given, **parent, ephemeral=run.request.get("ephemeral", False))
         for events in run.order.notes:
             run.send("note", events=events)
+
+    def _term(self) -> Frame:
+        run = self.run
+        is_granted = run.node._grants and first_unasked(run.steps, self._asked, self._skipped) is None
+        return {"until": clock() + 250, "after": self._barriers} if is_granted else {}
 
     def interrupt(self) -> None:
         self.run.interrupt()
@@ -57,6 +66,7 @@ class FakeAttempt:
         kind, key = frame["type"], frame.get("key", "")
         run.active_at = time.monotonic()
         run.reports.receive(frame)
+        self._barriers += kind in ("note", "cancel")
         if kind == "described":
             self._diverge(run.reports.reason(frame))
         elif run.reports.difference and kind in ("finish", "stopped"):
@@ -78,7 +88,7 @@ class FakeAttempt:
             self._diverge(frame["reason"])
         elif kind == "end":
             if self._record(key, frame):
-                run.send("recorded", key=key)
+                run.send("recorded", key=key, **self._term())
         elif kind == "peek":
             result = run.steps[key].result if key in run.steps else None
             run.send("result" if result else "absent", key=key, **result or {})
@@ -115,7 +125,7 @@ class FakeAttempt:
         elif known and (result := known.result or (known.received if run.is_ordered else None)) is not None:
             if known.child is not None and frame.get("stream") and run.is_ordered:
                 run.forward_all(known.child)
-            run.send("result", key=key, **result, replayed=True)
+            run.send("result", key=key, **result, replayed=True, **self._term())
         elif known and known.is_canceled:
             run.send("canceled", key=key)
         elif run.undoing and not key.startswith("undo:"):
@@ -124,6 +134,8 @@ class FakeAttempt:
             step = run.steps.setdefault(key, Step(frame, run.timestamp()))
             if frame["type"] in ("chat", "mcp", "search"):
                 return self._execute(key, lambda: self._answer(key, frame), is_new=not known)
+            if frame.get("begun"):
+                return self._execute(key, lambda: None, is_new=True)
             if frame["type"] == "step" and not (known and frame.get("once")):
                 if run.peer is not None and run.peer.is_draining:
                     if not known:

@@ -105,6 +105,7 @@ class FakeNode:
         self._store.entries.clear()
         self._crash_at = crash_at
         self.pacing: Pacing | None = None
+        self._grants = False  # For the SDK's own tests: a worker that does not ask passes no boundary before a step.
 
     @property
     def chats(self) -> list[ChatRequest]:

@@ -82,6 +82,7 @@ class RunHost(Protocol):
     pipelines: FakePipelines
     model: FakeModel
     pacing: Pacing | None
+    _grants: bool
 
     def now(self) -> float: ...
     def passes(self, boundary: Boundary) -> bool: ...

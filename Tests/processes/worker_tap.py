@@ -1,0 +1,83 @@
+"""Sits between a worker and its node's socket, and keeps the frames of both."""
+
+import contextlib
+import json
+import socket
+import struct
+import threading
+
+TEXT = 0x81
+
+
+class Tap:
+    """`change` may alter each frame of the node before the worker gets it."""
+
+    def __init__(self, node, directory, change=lambda frame: None):
+        directory.mkdir()
+        self.data, self._target, self._change = directory, f"{node.data}/api.sock", change
+        self.frames = []
+        """Each with its sender, `worker` or `node`."""
+        self.delivered = set()
+        """The types of the frames that were written to the worker."""
+        self._to_node, self._is_cut = [], False
+        self._listener = socket.create_server(f"{directory}/api.sock", family=socket.AF_UNIX)
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def of(self, sender, kind=None):
+        return [frame for who, frame in list(self.frames) if who == sender and kind in (None, frame["type"])]
+
+    def cut(self):
+        """The node sees the connection end, and the worker does not."""
+        self._is_cut = True
+        for each in self._to_node:
+            with contextlib.suppress(OSError):
+                each.shutdown(socket.SHUT_RDWR)
+
+    def close(self):
+        self._listener.shutdown(socket.SHUT_RDWR)
+        self._listener.close()
+        self.cut()
+
+    def _accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=self._serve, args=self._listener.accept()[:1], daemon=True).start()
+
+    def _serve(self, worker):
+        with worker, socket.socket(socket.AF_UNIX) as node:
+            node.connect(self._target)
+            self._to_node.append(node)
+            threading.Thread(target=self._pass, args=("node", node, worker), daemon=True).start()
+            self._pass("worker", worker, node)
+
+    def _pass(self, sender, source, target):
+        with source.makefile("rb") as reader, contextlib.suppress(OSError, struct.error):
+            head = b""
+            while not head.endswith(b"\r\n\r\n") and (line := reader.readline()):
+                head += line
+            target.sendall(head)
+            read = self._message if b"websocket" in head.lower() else lambda *_: reader.read1()
+            while data := read(sender, reader):
+                with contextlib.suppress(OSError):
+                    target.sendall(data)
+                if sender == "node":
+                    self.delivered.update(frame["type"] for frame in self.of("node"))
+        if not self._is_cut:
+            with contextlib.suppress(OSError):
+                target.shutdown(socket.SHUT_RDWR)
+
+    def _message(self, sender, reader):
+        kind, second = struct.unpack("BB", reader.read(2))
+        size = second & 127
+        size = size if size < 126 else int.from_bytes(reader.read(2 if size == 126 else 8), "big")
+        mask = reader.read(4) if second & 128 else bytes(4)
+        payload = bytes(byte ^ mask[index % 4] for index, byte in enumerate(reader.read(size)))
+        if kind == TEXT:
+            frames = [json.loads(line) for line in payload.splitlines()]
+            for frame in frames if sender == "node" else ():
+                self._change(frame)
+            self.frames += [(sender, frame) for frame in frames]
+            payload = "\n".join(map(json.dumps, frames)).encode()
+        size, masked = len(payload), second & 128
+        length = bytes([masked | size]) if size < 126 else struct.pack(">BH", masked | 126, size)
+        return bytes([kind]) + length + bytes(4 if masked else 0) + payload
