@@ -2,6 +2,7 @@
 
 import { MeshError } from "../errors.ts";
 import { checkJson, decode, encode, exact, isPlainObject } from "../values.ts";
+import { checkClosure } from "./closures.ts";
 import type { Context } from "./context.ts";
 import type { RunFile } from "./context-types.ts";
 import { clipped, digest, escaped, type Fields } from "./frames.ts";
@@ -123,6 +124,8 @@ export class Chat {
     [this.#context, this.#scope, this.#options] = [context, scope, options];
     this.#tools = new Map(tools.map((each) => [each.name, each]));
     if (this.#tools.size < tools.length) throw new TypeError("two tools have the same name");
+    for (const each of context.ephemeral ? [] : tools)
+      checkClosure(execution.definition, each.run, `the tool '${each.name}'`);
     if (temperature !== undefined && !(typeof temperature === "number" && temperature >= 0)) {
       throw new RangeError("temperature is a number that is not negative");
     }

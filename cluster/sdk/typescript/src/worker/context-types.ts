@@ -1,6 +1,8 @@
 // What the methods of a context take and return.
 
-import type { Schema } from "./schema.ts";
+import type { Parsed, Schema } from "./schema.ts";
+
+export type Typed<S, Otherwise> = S extends Schema ? Parsed<S> : Otherwise;
 
 /** A file that the caller sent with the input. */
 export interface RunFile {

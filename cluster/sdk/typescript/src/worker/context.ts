@@ -6,17 +6,13 @@ import { checkJson, encode, exact } from "../values.ts";
 import type { Agent } from "./agent.ts";
 import { Chat, type ChatOptions, type Message } from "./chat.ts";
 import { type CallOptions, childFields, type TraverseOptions, traverse } from "./children.ts";
-import type { Answer, AskOptions, RunFile, WaitOptions } from "./context-types.ts";
+import type { Answer, AskOptions, RunFile, Typed, WaitOptions } from "./context-types.ts";
 import type { Execution } from "./execution.ts";
-import { clipped, digest, escaped, type Fields, type Frame } from "./frames.ts";
-import { canonical } from "./json-schema.ts";
+import { clipped, escaped, type Fields, type Frame } from "./frames.ts";
 import { checkOptions, count, duration, text } from "./options.ts";
-import { pack } from "./records.ts";
-import { jsonSchemaOf, type Parsed, parse, type Schema } from "./schema.ts";
+import { jsonSchemaOf, parse, type Schema } from "./schema.ts";
 import { place, type Scope } from "./scope.ts";
-import { pausesOf, type Step, type StepOptions, stepFields, takeStep } from "./steps.ts";
-
-type Typed<S, Otherwise> = S extends Schema ? Parsed<S> : Otherwise;
+import { planOf, type Step, type StepOptions, takeStep } from "./steps.ts";
 
 /**
  * The second argument of an agent's `run`. Its promises may be combined in any way, with `Promise.all`, `race`, `any`
@@ -102,24 +98,8 @@ export class Context {
    */
   step<T>(name: string, body: (step: Step) => T | PromiseLike<T>, options: StepOptions<NoInfer<T>> = {}): Promise<T> {
     const what = `the step '${text(name, "a step's name")}'`;
-    checkOptions(options, "retry timeoutMs once undo input signal", what);
-    const { once, undo, retry, input, signal } = options;
-    if (typeof body !== "function" || (undo && typeof undo !== "function")) {
-      throw new TypeError(`${what} takes a function, as in ctx.step("fetch", () => fetchPage(url))`);
-    }
-    if (once && retry !== undefined) throw new TypeError(`${what} cannot have both \`once\` and \`retry\``);
-    if (undo && (this.#scope().step || this.ephemeral)) {
-      throw new TypeError(
-        `${what} cannot have \`undo\` in another step or an ephemeral run, where no replay reaches it`,
-      );
-    }
-    duration(options.timeoutMs, "timeoutMs");
-    const fields: Fields = { ...stepFields("step", name), once: !!once || undefined, undo: !!undo || undefined };
-    const shown = input === undefined ? undefined : { input: pack(input, `the input of ${what}`), always: false };
-    if (shown) fields.digest = digest(canonical(shown.input));
-    // A result that cannot be recorded comes from a function that has had its effect.
-    const plan = { fields, body, options, shown, pauses: pausesOf(retry, ["invalid_output", "too_large"]) };
-    return this.#take(what, signal, (scope) => takeStep(scope, scope.key(name), plan) as Promise<T>);
+    const plan = planOf(this.#scope(), name, body, options);
+    return this.#take(what, options.signal, (scope) => takeStep(scope, scope.key(name), plan) as Promise<T>);
   }
 
   /**

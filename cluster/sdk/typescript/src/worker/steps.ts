@@ -1,8 +1,10 @@
 // Executes a step at least once, and records it once.
 
 import { MeshError } from "../errors.ts";
+import { checkClosure } from "./closures.ts";
 import { clipped, digest, type Fields, type Outcome, shortened } from "./frames.ts";
 import type { Permit } from "./grant.ts";
+import { canonical } from "./json-schema.ts";
 import { checkOptions, count, duration } from "./options.ts";
 import { Unawaited } from "./pending.ts";
 import { pack, rebuildError, recordError, unpack } from "./records.ts";
@@ -86,6 +88,28 @@ export interface StepPlan {
   pauses?: Pauses;
   /** The input to show, and whether to show it although the node has not asked for it. */
   shown?: { input: unknown; always: boolean };
+}
+
+/** Checks the arguments of `ctx.step`. */
+export function planOf(scope: Scope, name: string, body: StepPlan["body"], options: StepOptions<never>): StepPlan {
+  const { definition, frame } = scope.execution;
+  const what = `the step '${name}'`;
+  checkOptions(options, "retry timeoutMs once undo input signal", what);
+  const { once, undo, retry, input } = options;
+  if (typeof body !== "function" || (undo && typeof undo !== "function")) {
+    throw new TypeError(`${what} takes a function, as in ctx.step("fetch", () => fetchPage(url))`);
+  }
+  if (once && retry !== undefined) throw new TypeError(`${what} cannot have both \`once\` and \`retry\``);
+  if (undo && (scope.step || frame.ephemeral)) {
+    throw new TypeError(`${what} cannot have \`undo\` in another step or an ephemeral run, where no replay reaches it`);
+  }
+  if (!frame.ephemeral) checkClosure(definition, body, what);
+  duration(options.timeoutMs, "timeoutMs");
+  const fields: Fields = { ...stepFields("step", name), once: !!once || undefined, undo: !!undo || undefined };
+  const shown = input === undefined ? undefined : { input: pack(input, `the input of ${what}`), always: false };
+  if (shown) fields.digest = digest(canonical(shown.input));
+  // A result that cannot be recorded comes from a function that has had its effect.
+  return { fields, body, options, shown, pauses: pausesOf(retry, ["invalid_output", "too_large"]) };
 }
 
 /** Each try is a step, `KEY`, `KEY~2` and so on, and each pause is a sleep. */
