@@ -1,7 +1,7 @@
 // Seeded random concurrent programs. Each notes all that it sees, so that executions of one run can be compared.
 
 import { setTimeout as pause } from "node:timers/promises";
-import { agent, type Context, MeshError } from "../src/worker/index.ts";
+import { agent, type Context, MeshError, type Step, tool } from "../src/worker/index.ts";
 
 type Random = (limit: number) => number;
 type Note = (event: string) => void;
@@ -45,6 +45,7 @@ async function perform(ctx: Context, label: string, depth: number, note: Note, s
     if (Math.random() < 0.15) throw new Failure(`${label}=${Math.random()}`);
     return `${label}=${Math.random()}`;
   };
+  const helper = tool({ name: "help", run: () => ctx.step("work", work).then(own) });
   // All steps have one name, so only their order tells them apart.
   const leaves = [
     () => ctx.step("work", work, { signal }).then(own),
@@ -54,6 +55,7 @@ async function perform(ctx: Context, label: string, depth: number, note: Note, s
     () => ctx.sleep(random(30), { signal }).then(() => "slept"),
     () => ctx.call(echo, label, { signal }).then(own),
     () => ctx.traverse([label, label, label], echo, { concurrency: 2, signal }).then((all) => all.map(own).join()),
+    () => ctx.chat("openai:any", label, { tools: [helper], signal }).then(own),
     () => ctx.patched("new").then(() => ctx.step("work", work, { signal }).then(own)),
   ];
   const combinations = [
@@ -79,9 +81,11 @@ async function perform(ctx: Context, label: string, depth: number, note: Note, s
       return done.join();
     },
     async () => {
-      const nested = async () => {
+      const nested = async (step: Step) => {
         await pause(Math.random() * 5);
-        const note = tracing(`${ctx.runId} ${label}`);
+        const trace = tracing(`${ctx.runId} ${label}`);
+        // A cancel has its position outside the step, so it may meet the step's function anywhere.
+        const note: Note = (event) => void (step.signal.aborted || trace(event));
         return `${label}=${await perform(ctx, `${label}.nested`, depth - 1, note).catch(shown)}`;
       };
       return own(await ctx.step("work", nested, { signal }));

@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { Client } from "../src/index.ts";
+import { startModel } from "../src/scripted-model.ts";
 import { Worker } from "../src/worker/index.ts";
 import { startNode, until } from "./helpers.ts";
 import { echo, mixUps, observer, program, seeded, traces } from "./programs.ts";
@@ -14,17 +16,22 @@ const BATCH = 12;
 const CUTS = 3;
 
 test("random concurrent programs replay exactly", async (context) => {
-  const node = await startNode();
+  const model = await startModel(({ messages }) =>
+    messages.length === 1 ? [{ tool: "help" }, { tool: "help" }] : `${messages[0]?.content}=${Math.random()}`,
+  );
+  const node = await startNode({ env: model.env });
   const options = { url: node.url, token: node.token, log: () => {} };
   const children = new Worker([echo], options);
   let worker = new Worker([program], options);
   context.after(async () => {
     await Promise.all([worker.close({ drainTimeoutMs: 0 }), children.close({ drainTimeoutMs: 0 })]);
     await node.stop();
+    model.close();
   });
   await Promise.all([children.ready, worker.ready]);
   const client = new Client({ url: node.url, token: node.token });
   const replace = async () => {
+    await pause(0); // A connection breaks between two macrotasks.
     await worker.close({ drainTimeoutMs: 0 });
     worker = new Worker([program], options);
   };

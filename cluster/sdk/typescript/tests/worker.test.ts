@@ -199,6 +199,39 @@ describe("a worker", { concurrency: true }, () => {
     }
   });
 
+  test("refuses a step that changes a variable of its function", async () => {
+    const log: string[] = [];
+    const changing = agent({
+      name: "changing",
+      async run(_, ctx) {
+        let total: number = 0;
+        const items: number[] = [];
+        const state = { inner: { count: 0 } };
+        const step = async (body: () => unknown) => await ctx.step("one", body);
+        const bodies = [
+          () => total++,
+          () => {
+            total += 2;
+          },
+          () => items.push(1),
+          () => {
+            state.inner.count = 1;
+          },
+          () => log.push(`total = ${total === 0 && items.length <= 1}`),
+          () => [1].map((total) => ++total),
+          () => {
+            const items = [total];
+            return items.push(1);
+          },
+        ];
+        const outcomes = await Promise.allSettled(bodies.map(step));
+        return outcomes.map((each) => (each.status === "rejected" ? each.reason.message.split("'")[3] : null));
+      },
+    });
+    await serving(changing);
+    assert.deepEqual(await client.call(changing, null), ["total", "total", "items", "state", null, null, null]);
+  });
+
   test("stalls a replay that takes another path", async () => {
     const { run, replaceWorker } = await start(async (ctx) => {
       await ctx.step(ctx.attempt === 1 ? "old" : "new", () => 1);
