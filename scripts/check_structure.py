@@ -1,6 +1,7 @@
 """Checks that no type above the mesh spans more than ten files, and that the engine names no framework or provider.
 
-It also checks that the tests' `@testable` imports compile in release, which only `scripts/stress` would show.
+It also checks that the tests' `@testable` imports compile in release, which only `scripts/stress` would show, and that
+the TypeScript client imports nothing that a browser lacks.
 """
 
 import re
@@ -44,5 +45,15 @@ def untestable() -> Iterator[str]:
                 yield f"{path.name} imports {module} as @testable; add it to 'testable' in Package.swift"
 
 
+def not_for_browsers() -> Iterator[str]:
+    reached = [SOURCES.parent / "cluster/sdk/typescript/src/index.ts"]
+    for path in reached:
+        for name in re.findall(r'(?m)^(?:import|export) [^;]*?from "(.*)";', path.read_text()):
+            if not name.startswith("."):
+                yield f"{path.name} imports {name}, and the TypeScript client imports {path.name}; browsers lack that"
+            elif (found := (path.parent / name).resolve()) not in reached:
+                reached.append(found)
+
+
 if __name__ == "__main__":
-    sys.exit("\n".join([*problems(), *untestable()]) or None)
+    sys.exit("\n".join([*problems(), *untestable(), *not_for_browsers()]) or None)

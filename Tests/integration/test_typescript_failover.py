@@ -1,6 +1,6 @@
 """The TypeScript SDK from its archive, on three nodes: a killed node and a killed worker, and a page in Chromium.
 
-MESHNODE_NODEJS names another program for the worker and the client, such as an older Node or Bun.
+MESHNODE_NODEJS names another program for the worker and the client, such as an older Node or `deno run -A`.
 """
 
 import functools

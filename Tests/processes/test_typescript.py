@@ -1,5 +1,7 @@
 """The first hour in TypeScript: a new project, `meshnode dev`, and the examples of the guide and of the README."""
 
+import json
+import os
 import shutil
 import subprocess
 import sys
@@ -17,6 +19,7 @@ import { agent, serve } from "meshnode/worker";
 import { word } from "./word.ts";
 await serve([agent({ name: "word", run: () => word })]);
 """
+MANAGED = "apiVersion: meshnode/v1\nkind: Worker\nmetadata: {name: managed}\nspec: {command: [node, dist/managed.ts]}\n"
 PYTHON = "from meshnode import Mesh\nmesh = Mesh()\n@mesh.agent\ndef twice(text: str) -> str:\n    return text * 2\n"
 
 
@@ -62,6 +65,8 @@ class FirstHour(MeshCase):
         self.addCleanup(model.close)
         self.save({".env": f"OPENAI_API_KEY=sk-1\nOPENAI_BASE_URL={model.url}/v1\n", "twice.py": PYTHON})
         self.save({"src/more.ts": UNGUARDED, "src/word.ts": "export const word = 'old';"})
+        managed = UNGUARDED.replace('"word"', '"managed"').replace("./word", "../src/fixed")
+        self.save({"dist/managed.ts": managed, "src/fixed.ts": "export const word = 'kept';", "worker.yaml": MANAGED})
         with (log := self.mesh.folder / "dev.log").open("wb") as file:
             command = ["meshnode", "dev", "--nodes=1", f"--http={self.mesh.address}:0"]
             process = subprocess.Popen(command, stdout=file, stderr=file, cwd=project, env=self.environment)
@@ -69,7 +74,10 @@ class FirstHour(MeshCase):
         self.mesh.spawned.append(self.dev)
         self.wait_text("\nReady.")
         self.assertIn("running agent.ts, shout.ts, src/more.ts, support.ts\n", self.dev.text())
-        self.environment["MESHNODE_DATA"] = str(next(self.mesh.folder.glob(".local/share/meshnode-dev/shop-*/alpha")))
+        # A client prefers its own project's mesh to one that was started later.
+        (later := self.mesh.folder / ".local/share/meshnode-dev/running/later/alpha").mkdir(parents=True)
+        (later / "addresses.json").write_text(json.dumps({"http": model.url, "pid": os.getpid()}))
+        (later / "admin.token").write_text("unused")
         self.assertEqual(self.output("node", "hello.ts").split(), ["HELLO", "MESH"])
         said = [tutorial_reader.REPLIES[text] for text in ("Hello!", "Order 7 is refunded.")]
         self.assertEqual(self.output("node", "client.ts").splitlines(), said)
@@ -81,8 +89,9 @@ class FirstHour(MeshCase):
         self.wait_text("blocked")
         self.save({"src/word.ts": "export const word = 'new';"})
         self.wait_text("serving assistant", count=2)
-        wait_until("the new code answers", lambda: self.output("meshnode", "run", "word", "x").strip() == "new")
+        wait_until("the new code answers", lambda: self.output("meshnode", "run", "word").strip() == "new")
         self.assertEqual(self.output("meshnode", "run", "twice", "x").strip(), "xx")
+        wait_until("the managed worker answers", lambda: "kept" in self.execute("meshnode", "run", "managed").stdout)
 
 
 if __name__ == "__main__":

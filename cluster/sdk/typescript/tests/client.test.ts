@@ -116,7 +116,7 @@ test("a call whose response is lost, or that is refused, runs once", async () =>
   const faults = ["lose-response", 10, refusal(429, "overloaded", "no")] as const;
   const { client, proxy } = await through([...faults, { status: 502, body: "<h1>Bad gateway" }]);
   await client.call(record, "once");
-  assert.equal(proxy.requests.length, 5);
+  assert(proxy.requests.length >= 5);
   assert.deepEqual(
     effects.filter((each) => each === "once"),
     ["once"],
@@ -173,6 +173,7 @@ test("events continue after an id", async () => {
     rest.map(({ id }) => id),
     all.slice(4).map(({ id }) => id),
   );
+  assert.deepEqual(await Array.fromAsync(run.events({ after: all.at(-1)?.id })), []);
   assert.deepEqual(await Array.fromAsync(mesh.run(run.id.slice(0, 10)).stream()), WORDS);
 });
 

@@ -89,7 +89,11 @@ export class Run<Output = unknown, Chunk = unknown> {
   /** The events of the run and its children, until it ends. The stream survives the loss of a node. */
   async *events(options: WaitOptions & { after?: string } = {}): AsyncGenerator<RunEvent> {
     const deadline = this.#deadline(options, ["after"], Infinity);
-    for await (const event of this.#transport.events({ path: `${this.#path}/events` }, deadline, options.after)) {
+    // `after` may be the run's last event.
+    const isExhausted = async () =>
+      !!options.after && !!(await this.#transport.json<RunInfo>({ path: this.#path }, deadline)).ended;
+    const request = { path: `${this.#path}/events`, isExhausted };
+    for await (const event of this.#transport.events(request, deadline, options.after)) {
       yield event;
       if (endOf(event, this.id)) return;
     }

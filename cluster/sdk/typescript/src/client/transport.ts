@@ -17,6 +17,8 @@ export interface Request {
   once?: boolean;
   /** The node answers only when a run has ended. */
   waits?: boolean;
+  /** Whether a stream that keeps ending without an event has none left. */
+  isExhausted?: () => Promise<boolean>;
   /** Gets the headers of a successful response. */
   onHeaders?: (headers: Headers) => void;
 }
@@ -106,6 +108,7 @@ export class Transport {
         const [reader, parser] = [response.body.getReader(), new EventParser()];
         while (true) {
           const { value } = await deadline.watch(reader.read(), STREAM_SILENCE_MS, () => connection.abort());
+          if (!value && failures > 2 && (await request.isExhausted?.())) return;
           if (!value) throw new Error("the event stream ended early");
           for (const event of parser.feed(value)) {
             [after, failures, deadline.cause, deadline.wasRefused] = [event.id ?? after, 1, undefined, false];
