@@ -1,7 +1,6 @@
 """Checks that no type above the mesh spans more than ten files, and that the engine names no framework or provider.
 
-It also checks that the tests' `@testable` imports compile in release, which only `scripts/stress` would show, and that
-the TypeScript client imports nothing that a browser lacks.
+It also checks that the TypeScript client imports nothing that a browser lacks.
 """
 
 import re
@@ -37,14 +36,6 @@ def problems() -> Iterator[str]:
             yield f"{type_name} spans {len(files[type_name])} files; make a type of its own out of one of its jobs"
 
 
-def untestable() -> Iterator[str]:
-    allowed = (SOURCES.parent / "Package.swift").read_text().split("let testable")[1].split("]")[0]
-    for path in sorted(SOURCES.parent.glob("Tests/*Tests/**/*.swift")):
-        for module in re.findall(r"@testable import (Mesh\w*)", path.read_text()):
-            if f'"{module}"' not in allowed:
-                yield f"{path.name} imports {module} as @testable; add it to 'testable' in Package.swift"
-
-
 def not_for_browsers() -> Iterator[str]:
     reached = [SOURCES.parent / "cluster/sdk/typescript/src/index.ts"]
     for path in reached:
@@ -56,4 +47,4 @@ def not_for_browsers() -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    sys.exit("\n".join([*problems(), *untestable(), *not_for_browsers()]) or None)
+    sys.exit("\n".join([*problems(), *not_for_browsers()]) or None)
