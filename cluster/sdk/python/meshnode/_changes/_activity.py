@@ -32,7 +32,7 @@ class Activity:
         """Likewise for CPU time. A thread may have gone once around a loop, or only have waited for the GIL."""
 
     def author_here(self) -> Author | None:
-        thread = self._threads.get(threading.get_ident())
+        thread = self._threads.get(threading.get_ident()) if self._threads else None
         return thread.author if thread else None
 
     def assign(self, author: Author | None, now: int) -> None:

@@ -46,8 +46,8 @@ class _Shared:
 class Tracker:
     """Follows the handler or one step. It is the `Observer` of that code."""
 
-    def __init__(self, shared: _Shared, author: Author) -> None:
-        self._shared, self._ledger, self._author = shared, shared.ledger, author
+    def __init__(self, shared: _Shared, author: Author, may_repeat: bool = False) -> None:
+        self._shared, self._ledger, self._author, self._may_repeat = shared, shared.ledger, author, may_repeat
         self.released: dict[int, float] = {}
         self.conflict: str | None = None
         """Why the data may be wrong after this step was executed again."""
@@ -105,48 +105,48 @@ class Tracker:
                 step.jobs -= 1
                 ledger.release(step)
 
-    @contextlib.contextmanager
-    def step(self, key: str, data: Mapping[str, Any], *, may_repeat: bool = False) -> Iterator[Tracker]:
-        """Watches the data until the step's outcome is handed out."""
+    def step(self, key: str, data: Mapping[str, Any], *, may_repeat: bool = False) -> Tracker:
+        """Watches the data until the result's `with` block ends, where the step's outcome is handed out."""
         with self._ledger.lock:
-            step = self._ledger.open(key, self._author, data)
-        try:
-            yield Tracker(self._shared, step)
-        finally:
-            with self._ledger.lock:
-                if may_repeat and step.recorded:
-                    values = (each.container.value for each in step.recorded)
-                    self._shared.changed.setdefault(key, {}).update((id(each), each) for each in values)
-                self._ledger.deliver(step)
-                # A replayed thread may ask for its step later than it did at first.
-                if not self._ledger.steps and (may_repeat or not self._shared.applied):
-                    self._ledger.labeled.clear()
-                    self._ledger.labels.clear()
+            return Tracker(self._shared, self._ledger.open(key, self._author, data), may_repeat)
+
+    def __enter__(self) -> Tracker:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        ledger, step = self._ledger, self._author
+        with ledger.lock:
+            if self._may_repeat and step.recorded:
+                values = (each.container.value for each in step.recorded)
+                self._shared.changed.setdefault(step.key, {}).update((id(each), each) for each in values)
+            ledger.deliver(step)
+            # A replayed thread may ask for its step later than it did at first.
+            if not ledger.steps and (self._may_repeat or not self._shared.applied):
+                ledger.labeled.clear()
+                ledger.labels.clear()
 
     @property
     def is_unsettled(self) -> bool:
         with self._ledger.lock:
             return bool(self._author.places) and self._ledger.is_unsettled(self._author)
 
-    @contextlib.contextmanager
-    def executing(self) -> Iterator[None]:
-        ledger, step, outer = self._ledger, self._author, current_observer.get()
-        with ledger.lock:
-            self._switch(step)
-            step.is_executing = True
+    def executing(self) -> contextlib.AbstractContextManager[None]:
+        return _Executing(self)
+
+    def _begin(self) -> int:
+        with self._ledger.lock:
+            self._switch(self._author)
+            self._author.is_executing = True
             self._shared.executing.append(self)
             self._take_back()
-            began = ledger.tick()
-        current_observer.set(self)
-        try:
-            yield
-        finally:
-            current_observer.set(outer)
-            with ledger.lock:
-                self._shared.executing.remove(self)
-                self._reconcile(began)
-                self._switch(step.parent)
-                step.is_executing = False
+            return self._ledger.tick()
+
+    def _end(self, began: int) -> None:
+        with self._ledger.lock:
+            self._shared.executing.remove(self)
+            self._reconcile(began)
+            self._switch(self._author.parent)
+            self._author.is_executing = False
 
     def _switch(self, author: Author | None) -> None:
         """While no data is watched, it does not matter whose code the loop's thread executes."""
@@ -246,3 +246,18 @@ class Tracker:
             kind = type(wrong[0].target).__name__
             self.conflict = f"was executed again, and its earlier changes to a shared {kind} could not be taken back"
             ledger.on_loss(step.key, self.conflict)
+
+
+class _Executing:
+    """Surrounds a step's function."""
+
+    def __init__(self, tracker: Tracker) -> None:
+        self._tracker = tracker
+
+    def __enter__(self) -> None:
+        self._outer, self._began = current_observer.get(), self._tracker._begin()
+        current_observer.set(self._tracker)
+
+    def __exit__(self, *_: object) -> None:
+        current_observer.set(self._outer)
+        self._tracker._end(self._began)

@@ -104,7 +104,8 @@ class Observe:
         return ObserveConfig()
 
     def _allows(self, agent: str, level: LogLevel) -> bool:
-        return RANKS[level] >= RANKS[self._levels.get(_key(agent)) or self._levels.get(_GLOBAL) or "info"]
+        chosen = self._levels and (self._levels.get(_key(agent)) or self._levels.get(_GLOBAL))
+        return RANKS[level] >= RANKS[chosen or "info"]
 
 
 def _key(agent: str) -> str:

@@ -58,10 +58,11 @@ class Connection:
         data = _json.encode(frame)
         if field is not None:
             data = b'%b,"%b":%b}' % (data[:-1], field.encode(), value)
+        if not self._outbox:
+            self._has_output.set()
+            self._is_flushed.clear()
         self._outbox.append(data)
         self._backlog += len(data)
-        self._has_output.set()
-        self._is_flushed.clear()
 
     @property
     def is_congested(self) -> bool:

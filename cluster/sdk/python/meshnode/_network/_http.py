@@ -19,7 +19,8 @@ from .._errors import ConnectionFailed, MeshError, MeshTimeout, from_wire
 from .._values import _json
 from ._address import Address
 from ._pool import Pool
-from ._requests import CONNECT_SECONDS, NotConnected, Response
+from ._requests import CONNECT_SECONDS, NotConnected
+from ._requests import Response as Response
 
 MESSAGE_BYTES_MAX = 40 << 20
 NETWORK_ERRORS = (aiohttp.ClientError, OSError, asyncio.TimeoutError)

@@ -34,7 +34,7 @@ def note_ignored(execution: Execution, key: str) -> None:
 
 
 def was_ignored(execution: Execution, key: str) -> bool:
-    if (order := execution.order) is None or not order.take(_IGNORED, key, lambda _: lambda: None):
+    if (order := execution.order) is None or not order.events or not order.take(_IGNORED, key, lambda _: lambda: None):
         return False
     return order.has_recorded(key) and not order.events.get((CANCEL, key))
 

@@ -10,18 +10,19 @@ import functools
 import logging
 import threading
 from collections import deque
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine
 from typing import Any, NamedTuple, NoReturn, Protocol
 
-from .._errors import ConnectionDenied, NotFound, from_wire, node_too_old
+from .._errors import ConnectionDenied, NotFound, node_too_old
 from .._network._connection import Connection, Frame, clock
 from .._network._http import segment
 from .._processes import ChildProcesses
 from .._state._files import Files
 from .._threads import Observer, current_observer, serves_thread
-from .._values import _exceptions, _json
+from .._values import _json
 from .._values._usage import Usage
 from ._awaits import Awaits
+from ._exits import ExitGuard
 from ._grant import Grant
 from ._open_keys import OpenKeys
 from ._options import Body, Options
@@ -111,6 +112,8 @@ class Execution(abc.ABC):
         self.canceled: set[str] = set()
         """The steps that the function has waited for, and that an earlier execution canceled."""
         self.on_stop: list[Callable[[], object]] = []
+        self.on_wait: Callable[[], object] | None = None
+        """Called at each request that counts for `is_waiting`."""
         self.listeners: dict[str, Callable[[Frame], None]] = {}
         """Receivers of a child's chunks, by key."""
         self.has_deploys = "deploys" in connection.features
@@ -228,7 +231,9 @@ class Execution(abc.ABC):
         answer: asyncio.Future[Frame] = self.loop.create_future()
         self.requests[key] = Request(kind, answer, scope)
         self.timeouts.note_activity(scope)
-        task = asyncio.current_task()
+        if self.on_wait is not None and kind not in ("step", "end"):
+            self.on_wait()
+        task = asyncio.current_task(self.loop)
         assert task is not None
         if is_shared:
             self._open_keys.hold(key, task)
@@ -264,7 +269,10 @@ class Execution(abc.ABC):
         """A task that only reads the same again and again must not hold back the outcomes of the others."""
         if scope is None:
             return False
-        scope.reads = [*scope.reads[-_READS_MAX:], fields] if kind in ("history", "file") else []
+        if kind not in ("history", "file"):
+            scope.reads = []
+            return False
+        scope.reads = [*scope.reads[-_READS_MAX:], fields]
         return scope.reads.count(fields) > _READS_MAX
 
     def note_job_end(self) -> None:
@@ -287,15 +295,8 @@ class Execution(abc.ABC):
         """For the `finish` frame: the outermost step that has raised this very exception."""
         return next(({"step": key} for raised, key in reversed(self._failures) if raised is error), {})
 
-    @contextlib.contextmanager
-    def containing_exit(self) -> Iterator[None]:
-        """Makes `sys.exit` an error outside the handler's own task, where asyncio would end the loop for it."""
-        try:
-            yield
-        except SystemExit as error:
-            if asyncio.current_task() is self._task:
-                raise
-            raise from_wire(_exceptions.describe(error)) from None
+    def containing_exit(self) -> ExitGuard:
+        return ExitGuard(self._task)
 
     async def hand_over_if_signaled(self, error: BaseException) -> None:
         """Leaves the run to the next worker, and does not return, if the error may come from this worker's stop."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from .._changes._tracker import Tracker
@@ -24,6 +24,15 @@ class StepChanges:
 
     def __init__(self, execution: Execution, key: str, caller: Tracker | None, tracker: Tracker | None) -> None:
         self._execution, self._key, self._caller, self._tracker = execution, key, caller, tracker
+
+    def __enter__(self) -> StepChanges:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self._tracker is not None:
+            with self._tracker:
+                if self._tracker.conflict is not None:
+                    _refuse(self._execution, self._key, self._tracker.conflict)
 
     def step_fields(self, fields: Frame) -> Frame:
         if "@" in self._key and THREAD_SCOPE.search(self._key):
@@ -62,22 +71,17 @@ class StepChanges:
             self._execution.warn(self._key, error.message)
 
 
-@contextlib.contextmanager
-def watching(execution: Execution, key: str, data: Mapping[str, Any] | None) -> Iterator[StepChanges]:
+def watching(execution: Execution, key: str, data: Mapping[str, Any] | None) -> StepChanges:
+    """For a `with` block, which ends when the step's outcome is handed out."""
     if not isinstance(caller := current_observer.get(), Tracker):
-        yield StepChanges(execution, key, None, None)
-        return
-    if (order := execution.order) is not None:
+        return StepChanges(execution, key, None, None)
+    if (order := execution.order) is not None and order.events:
         # A retry may have kept the event, and discarded its step.
         order.take(
             _LOSS, key, lambda event: lambda: _refuse(execution, key, event.data) if order.has_recorded(key) else None
         )
-    with caller.step(key, data or {}, may_repeat=key.startswith(execution.repeatable)) as tracker:
-        try:
-            yield StepChanges(execution, key, caller, tracker)
-        finally:
-            if tracker.conflict is not None:
-                _refuse(execution, key, tracker.conflict)
+    tracker = caller.step(key, data or {}, may_repeat=key.startswith(execution.repeatable))
+    return StepChanges(execution, key, caller, tracker)
 
 
 def note_loss(execution: Execution, noted: set[str], key: str, cause: str) -> None:

@@ -15,8 +15,7 @@ from typing import Any
 
 from .. import _threads
 from .._errors import MeshError, NotFound
-from .._network._http import Transport, segment
-from .._network._requests import Response
+from .._network._http import Response, Transport, segment
 from ._tree import File, OpenFile, Steps, Tree, ancestors, check_name, failure
 
 COUNT_MAX = 500

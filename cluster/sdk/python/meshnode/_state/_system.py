@@ -11,8 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal, get_args
 
 from .. import _threads
-from .._network._http import Transport
-from .._network._requests import Response
+from .._network._http import Response, Transport
 from . import _intercept
 from ._files import Files, scope_query
 from ._shared import SharedFiles

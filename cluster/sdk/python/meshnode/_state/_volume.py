@@ -8,8 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, Protocol
 
 from .._errors import ConnectionDenied, MeshError, NotFound
-from .._network._http import segment
-from .._network._requests import Response
+from .._network._http import Response, segment
 from ._files import seconds
 from ._tree import File, failure
 

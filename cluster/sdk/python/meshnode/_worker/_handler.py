@@ -22,7 +22,7 @@ from .._values import _json
 from .._values._coercions import input_schema
 from .._values._contract import AgentSpec
 from . import _code
-from ._reports import Note, observed
+from ._reports import Note, Observed
 
 Shape = Literal["responder", "streamer", "trigger", "publisher", "watcher"]
 _ADAPTERS = ("meshnode.pydantic_ai", "meshnode.openai_agents")
@@ -135,7 +135,7 @@ class Handler:
     async def __call__(self, value: Any = None, context: Context | None = None, ending: Ending | None = None) -> Any:
         """Calls a function that is no generator, with an argument that already has its type."""
         arguments, keywords = self._arguments(value, context)
-        with contextlib.nullcontext() if context is None else observed(context, self.note):
+        with contextlib.nullcontext() if context is None else Observed(context, self.note):
             if ending is not None and self.is_async:
                 ending.watch(started := self.function(*arguments, **keywords))
                 return await started
@@ -152,7 +152,7 @@ class Handler:
         return chunks if context is None else self._observing(chunks, context)
 
     async def _observing(self, chunks: AsyncGenerator[Any], context: Context) -> AsyncGenerator[Any]:
-        with observed(context, self.note):
+        with Observed(context, self.note):
             async with contextlib.aclosing(chunks):
                 async for chunk in chunks:
                     yield chunk

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import contextlib
 import time
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 from .._client._observe import LogLevel
@@ -32,11 +31,19 @@ def report_usage(usage: Usage) -> None:
         total["model"] = usage.model
 
 
-@contextlib.contextmanager
-def observed(context: Context, note: Note) -> Iterator[None]:
-    began, agent, run = time.monotonic(), context.agent, context._identity.id
-    note(agent, "debug", "request_received", run, "", {"attempt": context.attempt})
-    yield
-    if usage := _reported.get(context):
-        note(agent, "info", "usage_reported", run, "", usage)
-    note(agent, "debug", "request_completed", run, "", {"duration_ms": int((time.monotonic() - began) * 1000)})
+class Observed:
+    """Surrounds a call of the handler."""
+
+    def __init__(self, context: Context, note: Note) -> None:
+        self._context, self._note, self._began = context, note, time.monotonic()
+        self._agent, self._run = context.agent, context._identity.id
+
+    def __enter__(self) -> None:
+        self._note(self._agent, "debug", "request_received", self._run, "", {"attempt": self._context.attempt})
+
+    def __exit__(self, failure: object, *_: object) -> None:
+        if failure is None:
+            if usage := _reported.get(self._context):
+                self._note(self._agent, "info", "usage_reported", self._run, "", usage)
+            duration = {"duration_ms": int((time.monotonic() - self._began) * 1000)}
+            self._note(self._agent, "debug", "request_completed", self._run, "", duration)

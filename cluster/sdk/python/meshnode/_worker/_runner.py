@@ -103,7 +103,7 @@ class Runner(Execution):
             self._has_notes = asyncio.Event()
             await self._has_notes.wait()
         if self.is_ordered and self.undo is None and not self.connection.is_check:
-            ParkingGuard(self)
+            self.on_wait = self._guard_parking
         try:
             with _tracing.continuing(self.frame.get("traceparent")), self.children.owning():
                 current_view.set(View(self.files))
@@ -133,6 +133,10 @@ class Runner(Execution):
             self._fail(failure, place)
         else:
             self._finish(self.files.finish_fields() | place, None if output is None else "output", output or b"")
+
+    def _guard_parking(self) -> None:
+        self.on_wait = None
+        ParkingGuard(self)
 
     def _follow_data_and_threads(self) -> None:
         handler, tracker, keys = self.handler, None, None
@@ -218,6 +222,6 @@ class Runner(Execution):
     def _release(self) -> None:
         """Breaks the reference cycles. Under load, collecting them would take a quarter of a short run's time."""
         self._has_news = not self.is_replaying
-        self._task = self.order = self._watchdog = None
+        self._task = self.order = self._watchdog = self.on_wait = None
         self.on_stop.clear()
         del self.timeouts
