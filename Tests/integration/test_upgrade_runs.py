@@ -120,6 +120,35 @@ class UpgradeRuns(MeshCase):
             sent = plan(name)["sent"]
             alpha.wait_until(f"{name} goes on", lambda name=name, sent=sent: plan(name)["sent"] > sent + 1)
 
+    def test_keys_find_their_runs_through_an_upgrade_and_prefixes_wait_for_it(self) -> None:
+        self.create("fb4f305", os.environ["MESHNODE_FB4F305"])
+        alpha, beta, gamma = self.nodes
+        flow = {"apiVersion": "meshnode/v1", "kind": "Flow", "metadata": {"name": "same"}, "spec": {"flow": []}}
+        need(alpha, "POST", "/v1/definitions", flow)
+
+        def prefix(node: Node) -> str | None:
+            return node.request("GET", "/v1/agents/same").headers.get("Meshnode-Key-Prefix")
+
+        def runs(key: str) -> set[str]:
+            headers, found = {"Content-Type": "application/json", "Idempotency-Key": key}, set()
+            for node in self.nodes:
+                node.wait_until("it has the flow", lambda node=node: send(node, "GET", "/v1/agents/same")[0] == 200)
+                found.add(node.request("POST", "/v1/agents/same/run", '{"input": 1}', headers).json["id"])
+            return found
+
+        (old,) = runs("order-42")
+        for node in alpha, beta:
+            self.restart(node, self.new)
+            self.assertEqual(runs("order-42"), {old})
+            self.assertEqual([prefix(each) for each in self.nodes], [None] * 3)
+        self.restart(gamma, self.new)
+        key = alpha.wait_until("it suggests a prefix", lambda: prefix(alpha)) + "order-43"
+        (new,) = runs(key)
+        # The other nodes take over its partitions.
+        self.assertEqual(alpha.stop(), 0)
+        self.nodes.remove(alpha)
+        self.assertEqual([runs("order-42"), runs(key)], [{old}, {new}])
+
     def test_signals_undo_retries_and_continuations_pass_between_fb4f305_and_this_build(self) -> None:
         """Runs begin at each node before each restart, and end through another node after it. One node goes back."""
         self.create("fb4f305", os.environ["MESHNODE_FB4F305"])

@@ -8,6 +8,7 @@ from support import PATIENCE, MeshCase
 # isort: split
 from meshnode import SyncClient
 
+PREFIXED_KEY = "near-7c41e9b05d2a-1.2.3-desk"
 AGENT = """
 from meshnode import AgentMesh, Context
 
@@ -35,7 +36,7 @@ class BackupRuns(MeshCase):
             ended.wait(PATIENCE)
             ended.resume("Oslo")
             ended.result(PATIENCE)
-            waiting = client.start("order", "desk", session="ann")
+            waiting = client.start("order", "desk", session="ann", idempotency_key=PREFIXED_KEY)
             self.assertEqual(waiting.wait(PATIENCE).status, "input_required")
             self.succeed(alpha.command("backup", backup))
             client.start("order", "chair").wait(PATIENCE)
@@ -47,6 +48,7 @@ class BackupRuns(MeshCase):
         start_worker(self.mesh, [beta.start()], "shop.py")
         with SyncClient(data=beta.data) as client:
             self.assertEqual(client.get_run(ended.id).result(PATIENCE), "lamp goes to Oslo, after 0 messages")
+            self.assertEqual(client.start("order", "desk", session="ann", idempotency_key=PREFIXED_KEY).id, waiting.id)
             client.get_run(waiting.id).resume("Rome")
             self.assertEqual(client.get_run(waiting.id).result(PATIENCE), "desk goes to Rome, after 2 messages")
             self.assertEqual([run.input for run in client.runs()], ["desk", "lamp"])

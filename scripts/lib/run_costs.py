@@ -39,6 +39,27 @@ def total(nodes: list[Node]) -> Cost:
     return Cost(*map(summed, metrics))
 
 
+def metric_sum(nodes: list[Node], *series: str) -> float:
+    """Over the nodes, each of which must report all of these. One that begins with a minus is subtracted."""
+    pages = [node.request("GET", "/metrics").body.decode().splitlines() for node in nodes]
+    values = [dict(line.rsplit(" ", 1) for line in page if line.startswith("meshnode_")) for page in pages]
+    return sum(
+        (-1 if name.startswith("-") else 1) * float(found["meshnode_" + name.removeprefix("-")])
+        for found in values
+        for name in series
+    )
+
+
+def round_trips(nodes: list[Node]) -> float:
+    """At least as many as runs have waited for so far.
+
+    A turn takes one for its commit unless it is deferred. A message to another leader, an offer of a run and a batch
+    of frames for a worker on another node take one each.
+    """
+    services = [f'service_requests_total{{service="{name}"}}' for name in ("run-executor", "worker-pipes")]
+    return metric_sum(nodes, "messages_processed_total", "-turns_deferred_total", "messages_forwarded_total", *services)
+
+
 def quiet_total(nodes: list[Node]) -> Cost:
     """The total once turns and fsyncs have stopped, so that it includes what a run causes after its answer.
 
