@@ -129,12 +129,16 @@ class UpgradeRuns(MeshCase):
         def prefix(node: Node) -> str | None:
             return node.request("GET", "/v1/agents/same").headers.get("Meshnode-Key-Prefix")
 
+        def start(node: Node, key: str) -> str | None:
+            headers = {"Content-Type": "application/json", "Idempotency-Key": key}
+            response = node.request("POST", "/v1/agents/same/run", '{"input": 1}', headers)
+            if response.status in (404, 503):  # The node has not heard of the flow, or of the mesh's version.
+                return None
+            self.assertEqual(response.status, 200, response.body)
+            return response.json["id"]
+
         def runs(key: str) -> set[str]:
-            headers, found = {"Content-Type": "application/json", "Idempotency-Key": key}, set()
-            for node in self.nodes:
-                node.wait_until("it has the flow", lambda node=node: send(node, "GET", "/v1/agents/same")[0] == 200)
-                found.add(node.request("POST", "/v1/agents/same/run", '{"input": 1}', headers).json["id"])
-            return found
+            return {node.wait_until("it answers", lambda node=node: start(node, key)) for node in self.nodes}
 
         (old,) = runs("order-42")
         for node in alpha, beta:
