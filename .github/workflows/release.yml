@@ -32,10 +32,16 @@ jobs:
           fi
           echo "IMAGE=meshnode:$version" >>"$GITHUB_ENV"
 
+      # It installs the TypeScript compiler, for the npm archive.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
+
       # The tests install each package in a Debian root of their own, which needs privileges.
       - name: Build and test the packages
         run: |
-          docker run --rm --privileged --volume "$PWD:/source" --workdir /source swift:6.3-bookworm bash -euc '
+          docker run --rm --privileged --volume "$PWD:/source" --workdir /source \
+            --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" swift:6.3-bookworm bash -euc '
             git config --global --add safe.directory /source
             scripts/package dist
             apt-get install --yes --no-install-recommends debootstrap
