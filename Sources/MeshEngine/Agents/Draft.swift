@@ -42,16 +42,6 @@ package enum Trial {
     static func session(_ name: String) -> String { name.hasPrefix(self.prefix) ? name : self.prefix + name }
 }
 
-extension RunRecord {
-    package var isTrial: Bool { self.tags?.labels?[Trial.label] != nil }
-
-    /// Its children have the label too, but applied definitions. The run of a case calls the draft as its child.
-    package var isDraft: Bool {
-        self.tags?.labels?[Trial.label] == Trial.draft
-            && (self.parent == nil || self.parent?.run == self.tags?.evaluation?.run)
-    }
-}
-
 extension StoredAgent {
     /// The node knows the secrets of applied definitions only.
     func addSecrets(reading read: (String) -> String?) {

@@ -143,3 +143,13 @@ package struct RunRecord: Codable, Sendable {
             && request.owner == self.owner
     }
 }
+
+extension RunRecord {
+    package var isTrial: Bool { self.tags?.labels?[Trial.label] != nil }
+
+    /// Its children have the label too, but applied definitions. The run of a case calls the draft as its child.
+    package var isDraft: Bool {
+        self.tags?.labels?[Trial.label] == Trial.draft
+            && (self.parent == nil || self.parent?.run == self.tags?.evaluation?.run)
+    }
+}
