@@ -1,4 +1,6 @@
 internal import Glibc
+// In a release build, the compiler attributes the members of `timespec` to this module.
+internal import SwiftOverlayShims
 
 /// Lets one thread sleep until another wakes it. A wake-up that comes early ends the next sleep.
 ///
