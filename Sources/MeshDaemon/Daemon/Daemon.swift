@@ -58,7 +58,6 @@ package struct Daemon: Sendable {
     package static func run(
         _ configuration: NodeConfiguration, configure: @escaping @Sendable () throws -> NodeConfiguration
     ) async throws {
-        if ProcessInfo.processInfo.environment["MESHX_DISPATCH"] == nil { TaskPool.install() }
         let metrics = PrometheusRegistry()
         for (name, help) in MetricHelp.all { metrics.describe(name, help) }
         MetricsSystem.bootstrap(metrics)
@@ -128,14 +127,6 @@ package struct Daemon: Sendable {
             founders: mesh.founders, executors: self.loops.executors, seed: randomUInt64(), clock: settings.moment)
         partitions.replicas = configuration.replicas
         partitions.heartbeatExecutor = self.loops.heartbeats
-        let trial = { (name: String) in
-            ProcessInfo.processInfo.environment["MESHX_\(name)_MS"].flatMap { Int($0) }.map {
-                Duration.milliseconds($0)
-            }
-        }
-        if let grid = trial("GRID") { (partitions.shard.raft.grid, partitions.shard.raft.reserveLag) = (grid, grid) }
-        if let lag = trial("RESERVE") { partitions.shard.raft.reserveLag = lag }
-        if let delay = trial("WRITE") { partitions.shard.writeDelay = delay }
         if let memory = MemoryReading().room { partitions.fit(memory: memory.totalBytes) }
         self.storage = try RocksStorage(
             directory: directory.database, node: mesh.identity.id, memory: configuration.memory.bytes,
