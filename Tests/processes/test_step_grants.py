@@ -100,7 +100,10 @@ async def wide(ctx: Context) -> int:
 
 def lengthen(frame):
     """No term ends on a slow machine, so that only the reason under test makes a step ask."""
+    if frame["type"] == "run":
+        frame["arrived"] = clock()
     if "grant" in frame or "until" in frame:
+        frame["real_until"] = frame.get("until", 0)
         frame["until"] = clock() + 600_000
 
 
@@ -188,6 +191,9 @@ class StepGrants(AgentCase):
             self.wait_run(run, "canceled")
             self.assertEqual([name for name, *_ in self.effects("canceled")], ["first", "undo"])
             self.assertEqual(["grant" in frame for frame in tap.of("node", "run")], [True, False])
+            # A worker that has not got the stop could begin a step until then.
+            term_end = max(frame.get("real_until", 0) for frame in tap.of("node"))
+            self.assertGreaterEqual(tap.of("node", "run")[1]["arrived"], term_end)
 
     def test_a_draining_worker_begins_no_step(self):
         def keep_granting(frame):

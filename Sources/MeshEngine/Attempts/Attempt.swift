@@ -262,8 +262,8 @@ package final class Attempt: Sendable {
             }
             switch decision {
             case .wait: try await self.inbox.signal.wait(after: version)
-            // No other attempt may take the run while the worker may still begin a step.
-            case .leave(.some) where self.hasTerm, .park where self.hasTerm:
+            // While the worker may still begin a step, the run must not move, end or be undone.
+            case .leave(.some) where self.hasTerm, .park where self.hasTerm, .finish where self.hasTerm:
                 Alarm.set(within: .milliseconds(20)) { self.inbox.signal.fire() }
                 try await self.inbox.signal.wait(after: version)
             case .leave(let reason): return reason

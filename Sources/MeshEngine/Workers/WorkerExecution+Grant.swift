@@ -26,7 +26,7 @@ extension WorkerExecution {
             guard record.open?.isScheduled == true, record.open?.undoing == nil, state.history.undoKeys == nil,
                 record.lineage?.steps == nil, record.lineage?.undone?.isEmpty != false, state.history.spares.isEmpty
             else { return nil }
-            // Budgets may refuse the first two kinds, and an undo waits for those of children.
+            // A budget may refuse a model or memory step, and an undo must wait for the undos of children.
             var grant = StepGrant(
                 seed: record.identity(of: self.attempt.id), ask: [.model, .memory, .undo],
                 openMax: AgentLimits.openStepsMax)
@@ -54,7 +54,13 @@ extension WorkerExecution {
         }
     }
 
-    /// Returns about when the worker read its clock.
+    /// The worker has ended the function, so it begins no further step.
+    func endGrant() {
+        self.granting.withLock { $0.grant = nil }
+        self.attempt.state.withLock { $0.termEnd = nil }
+    }
+
+    /// Keeps a reading of the worker's clock. Returns the approximate time at which the worker took it.
     @discardableResult
     func note(clock milliseconds: Int64?) -> ContinuousClock.Instant {
         guard let clock = WorkerClock(milliseconds) else { return .now }

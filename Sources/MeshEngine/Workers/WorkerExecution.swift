@@ -152,7 +152,7 @@ package final class WorkerExecution: Sendable {
         }
         for note in notes { try await self.send(.note(note.events)) }
         while case let lines = try await self.channel.incoming.receive(), !lines.isEmpty {
-            // A short step comes with its end, and its task then need not wait for that.
+            // A short step's `end` is often the next line. Its task starts with that, and so need not suspend.
             var begun: (key: String, step: WorkerFrame.Step)?
             for line in lines {
                 do {
@@ -170,7 +170,7 @@ package final class WorkerExecution: Sendable {
                         try self.checkGrant(covers: step)
                         begun = (key, step)
                     case .frame(.finish(let outcome)):
-                        self.attempt.state.withLock { $0.termEnd = nil }
+                        self.endGrant()
                         return outcome
                     case .frame(.note(let events)):
                         guard await self.record(events) else { return nil }
@@ -219,7 +219,7 @@ package final class WorkerExecution: Sendable {
         switch frame {
         case .output where self.attempt.isDryRun, .cancel where self.attempt.isDryRun: break
         case .drain: self.attempt.change { $0.shouldYield = !self.isEphemeral }
-        case .stopped: self.attempt.state.withLock { $0.termEnd = nil }
+        case .stopped: self.endGrant()
         case .finish, .note: break
         case .output(let key, let output):
             let open = self.state.withLock { $0.open[key] }
