@@ -85,6 +85,8 @@ private struct RemoteEvents: EventSource {
     private var hasConnected = false
     /// The cursor that the connection began after.
     private var firstCursor: String?
+    /// The JSON of the run, if it had ended before the connection began.
+    private var endedRun: ExactJSON?
 
     init(run: RemoteRun, cursor: String?) { (self.run, self.cursor) = (run, cursor) }
 
@@ -110,10 +112,16 @@ private struct RemoteEvents: EventSource {
                 if !connection.events.position.isEmpty { self.cursor = connection.events.position }
                 return events
             }
-            // No events follow the run's last one.
+            // The cursor may be that of the run's last event. A stopping node also ends a stream without an event, so
+            // only a stream that began after the run's end proves it.
             if self.cursor == self.firstCursor {
-                let run = self.run
-                self.note(try await run.follows ? run.current() : run.client.send(.init("GET", run.path)))
+                if let ended = self.endedRun {
+                    self.note(ended)
+                } else {
+                    let run = self.run
+                    let json = try await run.follows ? run.current() : run.client.send(.init("GET", run.path))
+                    if run.outcome(of: json) != nil { self.endedRun = json }
+                }
             }
         } catch let failure as NodeFailure {
             let error = AgentError(failure, at: connection.address)
