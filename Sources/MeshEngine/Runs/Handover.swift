@@ -11,8 +11,8 @@ protocol HandedOver: Codable, Sendable {
 
 /// Keeps values from their encoding until this process decodes the same bytes, which it then need not do.
 ///
-/// A value is found only by its exact bytes, so it cannot be stale, whatever happens to turns and leaders. One that
-/// nobody takes is dropped once values of `bytesMax` bytes have been left after it, or up to twice as many.
+/// A value is found only by its exact bytes, so it cannot be stale, whatever happens to turns and leaders. A value
+/// that nobody takes is dropped after `bytesMax` to twice `bytesMax` bytes of newer values.
 final class Handover<Value: HandedOver>: Sendable {
     private final class Entry: Sendable {
         let bytes: [UInt8]

@@ -64,7 +64,7 @@ package struct RunActor: CommandActor {
         case admitted(gate: String, history: Int, user: String? = nil)
         case refused(AgentError)
         case indexed(slot: Int)
-        /// If it `isKnown`, the attempt has the end already.
+        /// `isKnown` says that the child has handed this end to the attempt directly.
         case waitEnded(StepEnd, isKnown: Bool? = nil)
         /// Whether the child of this step waits for a provider.
         case throttled(step: String, Bool)

@@ -83,8 +83,8 @@ package struct RunMachine {
             run.turn.reply(RunActor.Admission.started)
             return run.commit()
         }
-        // A child's start is a message of its parent, whose answer nobody reads.
         run.turn.reply(RunActor.Admission.started)
+        // A child's start is a message of its parent, whose answer nobody reads.
         run.repliesWithSnapshot = request.parent == nil
         run.turn.answer.isDeferrable = request.parent != nil && request.created != nil
         var turn = run.commit()

@@ -62,7 +62,7 @@ struct Dispatcher: MeshService {
         return Double(count) >= self.backlogShare(ofPartitions: led)
     }
 
-    /// Those that this node leads, unless it leads all. A growing backlog must spread, so there are none then either.
+    /// The partitions that this node leads. Empty if it leads all, or if the agent's backlog grows and must spread.
     func partitionsToSuggest(for agent: String) -> [Partition] {
         let (count, led) = self.shared.state.withLock { ($0.backlog.waiting[agent] ?? 0, $0.led) }
         let isWorthIt =

@@ -7,7 +7,7 @@ internal import MeshStore
 /// A client puts it before its own random keys, so that the node that executes their runs also leads them. The id
 /// depends on the key alone, so a repeat finds its run wherever the leaders are by then. This is a stored format.
 enum KeyPrefix {
-    /// Its random digits keep it apart from the keys that clients chose before it had a meaning.
+    /// The random digits make it unlikely that a key of 0.2.0 begins like this. Such a key would get a second run.
     private static let marker = "near-7c41e9b05d2a-"
     private static let partitionsMax = 8
 

@@ -1,14 +1,14 @@
-/// A reading of a worker's clock, and when it arrived. The worker took it before that, however long it was on its way.
+/// A reading of a worker's clock, and when it arrived. The worker's clock showed at least that value on arrival.
 public struct WorkerClock: Sendable {
     /// The worker's machine may have been suspended since an older reading.
     private static let ageMax = Duration.seconds(60)
-    /// The worker's clock may be so much slower.
+    /// The slowest rate of the worker's clock, relative to this node's.
     private static let rateMin = 0.999
 
     private let milliseconds: Int64
     private let arrived = ContinuousClock.now
 
-    /// Nil for a missing reading, and for one that no clock shows.
+    /// Nil if the reading is missing or out of range.
     public init?(_ milliseconds: Int64?) {
         guard let milliseconds, 0..<1 << 53 ~= milliseconds else { return nil }
         self.milliseconds = milliseconds
@@ -20,7 +20,7 @@ public struct WorkerClock: Sendable {
         return age > Self.ageMax ? nil : self.milliseconds + Int64(age / .milliseconds(1) * Self.rateMin)
     }
 
-    /// About when the worker took a later reading, which may have waited before it was sent.
+    /// Estimates when the worker took a later reading. Its frame may have been sent long after that.
     public func instant(of later: WorkerClock) -> ContinuousClock.Instant {
         min(later.arrived, self.arrived + .milliseconds(max(0, later.milliseconds - self.milliseconds)))
     }
