@@ -18,7 +18,7 @@ extension RunContext {
     ///   - name: says what the step does, such as `search`.
     ///   - once: after a crash during `body`, the step fails with `outcome_unknown`. Neither that nor a timeout is retried.
     ///   - timeout: cancels a try that takes longer, which then fails with `step_timeout`.
-    ///   - retry: tries again after an error. All tries have the same `idempotencyKey`.
+    ///   - retry: tries again after an error, and withdraws the failed try's chunks. All tries have the same `idempotencyKey`.
     ///   - body: the work. It must not use the run's context, since a replay skips it.
     ///   - undo: gets the step's result if the run is canceled or times out later. The newest step is undone first, with
     ///     its own `timeout` and `retry`. A run that fails is undone if its agent has ``Agent/undoesOnFailure``.
@@ -64,19 +64,26 @@ extension AgentHost {
         _ body: @escaping @Sendable (RunStep) async throws -> Value, onCancel: (_ key: String) -> Void = { _ in }
     ) async throws -> RunContext.Recorded<Value> {
         var (step, options, number) = (first, options, 1)
+        func pause(after error: AgentError) -> Duration? {
+            options.once && error.has(.stepTimeout) ? nil : retry?.pause(after: number, error: error)
+        }
         while true {
             do {
                 return try await self.step(step, options: options) { running in
-                    guard let timeout else { return try await body(running) }
-                    let error = AgentError(.stepTimeout, "step \(running.key) took longer than \(timeout)")
-                    return try await withTimeout(timeout, throwing: error) { try await body(running) }
+                    do {
+                        guard let timeout else { return try await body(running) }
+                        let error = AgentError(.stepTimeout, "step \(running.key) took longer than \(timeout)")
+                        return try await withTimeout(timeout, throwing: error) { try await body(running) }
+                    } catch {
+                        if !Task.isCancelled, pause(after: AgentError(thrown: error)) != nil { running.reset() }
+                        throw error
+                    }
                 }
             } catch let error as CancellationError {
                 onCancel(step.key)
                 throw error
             } catch let error as AgentError {
-                guard !(options.once && error.has(.stepTimeout)), let pause = retry?.pause(after: number, error: error)
-                else { throw error }
+                guard let pause = pause(after: error) else { throw error }
                 number += 1
                 (step.key, options.firstTry) = ("\(first.key)~\(number)", first.key)
                 try await self.sleep(

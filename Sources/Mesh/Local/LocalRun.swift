@@ -12,6 +12,8 @@ final class LocalRun: AgentHost, StepOutput {
         var undos: [(key: String, undo: Undo)] = []
         /// The latest signals that it has received, since their branches may yet lose a race.
         var received: [(key: String, letter: Mailbox.Letter)] = []
+        /// The open steps that have chunks to withdraw.
+        var streaming: Set<String> = []
         var hasTimedOut = false
         /// How often the run has continued as new.
         var generation = 0
@@ -205,6 +207,7 @@ final class LocalRun: AgentHost, StepOutput {
         let run = "\(self.number).\(self.state.withLock { $0.generation })"
         let running = RunStep(
             key: step.key, idempotencyKey: digest(Self.process, run, options.firstTry ?? step.key), output: self)
+        defer { self.state.withLock { _ = $0.streaming.remove(step.key) } }
         do { return RunContext.Recorded(key: step.key, value: try await body(running)) } catch {
             throw Task.isCancelled ? CancellationError() : AgentError(thrown: error)
         }
@@ -275,7 +278,14 @@ final class LocalRun: AgentHost, StepOutput {
     }
 
     func report(progress: Payload) { self.emit(.progress, progress, step: "body") }
-    func chunk(_ text: String, key: String) { self.emit(.chunk, text, step: key) }
-    func reset(key: String) { self.emit(.reset, ExactJSON.null, step: key) }
+    func chunk(_ text: String, key: String) {
+        self.state.withLock { _ = $0.streaming.insert(key) }
+        self.emit(.chunk, text, step: key)
+    }
+
+    func reset(key: String) {
+        if self.state.withLock({ $0.streaming.remove(key) }) != nil { self.emit(.reset, ExactJSON.null, step: key) }
+    }
+
     func progress(_ value: ExactJSON, key: String) { self.emit(.progress, value, step: key) }
 }
