@@ -117,6 +117,9 @@ let programs: [Target] = [
     program("meshlibbench", ["MeshActors", "Mesh"]),
     tests("Mesh", ["Mesh", logging, lifecycle]),
     .executableTarget(
+        name: "conformance", dependencies: ["Mesh", logging, lifecycle, signals], path: "Tests/conformance/swift",
+        swiftSettings: settings),
+    .executableTarget(
         name: "runsim",
         dependencies: ["MeshEngine", "MeshServices", "MeshRuntime", arguments, logging] + collections,
         path: "Tests/runsim",

@@ -1,0 +1,58 @@
+import Foundation
+import Logging
+import Mesh
+import ServiceLifecycle
+import UnixSignals
+
+/// Streams the value of each operation.
+struct Streaming: StreamingAgent {
+    struct Values: AsyncSequence, AsyncIteratorProtocol {
+        let interpreter: Interpreter
+        var operations: ArraySlice<JSONValue>
+
+        func makeAsyncIterator() -> Self { self }
+
+        mutating func next() async throws -> [JSONValue]? {
+            guard let operation = self.operations.popFirst() else { return nil }
+            return [try await self.interpreter.perform(operation)]
+        }
+    }
+
+    let name: String
+    let program: [JSONValue]
+
+    func execute(_ input: JSONValue, in run: RunContext) -> Values {
+        Values(interpreter: Interpreter(run: run, input: input), operations: self.program[...])
+    }
+}
+
+func define(_ definition: JSONValue) -> any Agent {
+    let (name, program) = (definition["name"]?.text ?? "", definition["program"])
+    if definition["streams"] == true { return Streaming(name: name, program: program?.array ?? []) }
+    var agent = FunctionAgent(name) { (input: JSONValue, run) in
+        try await Interpreter(run: run, input: input).execute(program)
+    }
+    agent.undoesOnFailure = definition["undo_on_failure"] == true
+    return agent
+}
+
+let file = URL(fileURLWithPath: ProcessInfo.processInfo.environment["AGENTS"] ?? "")
+let definitions = try JSONDecoder().decode([JSONValue].self, from: Data(contentsOf: file))
+// In Swift, a policy belongs to a worker and not to an agent.
+let workers = [MeshWorker.OnNewVersion.replay, .wait].compactMap { policy -> MeshWorker? in
+    let own = definitions.filter { $0["on_new_version"]?.string == policy.rawValue }
+    return own.first.map { MeshWorker(agents: own.map(define)).versioned($0["version"]?.string, onNewVersion: policy) }
+}
+
+if ProcessInfo.processInfo.arguments.contains("--check") {
+    var status: Int32 = 0
+    for worker in workers {
+        for check in try await worker.check() {
+            guard let stall = check.stalled else { continue }
+            print("run \(check.run) of \(check.agent) would stall at \(stall.step ?? ""): \(stall.reason)")
+            status = 1
+        }
+    }
+    exit(status)
+}
+try await ServiceGroup(services: workers, gracefulShutdownSignals: [.sigterm], logger: Logger(label: "worker")).run()
