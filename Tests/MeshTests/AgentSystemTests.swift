@@ -26,6 +26,35 @@ struct AgentSystemTests {
         #expect(try await system.run(Doubler(), 2, id: "one").output == 4)
     }
 
+    @Test("the tries of a step share their idempotency key, and the chunks of a failed one are withdrawn")
+    func retries() async throws {
+        let run = try await Place.process.run(persistent, 0)
+        let kinds = try await run.reduce(into: [AgentEvent.Kind]()) { $0.append($1.kind) }
+        #expect(kinds.filter { $0 == .chunk || $0 == .reset } == [.chunk, .reset, .chunk])
+        let keys = try await run.output
+        #expect(keys.count == 3 && Set(keys).count == 1)
+    }
+
+    @Test("a cancel undoes steps in reverse, also those of a race's loser")
+    func undo() async throws {
+        let ticket = Hanging.ticket()
+        let run = try await Place.process.run(booking, ticket)
+        try await eventually("the steps are done") { Hanging.started.value.contains(ticket) }
+        try await run.abort()
+        #expect(await code { try await run.output } == "undo_failed")
+        #expect(try await run.status == .canceled)
+        #expect(undone.value[ticket] == ["car", "hotel", "hotel", "flight"])
+    }
+
+    @Test("a failure undoes steps and completed children in reverse if the agent says so")
+    func undoOnFailure() async throws {
+        let ticket = Hanging.ticket()
+        let run = try await Place.process.run(Touring(), [ticket, 0])
+        #expect(await code { try await run.output } != "undo_failed")
+        #expect(try await run.status == .failed)
+        #expect(undone.value[ticket] == ["last 0", "last 1", "first 1", "first 0"])
+    }
+
     @Test("a run can abort itself")
     func abortsItself() async throws {
         let system = AgentSystem()

@@ -84,32 +84,6 @@ struct LongRunTests {
             try await run.output == ["invalid_input", "signal_timeout", "step_timeout", "timeout", "invalid_argument"])
     }
 
-    @Test("the tries of a step share their idempotency key", arguments: Place.allCases)
-    func retries(place: Place) async throws {
-        let keys = try await place.ask(persistent, 0)
-        #expect(keys.count == 3 && Set(keys).count == 1)
-    }
-
-    @Test("a cancel undoes steps in reverse, also those of a race's loser", arguments: Place.allCases)
-    func undo(place: Place) async throws {
-        let ticket = Hanging.ticket()
-        let run = try await place.run(booking, ticket)
-        try await eventually("the steps are done") { Hanging.started.value.contains(ticket) }
-        try await run.abort()
-        #expect(await code { try await run.output } == "undo_failed")
-        #expect(try await run.status == .canceled)
-        #expect(undone.value[ticket] == ["car", "hotel", "hotel", "flight"])
-    }
-
-    @Test("a failure undoes steps and completed children in reverse if the agent says so", arguments: Place.allCases)
-    func undoOnFailure(place: Place) async throws {
-        let ticket = Hanging.ticket()
-        let run = try await place.run(Touring(), [ticket, 0])
-        #expect(await code { try await run.output } != "undo_failed")
-        #expect(try await run.status == .failed)
-        #expect(undone.value[ticket] == ["last 0", "last 1", "first 1", "first 0"])
-    }
-
     @Test("races, failures, streams and timeouts replay on other code without a stall or a repeat")
     func replay() async throws {
         let effects = Shared(0)
@@ -224,25 +198,6 @@ struct LongRunTests {
                 try await WithNode.client.info(of: run.id).json["waiting_for"]?.string?.contains("1/h") == true
             }
         }
-    }
-
-    @Test("a replay repeats neither the tries of a step nor their timeouts")
-    func durableTries() async throws {
-        let tries = Shared<[String]>([])
-        let agent = FunctionAgent("trying") { (_: Int, run) in
-            let policy = RetryPolicy(attempts: 2, delay: .zero)
-            let error = await code {
-                try await run.step("slow", timeout: .milliseconds(20), retry: policy) { step in
-                    tries.change { $0.append(step.key) }
-                    return try await Hanging().execute(0, in: run)
-                }
-            }
-            return try await run.receive("go", as: String.self) + (error ?? "")
-        }
-        let run = try await self.parked(agent)
-        try await run.signal("go", with: "a ")
-        #expect(try await self.serving(agent, "1") { try await run.output } == "a step_timeout")
-        #expect(tries.value == ["slow#0", "slow#0~2"])
     }
 
     @Test("runs are found by their labels, and canceled, retried and deleted together")

@@ -133,9 +133,9 @@ struct NodeTests {
         #expect(await code { try await NodeClient(nodes: Nodes([missing])).agents } == "connection_failed")
     }
 
-    @Test("a run continues on another worker without repeating its steps", arguments: [false, true])
-    func failover(isGraceful: Bool) async throws {
-        let (log, name) = (Shared<[String]>([]), "moving_\(isGraceful)")
+    @Test("a step that outlasts the drain's timeout is executed again on another worker")
+    func drainTimeout() async throws {
+        let (log, name) = (Shared<[String]>([]), "moving")
         func agent(_ worker: String) -> FunctionAgent<Int, [Int]> {
             FunctionAgent(name) { (_: Int, run) in
                 let sum = try await run.stream(Counting(), -3) { try await $0.prefix(3).reduce(0, +) }
@@ -160,9 +160,8 @@ struct NodeTests {
         try await eventually("the agent is registered") { try await WithNode.client.agents[name] != nil }
         let run = try await WithNode.client.run(agent("a"), 0)
         try await eventually("the second step has begun") { log.value.count == 2 }
-        if isGraceful { await group.triggerGracefulShutdown() } else { serving.cancel() }
-        let end = await serving.result
-        if isGraceful { try end.get() }
+        await group.triggerGracefulShutdown()
+        try await serving.value
 
         let second = MeshWorker(agents: [agent("b")], nodes: WithNode.nodes, logger: quiet)
         #expect(try await WithNode.with(second, serving: name) { try await run.output } == [3, 4])

@@ -145,6 +145,7 @@ let persistent = FunctionAgent("persistent") { (_: Int, run) in
     let keys = Shared<[String]>([])
     return try await run.step("flaky", retry: RetryPolicy(attempts: 5, delay: .milliseconds(5))) { step in
         keys.change { $0.append(step.idempotencyKey) }
+        if keys.value.count > 1 { step.chunk("text") }
         guard keys.value.count == 3 else { throw Failing.Refusal() }
         return keys.value
     }

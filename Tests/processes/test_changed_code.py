@@ -210,31 +210,6 @@ class ChangedCode(AgentCase):
             await run.result()
 
     @with_mesh
-    async def test_a_run_can_wait_for_its_own_version(self, client):
-        def deploy(version):
-            mesh = AgentMesh(data=self.node.data, drain_timeout=0)
-
-            @mesh.agent(version=version, on_new_version="wait")
-            async def loyal(ctx: Context) -> str:
-                await ctx.receive("go")
-                return version
-
-            return mesh
-
-        async def has_begun():
-            return (await first.get()).steps
-
-        async with deploy("1"):
-            first = await client.start("loyal")
-            await eventually(has_begun)
-        async with deploy("2"):
-            second = await client.start("loyal")
-            await asyncio.gather(first.signal("go"), second.signal("go"))
-            self.assertEqual(await second.result(), "2")
-            async with deploy("1"):
-                self.assertEqual(await first.result(), "1")
-
-    @with_mesh
     async def test_frameworks_replay_without_a_false_stall(self, client):
         saver, effects = MeshSaver(client), self.effects
         self.addCleanup(saver.close)

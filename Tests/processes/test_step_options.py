@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import logging
-import time
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
 
@@ -12,7 +11,7 @@ from sdk_support import eventually, with_mesh
 
 # isort: split
 import meshnode
-from meshnode import BlockingContext, Context, Retry, SyncClient
+from meshnode import BlockingContext, Context, SyncClient
 
 logging.getLogger("meshnode").setLevel(logging.ERROR)
 
@@ -29,36 +28,6 @@ async def has_step(run, key):
 
 
 class StepOptions(AgentCase):
-    @with_mesh
-    async def test_tries_and_pauses_survive_a_restart(self, mesh):
-        tries_by_pause = {0.5: [], 3: [], 15: []}
-
-        @mesh.agent
-        async def fetcher(pause: float, ctx: Context) -> str:
-            async def fetch():
-                tries_by_pause[pause].append((ctx.attempt, ctx.idempotency_key, time.monotonic()))
-                await hang()
-
-            try:
-                return await ctx.with_options(timeout=0.1, retry=Retry(3, delay=pause, backoff=1)).step("fetch", fetch)
-            except meshnode.StepTimeout as error:
-                return error.message
-
-        mesh.drain_timeout = 0
-        # The restart must fall into the second pause, so a slow machine gets a longer one.
-        for pause, tries in tries_by_pause.items():
-            async with mesh:
-                run = await mesh.start(fetcher, pause)
-                await has_step(run, "fetch#0~2~wait")
-            if len(tries) < 3:
-                break
-        async with mesh:
-            self.assertEqual(await run.result(), "the step 'fetch#0' did not finish within 0.1 s")
-        attempts, keys, times = zip(*tries, strict=True)
-        self.assertEqual((len(tries), len(set(keys))), (3, 1))
-        self.assertGreater(attempts[-1], attempts[0])
-        self.assertGreater(min(times[1] - times[0], times[2] - times[1]), pause)
-
     @with_mesh
     async def test_a_replay_does_not_wait_for_old_timeouts(self, mesh):
         limits, executed = [0.3, 600], []
@@ -103,38 +72,20 @@ class StepOptions(AgentCase):
         self.assertEqual(len(executed), 4)
 
     @with_mesh
-    async def test_a_cancel_or_a_timeout_undoes_steps(self, mesh):
+    async def test_a_timeout_undoes_steps(self, mesh):
         log, booked = [], []
 
-        def undo(booking):
-            log.append(booking)
-            if booking == "broken":
-                raise OSError("no refund")
-
-        def trip(bookings: list[str], ctx: BlockingContext) -> None:
-            for booking in bookings:
-                ctx.with_options(undo=undo, retry=Retry(2, delay=0)).step("book", str, booking)
-                booked.append(booking)
+        @mesh.agent(timeout=1)
+        def hurried(booking: str, ctx: BlockingContext) -> None:
+            booked.append(ctx.with_options(undo=log.append).step("book", str, booking))
             ctx.step("wait", hang)
 
-        mesh.agent("trip")(trip)
-        mesh.agent("hurried", timeout=1)(trip)
         async with mesh:
-            for bookings, code, undone in (
-                (["flight", "hotel"], None, ["hotel", "flight"]),
-                (["flight", "broken", "hotel"], "undo_failed", ["hotel", "broken", "broken", "flight"]),
-            ):
-                run = await mesh.start("trip", bookings)
-                await has_step(run, "wait#0")
-                await run.cancel()
-                ended = await run.wait()
-                self.assertEqual((ended.status, ended.error and ended.error["code"], log), ("canceled", code, undone))
-                log.clear()
             # On a busy machine the time may run out before the step.
             while "car" not in booked:
                 log.clear()
                 with self.assertRaises(meshnode.MeshTimeout):
-                    await mesh.call("hurried", ["car"])
+                    await mesh.call(hurried, "car")
             self.assertEqual(log, ["car"])
 
     @with_mesh

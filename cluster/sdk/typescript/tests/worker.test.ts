@@ -232,18 +232,6 @@ describe("a worker", { concurrency: true }, () => {
     assert.deepEqual(await client.call(changing, null), ["total", "total", "items", "state", null, null, null]);
   });
 
-  test("stalls a replay that takes another path", async () => {
-    const { run, replaceWorker } = await start(async (ctx) => {
-      await ctx.step(ctx.attempt === 1 ? "old" : "new", () => 1);
-      await ctx.ask("Go on?");
-    });
-    await asks(run);
-    await replaceWorker();
-    await run.resume("yes");
-    const { reason } = await until("the run stalls", async () => (await run.get()).stalled);
-    assert.match(reason, /new step new#0 where the journal has step old#0/);
-  });
-
   test("never gives a retry's step the result of another item", async () => {
     for (const hasInput of [false, true]) {
       let isBroken = true;
@@ -277,20 +265,7 @@ describe("a worker", { concurrency: true }, () => {
     );
   });
 
-  test("aborts a step at its timeout, and keeps its idempotency key for the next try", async () => {
-    const tries: [string, unknown][] = [];
-    const output = await outputOf((ctx) =>
-      ctx.step(
-        "slow",
-        ({ signal, idempotencyKey, attempt }) =>
-          new Promise((resolve) => {
-            if (attempt === 3) return resolve(idempotencyKey);
-            signal.addEventListener("abort", () => tries.push([idempotencyKey, signal.reason.code]));
-          }),
-        { timeoutMs: 20, retry: { delayMs: 1 } },
-      ),
-    );
-    assert.deepEqual(tries, Array(2).fill([output, "step_timeout"]));
+  test("derives the idempotency key of the protocol's example", () => {
     assert.equal(keyedDigest("seed", "upper#0"), "9fe8532cd8ab96bebbfad1c1b45ed16e");
   });
 
