@@ -384,3 +384,12 @@ async def test_a_delay_does_not_count_against_the_timeout(mesh: AgentMesh) -> No
     async with FakeNode(mesh, skip_sleeps=True) as node:
         due = node.now() + 3600
         assert await (await mesh.start(late, delay=3600)).result() >= due
+
+
+@pytest.mark.parametrize(
+    ("retry", "pauses"),
+    [(Retry(delay=20), [20, 30]), (Retry(delay=3600), [3600, 3600]), (Retry(delay=3600, max_delay=5), [5, 5])],
+)
+def test_only_a_given_limit_shortens_the_first_pause(retry: Retry, pauses: list[float]) -> None:
+    for least, pause in zip(pauses, retry.pauses(), strict=False):
+        assert least <= pause <= 1.1 * least

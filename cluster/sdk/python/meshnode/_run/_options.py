@@ -47,7 +47,8 @@ class Retry:
     delay: float = 0.5
     """Seconds before the second attempt. Each further delay is `backoff` times as long, plus up to 10% of jitter."""
     backoff: float = 2.0
-    max_delay: float = 30.0
+    max_delay: float | None = None
+    """The longest delay. The default is 30 s, or `delay` if that is more."""
     on: type[Exception] | tuple[type[Exception], ...] = Exception
 
     def __post_init__(self) -> None:
@@ -56,10 +57,10 @@ class Retry:
 
     def pauses(self) -> Iterator[float]:
         """The seconds before each further attempt."""
-        delay = self.delay
+        delay, longest = self.delay, max(30, self.delay) if self.max_delay is None else self.max_delay
         while True:
-            yield min(delay, self.max_delay) * _jitter.uniform(1, 1.1)
-            delay = min(delay, self.max_delay) * self.backoff
+            yield min(delay, longest) * _jitter.uniform(1, 1.1)
+            delay = min(delay, longest) * self.backoff
 
 
 @dataclass(frozen=True)
