@@ -113,7 +113,7 @@ struct EvalRunner: Sendable {
 
     /// Nil if the command was interrupted meanwhile.
     private func start(_ test: CaseFile.Case, with subject: EvalSubject) async throws -> String? {
-        let key = UUID().uuidString
+        let key = self.client.newKey(for: subject.agent)
         let body = try await Self.patiently { try await self.post(test, to: subject, key: key) }
         return try body.map { try JSON.decode(RunView.self, from: $0).id }
     }
