@@ -81,7 +81,8 @@ package struct RunIndex: PartitionQuery {
                 entry.status == .running ? nil : entry.status.map(Self.list(end:)),
                 entry.isStalled.map { _ in "stalled" },
             ] + (entry.terms ?? []).map(Self.list(term:))
-        return lists.compactMap { list in list.map { "i/\($0)/\(order)-\(entry.run)" } }
+        let position = "/\(order)-\(entry.run)"
+        return lists.compactMap { list in list.map { "i/" + $0 + position } }
     }
 
     static func value(_ entry: [UInt8], at key: String, sketch: WordSketch?) -> [UInt8] {

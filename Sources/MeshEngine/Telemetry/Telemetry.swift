@@ -10,11 +10,15 @@ internal import MeshStore
 /// which is delivered only if its turn commits. So replays and failovers repeat nothing, and a crash may lose a report.
 public final class Telemetry: Sendable {
     /// A run actor's notice.
-    enum Report: Codable {
+    enum Report: HandedOver {
         case run(agent: String, status: RunStatus, milliseconds: UInt64)
         case span(Span)
         /// Of an ephemeral run, whose own messages cannot reach the ledger.
         case usage([UsageRow])
+
+        static let handover = Handover<Self>(bytesMax: 16 << 10)
+
+        var asDecoded: Self? { if case .run = self { self } else { nil } }
     }
 
     /// A step that an attempt has executed.
@@ -33,7 +37,7 @@ public final class Telemetry: Sendable {
         func answer(_ request: [UInt8]) async -> [UInt8] { [] }
 
         func receive(notice: [UInt8]) {
-            switch try? JSON.decode(Report.self, from: notice) {
+            switch try? Report.handover.decode(notice) {
             case .run(let agent, let status, let milliseconds):
                 self.telemetry.metrics.countRun(of: agent, status: status, milliseconds: milliseconds)
             case .span(let span): self.telemetry.exporter?.add(span)
@@ -71,7 +75,7 @@ public final class Telemetry: Sendable {
     var capturesContent: Bool { self.exporter?.capturesContent == true }
 
     func notice(_ report: Report) -> Notice {
-        Notice(to: self.node, service: Self.serviceName, body: JSON.encode(report))
+        Notice(to: self.node, service: Self.serviceName, body: Report.handover.encode(report))
     }
 
     func report(_ step: Step, of attempt: Attempt) {
