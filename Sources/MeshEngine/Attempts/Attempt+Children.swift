@@ -8,32 +8,39 @@ internal import Synchronization
 extension Attempt {
     /// A run with more steps in progress spreads its further children over the partitions.
     private static let nearChildrenMax = 8
-    /// After this time the slot of a child asks for its claim, in case the notice was lost.
-    private static let launchTimeout = Duration.seconds(2)
 
-    /// Records the step. If this node has room for the child, the child's start claims it.
+    /// Records the step. If this node or another has room for the child, the child's start claims it.
+    ///
+    /// In one partition, the commit of a turn also queues its messages, ahead of any later command. So a child in this
+    /// run's partition need not wait for the commit of its start, nor this run for that of the step's end.
     func begin(_ start: StepStart, child request: RunRequest) async throws {
         let (engine, id) = (self.service.engine, self.id(ofChildAt: start.key))
         var (start, request) = (start, request)
         if start.earlierChild != nil, try await ChildRetry.begin(start, &request, in: self) { return }
         start.child = id
         let isNew = self.state.withLock { $0.children.updateValue(id, forKey: start.key) == nil }
-        guard self.record.open?.isScheduled == true, let slot = engine.executor.reserve(id, for: request) else {
-            return try await self.begin(start, .child(request))
+        guard self.record.open?.isScheduled == true else { return try await self.begin(start, .child(request)) }
+        let placement = engine.mesh.placement
+        let isNear =
+            isNew && request.input.bytes.count + (request.variables?.bytes.count ?? 0) <= AgentLimits.inlineBytesMax / 2
+            && placement.partition(of: SystemPath.run(id)) == placement.partition(of: SystemPath.run(self.id))
+        guard let slot = engine.executor.reserve(id, for: request) else {
+            return try await self.begin(
+                start, inOrder: request, reservingOn: isNear ? engine.executor.distantHost(for: id, request) : nil)
         }
         request.claim = slot.claim
-        let placement = engine.mesh.placement
-        if isNew, request.input.bytes.count + (request.variables?.bytes.count ?? 0) <= AgentLimits.inlineBytesMax / 2,
-            placement.partition(of: SystemPath.run(id)) == placement.partition(of: SystemPath.run(self.id))
-        {
-            return try await self.begin(start, nearChild: request, in: slot)
+        if isNear {
+            request = self.created(request)
+            try await self.begin(start, inOrder: request)
+            slot.inbox.caller.withLock { $0 = (self.inbox, start.key) }
+            return engine.executor.execute(in: slot) { [request] in try Launch(foreseeing: request, as: id, engine) }
         }
-        let (signal, snapshot) = (Signal(period: Self.launchTimeout), Lines.Box())
+        let (signal, snapshot) = (Signal(period: Executor.launchTimeout), Lines.Box())
         let subscription = engine.live.subscribe(to: .launch(token: slot.claim.token)) { lines in
             snapshot.lines.withLock { $0 = lines }
             signal.fire()
         }
-        try await self.begin(start, .child(request))
+        try await self.begin(start, inOrder: request)
         engine.executor.execute(in: slot) { [definition = request.definition] in
             defer { withExtendedLifetime(subscription) {} }
             try await signal.wait(after: 0)
@@ -42,16 +49,35 @@ extension Attempt {
         }
     }
 
-    /// In one partition, the commit of a turn also queues its messages, ahead of any later command. So the child need not
-    /// wait for the commit of its start, nor this run for that of the step's end.
-    private func begin(_ start: StepStart, nearChild request: RunRequest, in slot: Slot) async throws {
+    /// For a child that executes before its start has committed.
+    private func created(_ request: RunRequest) -> RunRequest {
         var request = request
         (request.created, request.traceparent) = (wallClock(), self.record.trace?.traceparent())
-        try await self.begin(start, .child(request))
-        slot.inbox.caller.withLock { $0 = (self.inbox, start.key) }
-        let engine = self.service.engine
-        engine.executor.execute(in: slot) { [request] in
-            Launch(definition: request.definition, snapshot: try RunMachine.foresee(request, as: slot.run, engine))
+        return request
+    }
+
+    /// Children enter the journal in the order of their calls, however long another node takes to reserve a slot.
+    private func begin(_ start: StepStart, inOrder request: RunRequest, reservingOn host: NodeID? = nil) async throws {
+        guard host != nil || self.state.withLock({ $0.lastChild != nil }) else {
+            return try await self.begin(start, .child(request))
+        }
+        let (engine, (isSent, sent)) = (self.service.engine, AsyncStream.makeStream(of: Void.self))
+        let earlier = self.state.withLock { exchange(&$0.lastChild, with: isSent) }
+        defer { sent.finish() }
+        var (request, reserved) = (request, self.created(request))
+        if let host, let id = start.child, var claim = await engine.executor.reserve(id, for: reserved, on: host) {
+            claim.callerHost = engine.mesh.localNode.description
+            reserved.claim = claim
+            request = reserved
+            let subscription = engine.live.subscribe(to: .completion(token: claim.token)) { [inbox = self.inbox] in
+                inbox.receive($0)
+            }
+            self.state.withLock { $0.completions[start.key] = subscription }
+        }
+        if let earlier { for await _ in earlier {} }
+        do { try await self.begin(start, .child(request)) { sent.finish() } } catch {
+            if let host, let claim = request.claim { engine.executor.withdraw(claim, on: host) }
+            throw error
         }
     }
 

@@ -184,7 +184,11 @@ extension Attempt {
         defer {
             // The run must not park before the next step has its place.
             self.leaveQueue(start.key)
-            self.change { ($0.changed, _) = (.now, $0.awaited.remove(start.key)) }
+            let wakes = self.state.withLock { state in
+                (state.changed, state.completions[start.key], _) = (.now, nil, state.awaited.remove(start.key))
+                return state.awaitsStepEnd
+            }
+            if wakes || self.actors.mesh.isDraining { self.inbox.signal.fire() }
         }
         do { return try await self.inbox.value(for: start.key) { self.recordedEnd(of: start.key) } } catch {
             try await self.commit(.cancelWait(attempt: self.number, key: start.key))
@@ -266,8 +270,9 @@ extension Attempt {
         while true { try await silence.wait(after: 0) }
     }
 
-    func begin(_ start: StepStart, _ wait: RunActor.Wait?) async throws {
-        try await self.commit(.begin(attempt: self.number, ordinal: self.nextOrdinal(), step: start, wait: wait))
+    func begin(_ start: StepStart, _ wait: RunActor.Wait?, onSent: () -> Void = {}) async throws {
+        try await self.commit(
+            .begin(attempt: self.number, ordinal: self.nextOrdinal(), step: start, wait: wait), onSent: onSent)
         if start.guardrails != nil { self.observer.keep(guardrails: nil) }
     }
 
@@ -284,12 +289,17 @@ extension Attempt {
     }
 
     /// Also in a canceled task, which still records its partial text. Throws unless the command was accepted.
-    func commit(_ command: RunActor.Command, reporting step: Telemetry.Step? = nil, lease: Duration? = nil)
+    func commit(
+        _ command: RunActor.Command, reporting step: Telemetry.Step? = nil, lease: Duration? = nil,
+        onSent: () -> Void = {}
+    )
         async throws
     {
         guard !self.isDryRun, !self.state.withLock({ $0.isOver }) else { throw CancellationError() }
         let leaseEnd = Self.end(ofLease: lease ?? self.service.settings.lease, from: .now)
-        let verdict = try? await Task.immediate(operation: { try await self.send(command) }).value
+        let sending = Task.immediate { try await self.send(command) }
+        onSent()
+        let verdict = try? await sending.value
         // The end of a step is recorded even if the answer is `declined`.
         if let step, let verdict, verdict != .stale { self.service.telemetry?.report(step, of: self) }
         switch verdict {

@@ -76,6 +76,10 @@ package final class Attempt: Sendable {
         var progress: JSONValue?
         /// The ids of the children that it has started, by their steps' keys.
         var children: [String: String] = [:]
+        /// For the ends of children that execute on other nodes, by their steps' keys.
+        var completions: [String: RunService.Subscription] = [:]
+        /// Ends once the latest child's step was sent. Nil until a child has waited for a slot on another node.
+        var lastChild: AsyncStream<Void>?
         /// How many steps this attempt has begun.
         var ordinal = 0
         /// The keys of the steps that are executing or being recorded.

@@ -13,6 +13,8 @@ enum Topic {
     case attempt(String)
     /// For the place with this token: a child's start has claimed it. It may bring the snapshot.
     case launch(token: String)
+    /// For the attempt that has reserved this token: its child has completed. It brings the step's end.
+    case completion(token: String)
     /// For a model call: a slot of its limits is free.
     case provider(call: String)
 
@@ -23,6 +25,7 @@ enum Topic {
         case .attempt(let run): Array("a\(run)".utf8)
         case .provider(let call): Array("p\(call)".utf8)
         case .launch(let token): Array("l\(token)".utf8)
+        case .completion(let token): Array("c\(token)".utf8)
         }
     }
 }

@@ -34,7 +34,7 @@ package enum MeshFeature: String {
     case flowControl = "rate, concurrency_key and delayed starts"
     case undoOnFailure = "agents that undo their steps when a run fails"
     case payers
-    case keyPrefixes
+    case keyPrefixes, distantChildren
     case namespaceBudgets = "budgets of namespaces"
     case secrets = "stored secrets"
     case newerFields = "definitions with this field"
@@ -42,7 +42,7 @@ package enum MeshFeature: String {
     fileprivate var needsThirdRunFormat: Bool {
         [
             .payers, .namespaceBudgets, .backupTimes,
-            .checkedNames, .guardedRuns, .keyPrefixes,
+            .checkedNames, .guardedRuns, .keyPrefixes, .distantChildren,
             .positions, .runWarnings, .toolCalls, .unknownPrices, .inheritedVersions, .flowControl, .undoOnFailure,
             .newerFields, .largeRuns, .batches, .providerWaits, .triggers, .secrets,
         ]

@@ -69,11 +69,11 @@ extension RunMachine {
         case .park(let attempt, let entries, let stall, let step) where self.isCurrent(attempt):
             return self.park(entries: entries, stall: stall, step: step)
         case .finish(let attempt, let end, let next) where self.isCurrent(attempt):
-            let isStopping = self.record.open?.ending != nil
+            let (isStopping, claim) = (self.record.open?.ending != nil, self.record.open?.claim)
             if !isStopping { self.noteProgress(nil) }
             self.record.open?.phase = .queued(due: nil, wasParked: false)
             if let next, !isStopping { self.continueAsNew(next) }
-            self.finish(end, exchange: self.turn.entries)
+            self.finish(end, exchange: self.turn.entries, by: claim)
             // The run has ended, but not as the attempt said.
             if isStopping { return .declined }
         default: return .stale
@@ -207,6 +207,9 @@ extension RunMachine {
             request.watchers = self.record.open?.watchers ?? []
             request.traceparent = self.record.trace?.traceparent()
             self.turn.tell(SystemPath.run(child), RunActor.Command.start(request))
+            if let claim = request.claim, claim.callerHost != nil {
+                self.turn.notify(claim.host, of: .launch(token: claim.token), lines: [Array(child.utf8)])
+            }
         }
         if wait != nil {
             step.isWait = true

@@ -22,6 +22,8 @@ package struct RunMachine {
     private var sketch: WordSketch?
     /// The reply goes on with a snapshot of the run as the turn leaves it.
     private var repliesWithSnapshot = false
+    /// Only the record and the journal of this turn are used.
+    private var isForeseen = false
 
     var settings: AgentSettings { self.engine.settings }
 
@@ -32,7 +34,9 @@ package struct RunMachine {
         self.before = isNew ? nil : record
     }
 
-    static func start(_ request: RunRequest, _ turn: ActorTurn, _ engine: Engine) throws(MeshError) -> ActorTurn {
+    static func start(_ request: RunRequest, _ turn: ActorTurn, _ engine: Engine, isForeseen: Bool = false)
+        throws(MeshError) -> ActorTurn
+    {
         guard turn.path.segments.count == 3, SystemPath.isSegment(request.agent) else {
             throw MeshError(.invalidArgument, "\(turn.path) cannot run this agent", accepted: .yes)
         }
@@ -70,7 +74,8 @@ package struct RunMachine {
         (record.owner, record.tokensPerDay) = (request.owner, request.tokensPerDay)
         if isScheduled, !engine.settings.isEphemeral { record.order = RunIndex.order(at: turn.now) }
         var run = RunMachine(record, turn, engine, isNew: true)
-        run.turn.store(request.definition, as: RunActor.definitionKey)
+        run.isForeseen = isForeseen
+        if !isForeseen { run.turn.store(request.definition, as: RunActor.definitionKey) }
         run.turn.own(request.attachments?.blob)
         for webhook in request.webhooks ?? [] { try run.changeWebhooks(put: webhook, remove: nil) }
         run.append(.accepted(input: request.input, variables: request.variables, blob: request.large?.blob))
@@ -108,7 +113,8 @@ package struct RunMachine {
     /// The snapshot that a start with a claim and a time of creation will leave.
     static func foresee(_ request: RunRequest, as run: String, _ engine: Engine) throws(MeshError) -> [[UInt8]] {
         let decoded = request.isAsDecoded ? nil : try? JSON.decode(RunRequest.self, from: JSON.encode(request))
-        let turn = try self.start(decoded ?? request, ActorTurn(path: SystemPath.run(run), now: wallClock()), engine)
+        let turn = try self.start(
+            decoded ?? request, ActorTurn(path: SystemPath.run(run), now: wallClock()), engine, isForeseen: true)
         return [turn.state[RunActor.recordKey] ?? []] + SegmentedLog.page(from: 0, in: turn.state)
     }
 
@@ -217,7 +223,7 @@ package struct RunMachine {
 
     /// Stores the record and what is derived from it, and notifies the watchers if the journal has grown.
     consuming func commit() -> ActorTurn {
-        self.updateIndex()
+        if !self.isForeseen { self.updateIndex() }
         guard !self.isDeleted else { return self.turn }
         self.updateClock()
         // Only the caller of a root waits for its status.
@@ -227,7 +233,7 @@ package struct RunMachine {
         if self.repliesWithSnapshot {
             self.turn.answer.reply = Lines.join(line: self.turn.answer.reply, Self.launchSnapshot(of: self.turn))
         }
-        if case let work = self.record.work, work != self.before?.work {
+        if !self.isForeseen, case let work = self.record.work, work != self.before?.work {
             let (run, bytes) = (self.turn.runID, work.map { RunWork.handover.encode($0) })
             self.turn.write(bytes, toPartition: RunWork.prefix + run)
             self.turn.answer.notices.append(
@@ -327,7 +333,7 @@ package struct RunMachine {
         self.record.open?.waits.receivers = []
     }
 
-    mutating func finish(_ end: RunEnd, exchange: [[UInt8]] = []) {
+    mutating func finish(_ end: RunEnd, exchange: [[UInt8]] = [], by claim: RunRecord.Claim? = nil) {
         guard let open = self.record.open, !self.beginUndo(before: end) else { return }
         self.dropWaits()
         var end = end
@@ -352,7 +358,7 @@ package struct RunMachine {
         if end.status != .completed { self.turn.release(end.parentBlob) }
         if let questions = open.questions { self.tellParent(.settled(questions: questions)) }
         if self.record.lineage?.next == nil {
-            self.tellParent(of: end, costs: open.costs, effects: effects)
+            self.tellParent(of: end, costs: open.costs, effects: effects, claim: claim)
             self.tellOrigin(isOpen: false)
             self.noteUnreceivedSignals()
         }
@@ -379,7 +385,9 @@ package struct RunMachine {
         if let slot = self.record.slot { self.turn.updateIndex(slot, self.record.oldIndexEntry(of: self.turn.runID)) }
     }
 
-    private mutating func tellParent(of end: RunEnd, costs: OpenRun.Costs, effects: ChildEffects?) {
+    private mutating func tellParent(
+        of end: RunEnd, costs: OpenRun.Costs, effects: ChildEffects?, claim: RunRecord.Claim?
+    ) {
         guard let parent = self.record.parent else { return }
         var step = StepEnd(key: parent.step, error: end.error, usage: costs.usage)
         step.isUnpriced = costs.isUnpriced
@@ -389,8 +397,15 @@ package struct RunMachine {
         case .canceled: step.error = ChildCounts.cancelError(of: self.record.agent)
         default: break
         }
-        self.tellParent(
-            .waitEnded(step.inheriting(end.findings), isKnown: end.status == .completed ? end.isHandedOver : nil))
+        step = step.inheriting(end.findings)
+        var isKnown = end.status == .completed ? end.isHandedOver : nil
+        if let claim, let host = claim.callerHost, end.status == .completed, step.blob == nil,
+            case let line = JSON.encode(step), line.count <= ActorTurn.noticeBytesMax
+        {
+            self.turn.notify(host, of: .completion(token: claim.token), lines: [line])
+            isKnown = true
+        }
+        self.tellParent(.waitEnded(step, isKnown: isKnown))
     }
 
     mutating func delete() throws(MeshError) {

@@ -49,9 +49,11 @@ package struct RunRecord: Codable, Sendable {
         var at: UInt64?
         /// Its node is stopping, so it does not count as a failure.
         var isDraining: Bool?
+        /// The node of the parent's attempt, if that has reserved this claim on another node.
+        var callerHost: String?
 
         private enum CodingKeys: String, CodingKey {
-            case token, host, node, steps, begunBelow, begun, leaseEnd, code, at
+            case token, host, node, steps, begunBelow, begun, leaseEnd, code, at, callerHost
             case isDraining = "isExcused"
         }
 

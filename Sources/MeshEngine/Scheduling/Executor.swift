@@ -24,11 +24,14 @@ struct Executor: MeshService {
         var waits = false
     }
 
-    private enum Request: Codable {
+    indirect enum Request: Codable {
         /// Answers whether the node will claim the run.
         case offer(Offer)
         /// Answers those of the tokens that have no attempt here.
         case missing([String])
+        /// Answers the claim of a slot that waits for this child, or null. It needs `MeshFeature.distantChildren`.
+        case reserve(run: String, RunRequest)
+        case withdraw(token: String)
     }
 
     static let name = "run-executor"
@@ -48,10 +51,15 @@ struct Executor: MeshService {
 
     func answer(_ request: [UInt8]) async -> [UInt8] {
         switch try? JSON.decode(Request.self, from: request) {
-        case .offer(let offer) where SystemPath.isSegment(offer.run): JSON.encode(await self.accept(offer))
+        case .offer(let offer) where SystemPath.isSegment(offer.run): return JSON.encode(await self.accept(offer))
         case .missing(let tokens):
-            JSON.encode(self.engine.tokens.withLock { Set(tokens).subtracting($0.keys).subtracting($0.values) })
-        default: []
+            return JSON.encode(self.engine.tokens.withLock { Set(tokens).subtracting($0.keys).subtracting($0.values) })
+        case .reserve(let run, let child) where SystemPath.isSegment(run):
+            return JSON.encode(self.keepSlot(for: run, child))
+        case .withdraw(let token):
+            self.engine.live.receive(notice: Topic.launch(token: token).bytes)
+            return JSON.encode(true)
+        default: return []
         }
     }
 
@@ -71,7 +79,7 @@ struct Executor: MeshService {
         try await self.ask(.missing(tokens), on: node, timeout: Self.requestTimeout)
     }
 
-    private func ask<Answer: Decodable>(_ request: Request, on node: NodeID, timeout: Duration) async throws -> Answer {
+    func ask<Answer: Decodable>(_ request: Request, on node: NodeID, timeout: Duration) async throws -> Answer {
         try JSON.decode(
             from: await self.mesh.request(JSON.encode(request), of: Self.name, on: node, timeout: timeout))
     }
@@ -152,9 +160,7 @@ struct Executor: MeshService {
         }
         let (agent, needsWorker) = (request.agent, request.needsWorker && self.engine.workers != nil)
         let route = needsWorker ? self.engine.route(for: request) : nil
-        guard self.mesh.supports(.dispatcher), request.gates.isEmpty, request.delay == nil, self.takesRuns,
-            !self.engine.dispatcher.has(
-                RunWork.Queue(agent: agent, needsWorker: request.needsWorker, need: request.need)),
+        guard self.mesh.supports(.dispatcher), self.takesRuns, self.mayBeginAtOnce(request),
             needsWorker || self.placement(of: agent).isEmpty && self.engine.agent(agent)?.callees.isEmpty != false
                 || self.hosts(for: run, of: agent, route: nil).first == self.mesh.localNode,
             let room = self.engine.room.take()
@@ -164,6 +170,11 @@ struct Executor: MeshService {
         return Slot(
             for: run, room: room, lease: lease, code: lease?.channel.versions[agent], in: self.engine
         )
+    }
+
+    func mayBeginAtOnce(_ request: RunRequest) -> Bool {
+        let queue = RunWork.Queue(agent: request.agent, needsWorker: request.needsWorker, need: request.need)
+        return request.gates.isEmpty && request.delay == nil && !self.engine.dispatcher.has(queue)
     }
 
     private func accept(_ offer: Offer) async -> Bool {
