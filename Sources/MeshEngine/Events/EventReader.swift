@@ -43,10 +43,10 @@ struct EventReader {
 
     /// Delivers batches of events until the run has ended. A batch is empty when nothing has happened for a while.
     mutating func read(_ deliver: ([RunEvent]) async throws -> Void) async throws {
-        self.runs[self.root] = Run(watch: self.service.watch(self.root))
+        self.watchRoot()
         try await withThrowingTaskGroup(of: Fetched.self) { group in
             defer { group.cancelAll() }
-            while self.runs[self.root]?.isDone == false {
+            while self.isOpen() {
                 for fetch in self.nextFetches() { group.addTask { try await fetch() } }
                 guard let fetched = try await group.next() else { return }
                 try self.apply(fetched)
@@ -56,7 +56,21 @@ struct EventReader {
         }
     }
 
-    // Inlined, the temporaries of this and of `apply` would stay in the frame of `read` while a stream is open.
+    // Inlined, the temporaries of the following functions would stay in a frame while a stream is open.
+
+    /// The run that continues the one that was read.
+    @inline(never)
+    func successor() async throws -> String? {
+        guard let run = self.runs[self.root]?.history else { return nil }
+        return try await self.service.continuations.successor(of: run)
+    }
+
+    @inline(never)
+    private mutating func watchRoot() { self.runs[self.root] = Run(watch: self.service.watch(self.root)) }
+
+    @inline(never)
+    private func isOpen() -> Bool { self.runs[self.root]?.isDone == false }
+
     @inline(never)
     private mutating func nextFetches() -> [@Sendable () async throws -> Fetched] {
         var fetches: [@Sendable () async throws -> Fetched] = []
@@ -64,8 +78,8 @@ struct EventReader {
             if !run.isFetching, run.pending.isEmpty {
                 self.runs[id]?.isFetching = true
                 fetches.append { [watch = run.watch, index = run.history?.count ?? 0, isMissing = run.wasMissed] in
-                    if isMissing { try await Task.sleep(for: .milliseconds(50)) }
-                    return .journal(run: id, try await watch.next(from: index, waits: !isMissing))
+                    try await isMissing ? Task.sleep(for: .milliseconds(50)) : watch.wait()
+                    return try await Self.fetch(journalOf: id, from: index, watch)
                 }
             }
             for step in run.history?.openSteps.compactMap({ run.history?.steps[$0] }) ?? []
@@ -78,6 +92,11 @@ struct EventReader {
             }
         }
         return fetches
+    }
+
+    @inline(never)
+    private static func fetch(journalOf id: String, from index: Int, _ watch: RunWatch) async throws -> Fetched {
+        .journal(run: id, try await watch.read(from: index))
     }
 
     private static func fetch(

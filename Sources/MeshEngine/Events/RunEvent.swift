@@ -61,8 +61,8 @@ public struct RunEvents: Sendable {
                         )
                     })
             }
-            guard self.followed != nil, let run = reader.runs[id]?.history else { return }
-            (next, cursor) = (try await self.service.continuations.successor(of: run), EventCursor())
+            guard self.followed != nil else { return }
+            (next, cursor) = (try await reader.successor(), EventCursor())
         }
     }
 }

@@ -30,8 +30,18 @@ final class RunWatch: Sendable {
     func skipFirstRead() { self.seen.withLock { $0 = 0 } }
 
     /// The first call returns at once. Later ones wait until the journal may have grown. Nil if there is no such run.
-    func next(from index: Int, waits: Bool = true) async throws -> (record: RunRecord, entries: [JournalEntry])? {
-        if waits, let seen = self.seen.withLock({ $0 }) { try await self.signal.wait(after: seen) }
+    func next(from index: Int) async throws -> (record: RunRecord, entries: [JournalEntry])? {
+        try await self.wait()
+        return try await self.read(from: index)
+    }
+
+    func wait() async throws {
+        if let seen = self.seen.withLock({ $0 }) { try await self.signal.wait(after: seen) }
+    }
+
+    // Inlined, its frame would be held during the wait.
+    @inline(never)
+    func read(from index: Int) async throws -> (record: RunRecord, entries: [JournalEntry])? {
         self.seen.withLock { $0 = self.signal.version }
         let lines = self.snapshot.lines.withLock { exchange(&$0, with: []) }
         let page = try await self.actors.journal(

@@ -4,6 +4,8 @@ internal import Synchronization
 /// One client connection: its slot under the listener's limit, and what happens to its task when it closes.
 final class Connection: Sendable {
     private struct State {
+        var task: Task<Void, Never>?
+        var isUsed = false
         var hasSlot = false
         var isClosed = false
         var cancelsOnHangUp = false
@@ -17,7 +19,6 @@ final class Connection: Sendable {
     private let validityAlarm: Alarm
     private let listener: Connections
     private let state = Mutex(State())
-    private let hangUp = AsyncStream.makeStream(of: Void.self)
 
     init(_ channel: any Channel, of listener: Connections) {
         self.channel = channel
@@ -54,6 +55,9 @@ final class Connection: Sendable {
         }
     }
 
+    /// Returns whether the request is the connection's first.
+    func beginRequest() -> Bool { !self.state.withLock { exchange(&$0.isUsed, with: true) } }
+
     /// Takes a slot unless the connection has one. Returns false if the listener is at its limit.
     func takeSlot() -> Bool {
         self.state.withLock { state in
@@ -66,20 +70,21 @@ final class Connection: Sendable {
     func run(_ serve: @escaping @Sendable () async -> Void) async {
         self.listener.add(self.channel)
         defer { self.listener.remove(self.channel, freeingSlot: self.hasSlot) }
-        await withTaskGroup(of: Void.self) { group in
-            group.addTask { await serve() }
-            group.addTask { for await _ in self.hangUp.stream {} }
-            await group.next()
-            group.cancelAll()
+        let task = Task { await serve() }
+        self.update { $0.task = task }
+        await withTaskCancellationHandler {
+            await task.value
+        } onCancel: {
+            task.cancel()
         }
     }
 
     private func update(_ change: (inout State) -> Void) {
-        let isCancelled = self.state.withLock { state in
+        let abandoned = self.state.withLock { state in
             change(&state)
-            return state.isClosed && state.cancelsOnHangUp
+            return state.isClosed && state.cancelsOnHangUp ? state.task : nil
         }
-        if isCancelled { self.hangUp.continuation.finish() }
+        abandoned?.cancel()
     }
 }
 

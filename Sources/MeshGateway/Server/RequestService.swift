@@ -2,6 +2,7 @@ internal import FoundationEssentials
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import Logging
+internal import MeshEngine
 internal import NIOCore
 
 /// The part of HTTP around the router: `100 Continue`, `HEAD`, writing the response, and ending the connection.
@@ -25,7 +26,12 @@ struct RequestService: Sendable {
         if request.headers[.expect]?.lowercased() == "100-continue", self.mayRead(request) {
             try await writer.writeInformationalHead(HTTPResponse(status: .continue))
         }
-        let answer = try await self.router.respond(to: request, exchange)
+        // The connection's task would keep the memory of routing for as long as a stream is open. Other requests reuse it.
+        let isApart = connection.beginRequest() || request.headers[.accept]?.contains(EventStream.contentType) == true
+        let answer =
+            try await isApart
+            ? inOwnTask { [router] in try await router.respond(to: request, exchange) }
+            : self.router.respond(to: request, exchange)
         if let takeover = exchange.connection?.takeover {
             // The last messages may arrive together with the end of the connection.
             (connection.takeover, connection.cancelsOnHangUp) = (nil, false)

@@ -9,10 +9,10 @@ internal import MeshServices
 struct A2ATask: Sendable {
     struct Turn: Sendable {
         /// The run that the message started, and what its context says of that message.
-        let start: RunView
+        @Boxed var start: RunView
         let message: JSONValue
         /// The same run, or the last that continues it.
-        let run: RunView
+        @Boxed var run: RunView
         /// Of that run, for its later events.
         let cursor: String?
         /// When that run's status last changed, in RFC 3339.
@@ -26,7 +26,7 @@ struct A2ATask: Sendable {
     /// The start of the URLs of its files.
     let origin: String
     /// The run that gives the task its state: the first that is open, or else the last.
-    var run: RunView
+    @Boxed var run: RunView
     /// Those of that run's tools, once they are loaded.
     private(set) var files: [OutputFile] = []
     /// Whether its usage also has the names of 0.2.0.
@@ -36,8 +36,10 @@ struct A2ATask: Sendable {
     /// A run that another API has started may have no session.
     var contextID: String { self.turns[0].start.session ?? self.id }
     var current: Turn { Self.current(of: self.turns) }
+    /// Where its later events begin. This and `isSettled` keep copies of the run out of a stream's frames.
+    @inline(never) var position: (run: String, cursor: String?) { (self.run.id, self.current.cursor) }
     /// Whether it has ended or needs input.
-    var isSettled: Bool { self.run.status.isFinal || self.run.status == .inputRequired }
+    @inline(never) var isSettled: Bool { self.run.status.isFinal || self.run.status == .inputRequired }
     var usage: Usage { self.turns.reduce(Usage()) { $0 + $1.run.usage } }
     var nextRunID: String { Self.id(ofTurn: self.turns.count, of: self.id) }
 
@@ -69,7 +71,8 @@ struct A2ATask: Sendable {
     init(_ run: RunView, hasSnakeCase: Bool) {
         let changed = run.ended ?? run.steps.map { $0.ended ?? $0.started }.max() ?? run.created
         self.turns = [Turn(start: run, message: [:], run: run, cursor: nil, changed: changed)]
-        (self.origin, self.run, self.hasSnakeCase) = ("", run, hasSnakeCase)
+        (self.origin, self.hasSnakeCase) = ("", hasSnakeCase)
+        self.run = run
     }
 
     private static func id(ofTurn index: Int, of task: String) -> String { digest(Self.label, task, String(index)) }

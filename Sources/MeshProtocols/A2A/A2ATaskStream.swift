@@ -53,21 +53,42 @@ struct A2ATaskStream: Sendable {
     private var version: A2AVersion { self.agent.version }
 
     func write(_ send: (JSONValue) async throws -> Void) async throws {
-        var task = self.purpose == .directReply ? try await self.agent.settled(self.snapshot) : self.snapshot
-        if self.purpose == .directReply, task.run.status == .completed {
-            return try await send(self.version.event(replyOf: task.withFiles(from: self.agent.service)))
+        var (task, draft) = (self.snapshot, Draft())
+        if self.purpose == .directReply {
+            let reply: JSONValue?
+            (task, reply) = try await self.directReply()
+            if let reply { return try await send(reply) }
         }
-        var (first, draft) = (task, Draft())
-        // A client sees the same kinds of events, however quick the run is.
-        if task.run.status.isFinal { (first.run.status, first.run.output) = (.running, nil) }
-        try await send(self.version.event(task: self.version.task(first, historyLength: self.historyLength)))
+        try await send(self.firstEvent(of: task))
         var isFollowing = self.purpose == .subscription || !task.isSettled
         while isFollowing {
             try await self.follow(task, draft: &draft, send)
-            task = try await self.agent.task(task.id)
+            task = try await inOwnTask { [agent, task] in try await agent.task(task.id) }
             isFollowing = !task.isSettled
             if isFollowing { draft = Draft() }
         }
+        try await self.finish(task, draft: draft, send)
+    }
+
+    // Inlined, the temporaries of the next three would stay in the frame of `write` while a stream is open.
+    @inline(never)
+    private func directReply() async throws -> (A2ATask, reply: JSONValue?) {
+        let task = try await self.agent.settled(self.snapshot)
+        guard task.run.status == .completed else { return (task, nil) }
+        return (task, try await self.version.event(replyOf: task.withFiles(from: self.agent.service)))
+    }
+
+    @inline(never)
+    private func firstEvent(of task: A2ATask) -> JSONValue {
+        var first = task
+        // A client sees the same kinds of events, however quick the run is.
+        if task.run.status.isFinal { (first.run.status, first.run.output) = (.running, nil) }
+        return self.version.event(task: self.version.task(first, historyLength: self.historyLength))
+    }
+
+    @inline(never)
+    private func finish(_ settled: A2ATask, draft: Draft, _ send: (JSONValue) async throws -> Void) async throws {
+        var task = settled
         if task.run.status.isFinal {
             task = try await task.withFiles(from: self.agent.service)
             if let output = task.run.output.flatMap({ $0 == .null ? nil : $0 }) ?? draft.text.map({ _ in "" }) {
@@ -85,8 +106,9 @@ struct A2ATaskStream: Sendable {
     /// Returns when the task's current run has ended or has asked a new question.
     private func follow(_ start: A2ATask, draft: inout Draft, _ send: (JSONValue) async throws -> Void) async throws {
         var task = start
-        try await self.agent.service.follow(start.run.id, after: start.current.cursor) { event in
-            let (data, isOwn) = (event.body.data, event.body.run == start.run.id)
+        let (run, cursor) = start.position
+        try await self.agent.service.follow(run, after: cursor) { event in
+            let (data, isOwn) = (event.body.data, event.body.run == run)
             if event.kind == .step, data.member("ended") != nil, let answered = data["question"]?["id"]?.string {
                 task.run.questions.removeAll { $0.id == answered }
             }

@@ -123,6 +123,7 @@ struct MCPSession: Sendable {
         "\(run).\(question).\(digest(self.id, run, question).prefix(16))" + (tries == 0 ? "" : ".\(tries)")
     }
 
+    @inline(never)
     private func result(of run: RunView, _ tool: MCPTool, problem: String? = nil) async throws -> JSONValue {
         guard !run.status.isFinal else {
             return try await tool.result(of: run, from: self.service, version: self.version)
@@ -135,8 +136,7 @@ struct MCPSession: Sendable {
             do {
                 // Older clients fail on an event without data.
                 if self.version >= "2025-11-25" { try await stream.write("id: \(start.text)\nretry: 500\ndata: \n\n") }
-                let (run, problem) = try await self.follow(snapshot, from: start, to: &stream)
-                let result = try await self.result(of: run, tool, problem: problem)
+                let result = try await self.follow(snapshot, tool, from: start, to: &stream)
                 try await stream.send(data: RPCMessage.response(to: start.request, result))
             } catch  where !Task.isCancelled {
                 try await stream.send(data: RPCError(wrapping: error).json(id: start.request))
@@ -144,10 +144,11 @@ struct MCPSession: Sendable {
         }
     }
 
-    /// Returns the run when it has ended, or has a question to which the client can get no valid answer.
-    private func follow(_ snapshot: RunHistory, from start: Position, to stream: inout EventStream) async throws
-        -> (RunView, problem: String?)
-    {
+    /// Returns the result when the run has ended, or has a question to which the client can get no valid answer.
+    private func follow(
+        _ snapshot: RunHistory, _ tool: MCPTool, from start: Position, to stream: inout EventStream
+    ) async throws -> JSONValue {
+        let service = self.service
         let run = snapshot.view
         func canAsk(_ question: Question) -> Bool {
             self.canElicit && self.service.questions.mayAnswer(question, of: run)
@@ -155,8 +156,9 @@ struct MCPSession: Sendable {
         // The run may be ahead of its stream, so a client that has had no progress gets it from the start.
         let catchesUp = start.progress.token != nil && start.progress.count == 0
         let goesOn = !run.status.isFinal && run.questions.allSatisfy(canAsk)
-        guard goesOn || catchesUp else { return (run, nil) }
-        let earlier = catchesUp ? try await self.service.questions.questionsAsked(by: snapshot).map(\.id) : []
+        guard goesOn || catchesUp else { return try await self.result(of: run, tool) }
+        let earlier =
+            catchesUp ? try await inOwnTask { try await service.questions.questionsAsked(by: snapshot).map(\.id) } : []
         var (position, lastProblem) = (start, String?.none)
         let sent = run.questions.firstIndex { $0.id == start.question }.map { $0 + 1 } ?? 0
         // The questions that were sent, and how often each was sent again.
@@ -173,15 +175,14 @@ struct MCPSession: Sendable {
         }
         func askAgain() async throws -> Bool {
             guard !open.isEmpty else { return true }
-            let questions =
-                try await self.service.lookUp(self.service.continuations.currentID(of: run.id), isWhole: false)?.view
-                .questions ?? []
+            let questions = try await inOwnTask { [id = run.id] in
+                try await service.lookUp(service.continuations.currentID(of: id), isWhole: false)?.view.questions ?? []
+            }
             open = open.filter { entry in questions.contains { $0.id == entry.key } }
             for question in questions {
-                guard let tries = open[question.id],
-                    let note = try await self.service.notes.note(
-                        self.elicitationID(run: run.id, question: question.id, tries: tries))
-                else { continue }
+                guard let tries = open[question.id] else { continue }
+                let id = self.elicitationID(run: run.id, question: question.id, tries: tries)
+                guard let note = try await inOwnTask({ try await service.notes.note(id) }) else { continue }
                 guard note["last"] == false else {
                     lastProblem = note["problem"]?.string
                     return false
@@ -202,6 +203,8 @@ struct MCPSession: Sendable {
                 return canAsk(question)
             }
         }
-        return (try await self.service.endOrQuestion(of: run.id).view, lastProblem)
+        return try await inOwnTask { [id = run.id, lastProblem] in
+            try await self.result(of: service.endOrQuestion(of: id).view, tool, problem: lastProblem)
+        }
     }
 }

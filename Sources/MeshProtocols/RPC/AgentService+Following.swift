@@ -12,7 +12,7 @@ extension AgentService {
         while body: (RunEvent) async throws -> Bool
     ) async throws {
         do {
-            try await self.continuations.events(of: id, after: cursor).read { batch in
+            try await inOwnTask { try await self.continuations.events(of: id, after: cursor) }.read { batch in
                 if batch.isEmpty, try await !idle() { throw Enough() }
                 for event in batch { guard try await body(event) else { throw Enough() } }
             }
