@@ -31,7 +31,6 @@ from ._positions import REQUEST
 from ._scope import Scope, TimeoutWatch, current_scope
 
 log = logging.getLogger("meshnode")
-_HANDOVER_POLL_SECONDS = 0.02
 # How long the next outcome waits for a thread to act on the last one.
 _THREAD_SECONDS = 0.02
 _READS_MAX = 4
@@ -194,7 +193,7 @@ class Execution(abc.ABC):
         self.connection.send(frame, field, value)
 
     def _send_new_step(self, order: Order, grant: Grant, key: str, fields: Frame) -> None:
-        # Behind a backlog, a step that blocks the loop would not show in its run.
+        # On a congested connection the frame waits. A step that then blocked the loop would not show in its run.
         is_open = order.is_live and not self.connection.is_draining and not self.connection.is_congested
         if is_open and grant.covers(fields, len(self.requests)):
             self.send("step", key, {**fields, "begun": True})
@@ -297,38 +296,6 @@ class Execution(abc.ABC):
 
     def containing_exit(self) -> ExitGuard:
         return ExitGuard(self._task)
-
-    async def hand_over_if_signaled(self, error: BaseException) -> None:
-        """Leaves the run to the next worker, and does not return, if the error may come from this worker's stop."""
-        if self.frame.get("ephemeral") or not await self.children.were_stopped(error):
-            return
-        if not self.children.has_own:
-            self.warn("", f"{type(error).__name__} was not recorded, since a signal had ended a process of the worker")
-        if (scope := current_scope.get()) is not None:
-            self.busy_scopes.difference_update(scope.chain())
-        # The other steps may finish, until the drain times out and stops the execution.
-        while not self.is_stopped and (self.busy_scopes or any(each.kind == "end" for each in self.requests.values())):
-            await asyncio.sleep(_HANDOVER_POLL_SECONDS)
-        self.stop()
-        raise asyncio.CancelledError
-
-    async def replay_again(self) -> None:
-        """Ends this execution, and forgets the events that it has not sent. Returns if that would repeat a step."""
-        if self.order is None or not all(scope.is_plain_step for scope in self.busy_scopes):
-            return
-        self.order.pause()
-        self.order.unsent.clear()
-        while not self.is_stopped and (self.busy_scopes or self._awaits_work(self.order)):
-            if not all(scope.is_plain_step for scope in self.busy_scopes):
-                break
-            await asyncio.sleep(_HANDOVER_POLL_SECONDS)
-        self.send_note([])  # A run fails after some executions that have recorded nothing.
-        self.stop()
-        raise asyncio.CancelledError
-
-    def _awaits_work(self, order: Order) -> bool:
-        work = (key for key, each in self.requests.items() if each.kind in ("step", "end", "chat", "mcp", "search"))
-        return order.is_live and any(order.outcome_of(key) is None and key not in self.canceled for key in work)
 
     def warn(self, key: str, text: str) -> None:
         """Logs the text, and makes it a warning of the run unless the node is too old for that."""

@@ -35,7 +35,7 @@ class Grant:
         )
 
     def execute(self, key: str, step: Frame) -> Frame:
-        """What the node would answer. Few steps read their idempotency key, so it is a function."""
+        """What the node would answer. The idempotency key is computed on demand, since few steps read it."""
         traceparent = self._traceparent
         if traceparent and self._grant.get("spans"):
             version, trace, span, flags = traceparent.split("-")

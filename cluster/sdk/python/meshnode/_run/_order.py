@@ -100,9 +100,9 @@ class Order:
         return key not in self.asked and key not in self._open and key not in self._outcomes
 
     def begin(self, execute: Frame) -> None:
-        """Starts a step's function when the node's answer could come: with the function at rest and its outcomes seen.
+        """Starts a granted step once the run's function is at rest and has seen the outcomes that have arrived.
 
-        The additional turn of the loop writes the step's frame, and reads a `stop` that is waiting.
+        That takes one more turn of the loop, which writes the step's frame, and reads a `stop` that is waiting.
         """
         self._begun[execute["key"]] = execute
         self.wake()

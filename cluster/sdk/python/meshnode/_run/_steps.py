@@ -21,6 +21,7 @@ from .._values import _exceptions, _json, _results, _shown
 from .._values._usage import Usage
 from ._cancels import cancel_count, cancel_step, note_ignored, was_ignored
 from ._execution import Execution
+from ._handover import hand_over_if_signaled
 from ._options import Retry, RetryAfter, pause_after
 from ._scope import Scope, StepScope, current_scope
 from ._step_changes import StepChanges, watching
@@ -211,7 +212,7 @@ async def _execute(
                 step.note_failure(failure, started, ended)
         return await attempt()
     except Exception as error:
-        await execution.hand_over_if_signaled(error)
+        await hand_over_if_signaled(execution, error)
         raise
     finally:
         step.has_ended = True

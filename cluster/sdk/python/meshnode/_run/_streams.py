@@ -12,6 +12,7 @@ from .._network._connection import Frame
 from .._values import _json
 from .._values._chunks import ChunkFilter
 from ._execution import Execution
+from ._handover import replay_again
 
 _READ = "read"
 # An item is `[step, data]` for a chunk, `[step]` for a reset, or one of these.
@@ -104,4 +105,4 @@ class ChildStream:
         """Has the function replayed without the chunks that the child withdrew, unless something has come of them."""
         unsent = [each for each in self._order.unsent if each["key"] == self._key] if self._order else []
         if unsent and len(unsent) == self._batches:
-            await self._execution.replay_again()
+            await replay_again(self._execution)

@@ -15,6 +15,7 @@ from .._network._connection import Connection, Frame, clock
 from .._run import _stalls
 from .._run._context import Context, current_context
 from .._run._execution import Execution
+from .._run._handover import hand_over_if_signaled
 from .._run._order import Order
 from .._run._parking import ParkingGuard
 from .._run._scope import Scope, current_scope
@@ -64,7 +65,7 @@ class Runner(Execution):
 
     @functools.cached_property
     def timeouts(self) -> Timeouts:  # type: ignore[override]
-        """A thread that uses its context after `_release` gets new ones."""
+        """Created again if a thread uses its context after `_release`."""
         return (Timeouts if self.is_ordered else UnorderedTimeouts)(self)
 
     def stop(self) -> None:
@@ -119,7 +120,7 @@ class Runner(Execution):
         except BaseException as error:
             failure = error
         if isinstance(failure, Exception) and not self.failure_fields(failure):
-            await self.hand_over_if_signaled(failure)
+            await hand_over_if_signaled(self, failure)
         if self.is_stalled:
             await self.suspend()
         if self.is_stopped:
