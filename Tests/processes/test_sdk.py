@@ -341,6 +341,8 @@ class Agents(AgentCase):
             async for event in run.events():
                 if (event.name, event.data) == ("progress", {"stage": "asking"}):
                     watched.set()
+            for follow in (False, True):
+                self.assertEqual([each async for each in run.events(after=event.id, follow=follow)], [])
             answer = await mesh.call(chat, "again", session="ann", context={"mood": "calm"})
         self.assertEqual(answer, "calm ann ['oracle', 'forty-two']")
 

@@ -32,6 +32,7 @@ async def test_a_run_has_each_warning_once_and_its_missed_signals(mesh: AgentMes
             node.runs[(await run.wait()).id].interrupt()
             await run.resume(True)
         events = [event async for event in run.events(follow=True)]
+        assert [event async for event in run.events(after=events[-1].id, follow=True, timeout=30)] == []
         first, last = await run.get(), await run.get(follow=True)
     assert (first.latest, events[-1].run) == (last.id, last.id)
     assert (first.unreceived_signals, last.unreceived_signals) == ({}, {"item": 1})

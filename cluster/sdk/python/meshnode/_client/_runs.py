@@ -268,7 +268,13 @@ class Run:
             self._known, timeout = event.data.get("latest") or successor, deadline.remaining()
 
     def _events(self, after: str | None, timeout: float | None, follow: bool = False) -> AsyncGenerator[ServerEvent]:
-        return self._transport.events(self._route("/events", follow), after=after, timeout=timeout)
+        async def has_ended(seconds: float | None) -> bool:
+            response = await self._transport.request("GET", self._route("", follow), timeout=seconds)
+            return response.json()["status"] in FINAL
+
+        # `after` may be the run's last event.
+        path, check = self._route("/events", follow), has_ended if after else None
+        return self._transport.events(path, after=after, timeout=timeout, has_ended=check)
 
     def _route(self, rest: str, follow: bool) -> str:
         return self._path + rest + ("?follow=true" if follow else "")

@@ -8,7 +8,7 @@ import os
 import random
 import ssl
 import time
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
@@ -153,14 +153,16 @@ class Transport:
         repeatable: bool = True,
         after: str | None = None,
         resume_at: Callable[[], str] | None = None,
+        has_ended: Callable[[float | None], Awaitable[bool]] | None = None,
     ) -> AsyncGenerator[ServerEvent]:
         """Events until the caller stops reading; a stream that ends or breaks is resumed with `Last-Event-ID`.
 
         With a `body` the stream starts with a POST, and `resume_at` gives the path to GET after its first event.
+        `has_ended` takes a timeout, and says whether the source makes no more events. The stream then ends with them.
         """
-        deadline, failures = Deadline(timeout, f"reading {path}"), 0
+        deadline, failures, is_complete = Deadline(timeout, f"reading {path}"), 0, False
         while True:
-            node = self.nodes[0]
+            node, first = self.nodes[0], after
             if after is not None and resume_at is not None:
                 path, body, headers = resume_at(), None, None
             sent = {**(headers or {}), "Accept": "text/event-stream", **({"Last-Event-ID": after} if after else {})}
@@ -181,6 +183,12 @@ class Transport:
                             after, failures, deadline.cause = event.id or after, 0, None
                             deadline.was_refused = False
                             yield event
+                # A stopping node also ends a stream without an event. Only one that began after the end is proof.
+                if has_ended is not None and after == first:
+                    if is_complete:
+                        return
+                    if is_complete := await has_ended(deadline.remaining()):
+                        continue
                 raise ConnectionResetError("the event stream ended early")
             except (_Retry, *NETWORK_ERRORS) as error:
                 failures += 1
