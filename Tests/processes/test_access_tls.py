@@ -9,6 +9,7 @@ import socket
 import ssl
 import time
 from pathlib import Path
+from unittest import mock
 from urllib.parse import urlsplit
 
 import jwt
@@ -137,6 +138,17 @@ class TLSAndJWT(AccessCase):
                     await worker.ask("/relay/a", "/meshnode/echo/a")
 
         asyncio.run(asyncio.wait_for(main(), PATIENCE))
+
+    def test_a_host_name_may_end_with_a_dot(self):
+        async def main():
+            place = urlsplit(self.url)
+            url = f"https://{place.hostname}.:{place.port}"
+            async with AgentMesh(url, token=self.key("admin"), ca_file=self.ca_file) as mesh:
+                return await mesh.ask("/meshnode/echo/dot", "hello")
+
+        resolve = socket.getaddrinfo
+        with mock.patch("socket.getaddrinfo", lambda host, *rest: resolve(host.rstrip("."), *rest)):
+            self.assertEqual(asyncio.run(asyncio.wait_for(main(), PATIENCE)), "hello")
 
     def test_a_new_certificate_is_served_and_a_broken_one_is_not(self):
         def is_signed_by(ca_file):

@@ -7,6 +7,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 import pytest
 
 from meshnode import ConnectionFailed, MeshTimeout
+from meshnode._client._runs import Run
+from meshnode._network import _requests
 from meshnode._network._address import Address
 from meshnode._network._http import Transport
 
@@ -136,3 +138,23 @@ async def test_a_line_break_in_a_header_is_refused() -> None:
         with pytest.raises(ValueError, match="the Idempotency-Key of a request cannot contain a line break"):
             await transport.request("POST", "/a", headers={"Idempotency-Key": "a\r\nPrefer: respond-async"})
         assert not opened
+
+
+async def test_an_idle_connection_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_requests, "_IDLE_SECONDS", 0.01)
+    async with serving(sending(HELLO)) as (transport, opened):
+        await asyncio.gather(*(transport.request("GET", "/a") for _ in range(3)))
+        await asyncio.wait_for(asyncio.gather(*(each.wait_closed() for each in opened)), 30)
+        assert (await transport.request("GET", "/a")).body == b"hello"
+
+
+async def test_a_stream_that_a_stopping_node_ends_loses_no_event() -> None:
+    """The run ends between the end of the first stream and the question whether it has ended."""
+    streams = [b"", b'id: 2\nevent: completed\ndata: {"run": "r", "agent": "a", "data": {}}\n\n']
+
+    async def answer(request: bytes, writer: asyncio.StreamWriter) -> None:
+        body = streams.pop(0) if b"/events" in request else b'{"status": "completed"}'
+        writer.write(OK + b"Content-Length: %d\r\n\r\n%b" % (len(body), body))
+
+    async with serving(answer) as (transport, _):
+        assert [event.name async for event in Run(transport, "r").events(after="1")] == ["completed"]

@@ -55,6 +55,7 @@ class Requests:
         self._open: set[_Channel] = set()
         self._idle: dict[_Channel, float] = {}
         """When each was last used, the latest last."""
+        self._sweeper: asyncio.TimerHandle | None = None
         self._is_closed = False
 
     async def send(
@@ -81,15 +82,29 @@ class Requests:
                 timer.cancel()
             if channel.is_reusable and not self._is_closed:
                 self._idle[channel] = time.monotonic()
+                if self._sweeper is None:
+                    contextvars.Context().run(self._sweep)
             else:
                 channel.transport.abort()
 
     async def close(self) -> None:
         self._is_closed = True
+        if self._sweeper is not None:
+            self._sweeper.cancel()
         if self._open and not self._loop.is_closed():
             for channel in list(self._open):
                 channel.transport.abort()
             await asyncio.sleep(0)  # The sockets close in the next turn of the loop.
+
+    def _sweep(self) -> None:
+        """Closes the connections that have been idle for too long. Each takes one of the node's limited slots."""
+        self._sweeper = None
+        for channel, used_at in list(self._idle.items()):
+            if (left := used_at + _IDLE_SECONDS - time.monotonic()) > 0:
+                self._sweeper = self._loop.call_later(max(left, 1), self._sweep)
+                return
+            del self._idle[channel]
+            channel.transport.abort()
 
     def _take_idle(self) -> _Channel | None:
         while self._idle:
@@ -112,9 +127,10 @@ class Requests:
             # A name may have an address that never answers. uvloop lacks the option.
             races = isinstance(self._loop, asyncio.BaseEventLoop)
             options: dict[str, Any] = {"happy_eyeballs_delay": 0.25} if races else {}
-            connecting = self._loop.create_connection(
-                create, url.hostname or "", url.port or 0, ssl=self._tls, **options
-            )
+            host = url.hostname or ""
+            if self._tls is not None:
+                options["server_hostname"] = host.rstrip(".")  # A certificate names a host without its final dot.
+            connecting = self._loop.create_connection(create, host, url.port or 0, ssl=self._tls, **options)
         try:
             return (await asyncio.wait_for(connecting, timeout))[1]
         except (OSError, asyncio.TimeoutError) as error:
