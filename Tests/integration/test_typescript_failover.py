@@ -1,17 +1,20 @@
-"""The TypeScript SDK from its archive, on three nodes: a killed node and a killed worker, and a page in Chromium.
+"""The TypeScript SDK from its archive, on three nodes: killed and cut-off nodes, TLS, Zod, and a page in Chromium.
 
 MESHNODE_NODEJS names another program for the worker and the client, such as an older Node or `deno run -A`.
 """
 
 import functools
 import http.server
+import importlib.util
 import json
 import os
 import subprocess
 import threading
 import unittest
+from pathlib import Path
 
-from browser_support import FLAGS, chromium, expect, sync_playwright
+from access_support import write_certificate
+from browser_support import FLAGS, chromium, expect, sync_playwright, token_of
 from scripted import Call, ModelHandler, ScriptedServer
 from sdk_support import start_worker
 from support import PATIENCE, MeshCase, Spawned, wait_until
@@ -52,6 +55,46 @@ ASK = """([url, token]) => {
   window.done = import("/page.js").then(({ ask }) => ask(url, token, "Please refund order 7.", view))
     .then(() => "done", (error) => `${error.code}: ${error.hint}`);
 }"""
+# Playwright's driver contains Zod.
+ZOD = """
+import assert from "node:assert/strict";
+import { createRequire } from "node:module";
+import { Client } from "meshnode";
+import { agent, tool, Worker } from "meshnode/worker";
+const { z } = createRequire(import.meta.url)(process.env.ZOD);
+
+const Tree = z.object({ name: z.string(), get parts() { return z.array(Tree).default([]); } }).meta({ id: "Tree" });
+const count = (tree) => tree.parts.reduce((sum, part) => sum + count(part), 1);
+const size = tool({ name: "size", input: Tree, run: count });
+const order = agent({
+  name: "order",
+  input: z.object({ mail: z.email(), day: z.iso.date().transform((day) => new Date(day)), tree: Tree }),
+  output: z.object({ year: z.int(), mood: z.enum(["happy", "sad"]), parts: z.int().positive() }),
+  async run({ day, tree }, ctx) {
+    const mood = await ctx.chat("openai:any", "Well?", { tools: [size], output: z.enum(["happy", "sad"]) });
+    const { value } = await ctx.ask("How many more?", { schema: z.int().refine(async (more) => more < 5) });
+    return { year: day.getUTCFullYear(), mood, parts: count(tree) + value };
+  },
+});
+assert.throws(() => agent({ name: "dated", input: z.date(), run() {} }), /has no JSON Schema/);
+const worker = new Worker([order]);
+await worker.ready;
+const input = { mail: "ann@example.com", day: "2026-12-29", tree: { name: "a", parts: [{ name: "b" }] } };
+const mesh = new Client();
+await assert.rejects(mesh.call(order, { ...input, mail: "ann" }), { code: "invalid_input", message: /mail/ });
+const run = await mesh.start(order, input);
+assert.equal((await run.wait()).questions.length, 1);
+await run.resume(3);
+assert.deepEqual(await run.result(), { year: 2026, mood: "happy", parts: 5 });
+await worker.close();
+console.log("passed");
+"""
+GREETER = """
+import { Client } from "meshnode";
+import { support } from "./support.ts";
+const read = async () => (await Array.fromAsync(new Client().stream(support, "Hello!"))).join("");
+console.log(await read().catch((error) => error.hint), "(end)");
+"""
 
 
 class QuietFiles(http.server.SimpleHTTPRequestHandler):
@@ -66,6 +109,7 @@ class Failover(MeshCase):
         self.project, self.environment = self.mesh.folder / "shop", user_environment(self.mesh)
         self.project.mkdir()
         files = examples(GUIDE) | {"package.json": '{"type": "module"}', "reader.ts": READER, "index.html": PAGE}
+        files |= {"zod.js": ZOD, "greeter.ts": GREETER}
         source = files["support.ts"].replace("\nexport const support", ORDER_STATUS)
         files["support.ts"] = source.replace("tools: [refund]", "tools: [orderStatus, refund]")
         for name, text in files.items():
@@ -90,8 +134,8 @@ class Failover(MeshCase):
         body = json.dumps({"name": role, "role": role})
         return self.nodes[0].request("POST", "/v1/apikeys", body, {"Content-Type": "application/json"}).json["key"]
 
-    def spawn(self, file, role, until):
-        environment = self.environment | {"MESHNODE_NODE": self.urls, "MESHNODE_API_KEY": self.keys[role]}
+    def spawn(self, file, role, until, **variables):
+        environment = self.environment | {"MESHNODE_NODE": self.urls, "MESHNODE_API_KEY": self.keys[role]} | variables
         with (log := self.mesh.folder / f"node.{len(self.mesh.spawned)}").open("wb") as output:
             command = [*os.environ.get("MESHNODE_NODEJS", str(NODE)).split(), file]
             process = subprocess.Popen(command, stdout=output, stderr=output, cwd=self.project, env=environment)
@@ -123,6 +167,35 @@ class Failover(MeshCase):
         results = [request.contents("tool") for request in self.model.requests]
         self.assertEqual(results[:2], [[], ["Order 7 was lost in the mail."]])
         self.assertEqual({tuple(each) for each in results[2:]}, {(*results[1], "Order 7 is refunded.")})
+
+    def test_a_client_and_a_worker_trust_the_ca_file(self):
+        certificate, key = map(str, write_certificate(self.mesh.folder, "node", self.mesh.address))
+        other, _ = write_certificate(self.mesh.folder, "other", self.mesh.address)
+        self.start_mesh([["Good ", "day."]], "--tls-cert", certificate, "--tls-key", key)
+        for file, role in ("support.ts", "worker"), ("greeter.ts", "invoker"):
+            self.spawn(file, role, until="set MESHNODE_CA_FILE", MESHNODE_CA_FILE=str(other))
+        self.spawn("support.ts", "worker", until="serving support", MESHNODE_CA_FILE=certificate)
+        self.spawn("greeter.ts", "invoker", until="Good day. (end)", MESHNODE_CA_FILE=certificate)
+
+    def test_a_worker_leaves_a_node_that_has_lost_all_others(self):
+        self.start_mesh([])
+        # A node of another mesh stands in for the majority beyond a broken link.
+        delta = self.mesh.create("delta", "--http", f"{self.mesh.address}:0")
+        self.urls = f"{self.nodes[0].addresses['http']},{delta.addresses['http']}"
+        self.keys["worker"] += f",{token_of(delta)}"
+        worker = self.spawn("support.ts", "worker", until="serving support through the node alpha")
+        for node in self.nodes[1:]:
+            node.kill()
+        self.wait_text(worker, "serving support through the node delta")
+        self.assertIn("is cut off from its mesh", worker.text())
+
+    def test_zod_gives_the_contracts(self):
+        self.start_mesh([[Call("size", {"name": "a", "parts": [{"name": "b"}]})], ['{"value": "happy"}']])
+        bundle = Path(importlib.util.find_spec("playwright").origin).parent / "driver/package/lib/utilsBundle.js"
+        self.keys["admin"] = token_of(self.nodes[0])
+        self.urls = self.nodes[0].addresses["http"]
+        self.spawn("zod.js", "admin", until="passed", ZOD=str(bundle))
+        self.assertEqual(self.model.requests[-1].contents("tool"), ["2"])
 
     def test_a_page_of_another_origin_streams_through_a_killed_node(self):
         handler = functools.partial(QuietFiles, directory=self.project)

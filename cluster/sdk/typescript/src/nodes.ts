@@ -2,23 +2,29 @@
 
 /** Where the mesh is. Without these options, the environment or a running `meshnode dev` says so. */
 export interface NodeOptions {
-  /** The URLs of one or more nodes. The default is `MESHNODE_NODE`. */
+  /** The URLs of one or more nodes, or `unix:PATH`. The default is `MESHNODE_NODE`. */
   url?: string | readonly string[];
   /** An API key, a JWT or the admin token. The default is `MESHNODE_API_KEY`, or else `MESHNODE_ADMIN_TOKEN`. */
   token?: string;
   /** The data directory of a node on this machine, instead of `url` and `token`. The default is `MESHNODE_DATA`. */
   data?: string;
+  /** A PEM file with the only certificates to trust. The default is `MESHNODE_CA_FILE`. */
+  caFile?: string;
 }
 
 export interface NodeAddress {
-  /** `http://HOST:PORT` or `https://HOST:PORT`, with the path of a reverse proxy if there is one. */
+  /** `unix:PATH`, or `http://HOST:PORT` or `https://HOST:PORT` with the path of a reverse proxy if there is one. */
   url: string;
   token?: string;
+  /** The only certificates to trust. Only an `https` node has them. */
+  ca?: string;
 }
 
 /** The hint for a mesh that cannot be found or reached. */
-export const NO_NODE_HINT =
-  "start a node with `meshnode dev`, or set MESHNODE_NODE, or MESHNODE_DATA to a node that has an --http address";
+export const NO_NODE_HINT = "start a node with `meshnode dev`, or set MESHNODE_NODE or MESHNODE_DATA";
+
+export const connectionHint = (reason: string): string =>
+  /certificate/i.test(reason) ? "check the host name, and set MESHNODE_CA_FILE to the file of its CA" : NO_NODE_HINT;
 
 const DEV_NODES = ["alpha", "beta", "gamma", "delta", "epsilon", "zeta", "eta", "theta", "iota"];
 
@@ -31,6 +37,22 @@ const files = () => process.getBuiltinModule("node:fs");
  * restarted node may have another port, so callers look again after a failure. Throws `TypeError` for a malformed URL.
  */
 export function findNodes(options: NodeOptions = {}): NodeAddress[] {
+  const file = options.caFile ?? environment().MESHNODE_CA_FILE;
+  const nodes = namedNodes(options);
+  if (nodes.some(({ token }) => /[^ -~]/.test(token ?? ""))) {
+    throw new TypeError("the token has a line break or another character that a header cannot carry");
+  }
+  return nodes.map((node) => (file && node.url.startsWith("https:") ? { ...node, ca: pemIn(file) } : node));
+}
+
+function pemIn(file: string): string {
+  if (typeof process === "undefined") throw new TypeError("a browser trusts its own certificates; leave out caFile");
+  const text = files().existsSync(file) ? files().readFileSync(file, "utf8") : "";
+  if (text.includes("-----BEGIN")) return text;
+  throw new TypeError(`the CA file ${file} is missing, or is no PEM file`);
+}
+
+function namedNodes(options: NodeOptions): NodeAddress[] {
   const variables = environment();
   const urls = options.url ?? (options.data === undefined ? variables.MESHNODE_NODE || undefined : undefined);
   const data = options.data ?? (variables.MESHNODE_DATA || undefined);
@@ -57,6 +79,10 @@ export function findNodes(options: NodeOptions = {}): NodeAddress[] {
 }
 
 function parseUrl(name: string): string {
+  if (name.startsWith("unix:")) {
+    if (typeof process !== "undefined" && name !== "unix:") return name;
+    throw new TypeError(`'${name}' needs the path of a socket, and cannot be used in a browser`);
+  }
   const text = name.includes("://") ? name : `http://${name}`;
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (!url || !/^https?:$/.test(url.protocol) || url.username || url.password || url.search || url.hash) {
@@ -68,11 +94,12 @@ function parseUrl(name: string): string {
   return url.href.replace(/\/+$/, "");
 }
 
-/** The node that runs in a directory, if any. `fetch` and `WebSocket` cannot use its Unix socket. */
+/** The node that runs in a directory, if any. */
 function nodeIn(directory: string): NodeAddress[] {
   try {
     const { http, pid } = JSON.parse(files().readFileSync(`${directory}/addresses.json`, "utf8"));
     process.kill(pid, 0); // Throws if the file is left from a killed node.
+    if (!http) return [{ url: `unix:${directory}/api.sock` }];
     const url = parseUrl(http).replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:");
     return [{ url, token: files().readFileSync(`${directory}/admin.token`, "utf8").trim() }];
   } catch {

@@ -2,8 +2,6 @@
 
 import { type ErrorCode, MeshError } from "./errors.ts";
 
-export type Json = null | boolean | number | string | Json[] | { [key: string]: Json };
-
 export const DEPTH_MAX = 200;
 const FIXES = new Map([
   ["Date", "send date.toISOString()"],
@@ -45,6 +43,8 @@ function problemOf(value: unknown): [problem: string, fix: string] {
   if (typeof value !== "object") return [`a ${typeof value}`, "send only data"];
   if (value instanceof Error) return ["an error", "throw it, or send its message"];
   if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return ["bytes", "send them as base64, or as a file"];
+  if (Array.isArray(value))
+    return ["a list with a class or fields of its own", "send [...list], and its fields beside it"];
   const name = value?.constructor?.name || "unnamed class";
   return [`an instance of ${name}`, FIXES.get(name) ?? "send a plain object with its fields"];
 }
@@ -75,6 +75,11 @@ export function encode(value: unknown, what: string, code: ErrorCode = "invalid_
   checkJson(value, what, code);
   return JSON.stringify(value ?? null);
 }
+
+const sorted = (_: string, part: unknown) =>
+  isPlainObject(part) ? Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1))) : part;
+/** JSON text that is equal for equal values. */
+export const canonical = (value: unknown): string => JSON.stringify(value, sorted);
 
 /** Parses JSON without rounding: an integer beyond 2^53 becomes a BigInt, which `exact` refuses. */
 export function decode(text: string): unknown {

@@ -57,9 +57,10 @@ const countdown = agent({
     if (left > 0) await ctx.continueAsNew(left - 1);
   },
 });
+const parent = agent({ name: "parent", run: (_, ctx) => ctx.call("asking") });
 
 const mesh = await startTestMesh({
-  agents: [record, words, fragile, chatting, patient, countdown],
+  agents: [record, words, fragile, chatting, patient, countdown, parent],
   replies: ({ messages }) =>
     messages.length === 1 ? { tool: "add", input: { a: 2 } } : JSON.stringify(messages.at(-1)),
   env: { MESHLOCAL_PARTITIONS: "8" },
@@ -304,6 +305,23 @@ test("mistakes are refused with their cause", async () => {
   for (const id of ["", ".", ".."]) assert.throws(() => mesh.run(id), TypeError);
   for (const bad of ["", "ftp://a", "http://ann:secret@a"]) assert.throws(() => new Client({ url: bad }), TypeError);
   await assert.rejects((await through([{ status: 200, body: "<html>" }])).client.agents(), /did not answer with JSON/);
+});
+
+test("a client uses a Unix socket", async () => {
+  const client = new Client({ url: [`unix:${mesh.node.data}/absent.sock`, `unix:${mesh.node.data}/api.sock`] });
+  assert.deepEqual(await Array.fromAsync(client.stream(words, null)), WORDS);
+  const run = await client.start("waiting", null);
+  await assert.rejects(run.result({ timeoutMs: 100 }), { code: "timeout" });
+  await run.cancel();
+  await run.delete();
+  await assert.rejects(run.get(), { code: "not_found" });
+  assert.throws(() => new Client({ url: "https://127.0.0.1:1", caFile: "absent.pem" }), /CA file absent.pem/);
+});
+
+test("a stream's reader is asked the questions of children", async () => {
+  const run = await mesh.start(parent, null);
+  await Array.fromAsync(run.stream({ onQuestion: () => 1, timeoutMs: 60_000 }));
+  assert.equal(await run.result(), 1);
 });
 
 test("a restarted worker replays the open runs", async () => {

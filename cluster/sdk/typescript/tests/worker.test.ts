@@ -124,6 +124,17 @@ describe("a worker", { concurrency: true }, () => {
     }
     const instance = (ctx: Context) => ctx.step("make", () => [new (class Cart {})()]);
     await assert.rejects(outputOf(instance), { code: "invalid_output", message: /instance of Cart at \/0/ });
+    const returning = agent({
+      name: "returning",
+      async *run() {
+        yield "first";
+        return "last";
+      },
+    });
+    await serving(returning);
+    await assert.rejects(client.call(returning, null), { code: "invalid_output", message: /yield the value/ });
+    const match = (ctx: Context) => ctx.step("match", () => /(?<first>a)/.exec("a"));
+    await assert.rejects(outputOf(match), { code: "invalid_output", message: /send \[...list\]/ });
     await serving(agent({ name: "identity", run: (input) => input }));
     const headers = { authorization: `Bearer ${node.token}`, "content-type": "application/json" };
     const body = '{"input": [9007199254740993]}';
@@ -185,6 +196,7 @@ describe("a worker", { concurrency: true }, () => {
       (ctx) => ctx.step("outer", () => Promise.all([late(ctx, 1), late(ctx, 300)])),
       (ctx) => Promise.race([never(ctx), pause(1)]).then(() => ctx.step("fallback", () => 1)),
       (ctx) => never(ctx, AbortSignal.timeout(3_600_000)),
+      (ctx) => never(ctx, AbortSignal.any([AbortSignal.timeout(3_600_000)])),
       (ctx) => {
         const controller = new AbortController();
         setTimeout(() => controller.abort());
@@ -199,37 +211,77 @@ describe("a worker", { concurrency: true }, () => {
     }
   });
 
-  test("refuses a step that changes a variable of its function", async () => {
-    const log: string[] = [];
+  test("lets it do I/O after a helper that has taken steps", async () => {
+    const seen = await twice(async (ctx) => {
+      const both = async () => [await ctx.random(), await ctx.random()];
+      const drawn = await both();
+      await pause(5);
+      return [...drawn, await ctx.uuid()];
+    });
+    assert.deepEqual(seen[0], seen[1]);
+  });
+
+  test("refuses a step that shares a variable with its function, even if it catches errors", async () => {
     const changing = agent({
       name: "changing",
       async run(_, ctx) {
         let total: number = 0;
-        const items: number[] = [];
-        const state = { inner: { count: 0 } };
-        const step = async (body: () => unknown) => await ctx.step("one", body);
-        const bodies = [
-          () => total++,
-          () => {
-            total += 2;
-          },
-          () => items.push(1),
-          () => {
-            state.inner.count = 1;
-          },
-          () => log.push(`total = ${total === 0 && items.length <= 1}`),
-          () => [1].map((total) => ++total),
-          () => {
-            const items = [total];
-            return items.push(1);
-          },
-        ];
-        const outcomes = await Promise.allSettled(bodies.map(step));
-        return outcomes.map((each) => (each.status === "rejected" ? each.reason.message.split("'")[3] : null));
+        try {
+          await ctx.step("add", () => total++);
+        } catch {}
+        return total;
       },
     });
-    await serving(changing);
-    assert.deepEqual(await client.call(changing, null), ["total", "total", "items", "state", null, null, null]);
+    const paying = agent({
+      name: "paying",
+      async run(_, ctx) {
+        const key = crypto.randomUUID();
+        return await ctx.step("pay", () => `paid with ${key}`);
+      },
+    });
+    await serving(changing, paying);
+    await assert.rejects(client.call(changing, null), { code: "not_replayable", message: /changes .* 'total'/ });
+    await assert.rejects(client.call(paying, null), { code: "not_replayable", hint: /ctx.uuid/ });
+  });
+
+  test("does not lose the steps of a loop that nothing waits for", async () => {
+    const mailing = (names: string[]) => (ctx: Context) => {
+      for (const name of names) void (async () => await ctx.step("mail", () => name))();
+    };
+    await assert.rejects(outputOf(mailing(["ann", "bob"])), { hint: /forEach/ });
+    const { run } = await start(mailing(["ann"]));
+    await run.result();
+    assert.match(JSON.stringify((await run.get()).warnings), /without waiting for mail#0/);
+    let mails = 0;
+    await outputOf(async (ctx) => {
+      if (mails > 0) return;
+      void ctx.step("mail", () => mails++);
+      await ctx.continueAsNew();
+    });
+    assert.equal(mails, 1);
+  });
+
+  test("does not park a function that works under ctx.timeout", async () => {
+    const { run } = await start(async (ctx) => {
+      const signal = ctx.timeout(3_600_000);
+      await until("the timer is recorded", async () => (await client.run(ctx.runId).get()).steps.length);
+      await pause(3500);
+      return [signal.aborted, ctx.attempt];
+    });
+    assert.deepEqual(await run.result({ timeoutMs: 60_000 }), [false, 1]);
+  });
+
+  test("keeps the data in an error's fields, and leaves out their secrets", async () => {
+    const config = { headers: { Authorization: "Bearer 1" } };
+    const response = { status: 429, data: { wait: 5 }, socket: new AbortController(), self: {} };
+    response.self = response;
+    const thrown = Object.assign(new Error("refused"), { response, sent: { url: "/pay", config } });
+    const seen = await twice((ctx) =>
+      ctx.step("get", () => Promise.reject(thrown)).catch(({ response, sent }) => ({ response, sent })),
+    );
+    for (const each of seen) {
+      assert.deepEqual(each, { response: { status: 429, data: { wait: 5 } }, sent: { url: "/pay" } });
+    }
   });
 
   test("never gives a retry's step the result of another item", async () => {
@@ -297,6 +349,7 @@ describe("a worker", { concurrency: true }, () => {
   test("ends for a refused token, and waits for a node that is not there", async () => {
     const lonely = agent({ name: "lonely", run() {} });
     await assert.rejects(new Worker([lonely], { ...options, token: "wrong" }).ready, { code: "connection_denied" });
+    assert.throws(() => new Worker([lonely], { ...options, slot: 1 } as object), /no option 'slot'/);
     const worker = new Worker([lonely], {
       ...options,
       url: `unix:${node.data}/absent.sock,unix:${node.data}/api.sock`,

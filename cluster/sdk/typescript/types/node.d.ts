@@ -23,6 +23,8 @@ declare const process: {
   exit(code?: number): never;
   geteuid?(): number;
   getBuiltinModule(name: "node:fs"): typeof import("node:fs");
+  getBuiltinModule(name: "node:http" | "node:https"): typeof import("node:http");
+  getBuiltinModule(name: "node:stream"): { Readable: { toWeb(stream: NodeStream): ReadableStream<Uint8Array> } };
   kill(pid: number, signal?: string | number): boolean;
   on(event: string, listener: (...values: never[]) => void): void;
   once(event: string, listener: (...values: never[]) => void): void;
@@ -56,7 +58,7 @@ declare module "node:async_hooks" {
   export class AsyncLocalStorage<T> {
     getStore(): T | undefined;
     run<R>(store: T, action: () => R): R;
-    exit<R>(action: () => R): R;
+    enterWith(store: T): void;
   }
 }
 
@@ -111,6 +113,7 @@ declare module "node:test" {
 }
 
 declare module "node:url" {
+  export function fileURLToPath(url: URL | string): string;
   export function pathToFileURL(path: string): URL;
 }
 
@@ -134,5 +137,70 @@ declare module "node:http" {
     close(): this;
     closeAllConnections(): void;
   }
+  interface ClientRequest {
+    end(body?: string): void;
+    on(event: "error", listener: (error: Error) => void): this;
+    on(
+      event: "response",
+      listener: (answer: NodeStream & { statusCode: number; headers: Record<string, string> }) => void,
+    ): this;
+  }
+  export function request(url: string, options: object): ClientRequest;
   export function createServer(handle: (request: IncomingMessage, response: ServerResponse) => unknown): Server;
+}
+
+declare module "node:buffer" {
+  export const Buffer: {
+    new (): never;
+    allocUnsafe(size: number): Buffer;
+    byteLength(text: string): number;
+    concat(parts: readonly Uint8Array[]): Buffer;
+    from(data: string | Uint8Array, encoding?: "base64"): Buffer;
+  };
+  export interface Buffer extends Uint8Array<ArrayBuffer> {
+    readUIntBE(offset: number, size: number): number;
+    writeUIntBE(value: number, offset: number, size: number): number;
+    subarray(start?: number, end?: number): Buffer;
+    toString(encoding?: "base64" | "latin1"): string;
+    write(text: string, offset: number): number;
+  }
+}
+
+declare module "node:crypto" {
+  export function hash(algorithm: string, text: string, encoding?: "base64"): string;
+  export function randomInt(limit: number): number;
+}
+
+declare module "node:net" {
+  import type { Buffer } from "node:buffer";
+  export interface Socket {
+    readonly writableLength: number;
+    destroy(): void;
+    end(): void;
+    off(event: "data", listener: (data: Buffer) => void): this;
+    on(event: "data", listener: (data: Buffer) => void): this;
+    on(event: "close" | "drain" | "end", listener: () => void): this;
+    on(event: "error", listener: (error: Error & { code?: string }) => void): this;
+    setKeepAlive(isOn: boolean, delayMs: number): this;
+    setNoDelay(): this;
+    write(data: Uint8Array | string): boolean;
+  }
+  export function connect(options: object): Socket;
+  export function isIP(host: string): number;
+}
+
+declare module "node:tls" {
+  export { connect } from "node:net";
+}
+
+declare module "node:process" {
+  export function nextTick(action: () => void): void;
+}
+
+declare module "node:timers" {
+  export function setImmediate(action: () => void): void;
+}
+
+declare module "node:timers/promises" {
+  export function setTimeout(ms: number): Promise<void>;
 }

@@ -1,4 +1,5 @@
 import { MeshError } from "../errors.ts";
+import { canonical } from "../values.ts";
 
 /**
  * Turns a stream that can withdraw chunks into one that cannot. After a reset, it drops what the new attempt repeats.
@@ -25,7 +26,8 @@ export class ChunkFilter {
     let rest = chunk;
     while (expected.length > 0) {
       const old = expected.pop();
-      if (typeof old !== "string" || typeof rest !== "string") return isEqual(old, rest) ? [] : undefined;
+      if (typeof old !== "string" || typeof rest !== "string")
+        return canonical(old) === canonical(rest) ? [] : undefined;
       if (old.startsWith(rest)) {
         if (old.length > rest.length) expected.push(old.slice(rest.length));
         return [];
@@ -65,13 +67,3 @@ export function sequenceError(agent: string, run: string): MeshError {
 
 /** A further try of a step replaces the chunks of the one before. */
 const firstTry = (step: string | null) => (step ?? "").replace(/(#\d+)~\d+$/, "$1");
-
-function isEqual(one: unknown, other: unknown): boolean {
-  if (!one || !other || typeof one !== "object" || typeof other !== "object") return one === other;
-  const entries = Object.entries(one);
-  return (
-    Array.isArray(one) === Array.isArray(other) &&
-    entries.length === Object.keys(other).length &&
-    entries.every(([name, value]) => isEqual(value, (other as Record<string, unknown>)[name]))
-  );
-}

@@ -81,7 +81,7 @@ export class Client {
   readonly #prefixes = new Map<string, string>();
 
   constructor(options: NodeOptions = {}) {
-    checkOptions(options, "url token data", "a client");
+    checkOptions(options, "url token data caFile", "a client");
     this.#transport = new Transport(options);
   }
 

@@ -230,7 +230,8 @@ export async function* chunksOf(
       if (end) {
         if (end.status !== "completed") outcome(end);
         if (!filter.isComplete) chunks = undefined;
-      } else if (event.name === "chunk") chunks = filter.accept(event.step, event.data);
+      } else if (event.name === "chunk")
+        chunks = filter.accept(event.step, exact(event.data, `a chunk of ${event.run}`));
       else if (event.name === "reset") filter.reset(event.step);
       else if (event.name === "input_required" && onQuestion) await answerAll(transport, origin, onQuestion, deadline);
       if (!chunks) {
@@ -239,7 +240,7 @@ export async function* chunksOf(
         chunks = filter.startOver();
       }
       hasYielded ||= chunks.length > 0;
-      yield* exact(chunks, `a chunk of the run ${event.run}`);
+      yield* chunks;
       if (end) break;
     }
     if (!end?.continued_as) {

@@ -1,9 +1,10 @@
 // HTTP and server-sent events to a list of nodes, with failover.
 
 import { fromWire, MeshError } from "../errors.ts";
-import { findNodes, NO_NODE_HINT, type NodeAddress, type NodeOptions } from "../nodes.ts";
+import { connectionHint, findNodes, NO_NODE_HINT, type NodeAddress, type NodeOptions } from "../nodes.ts";
 import { decode } from "../values.ts";
 import type { Deadline } from "./deadline.ts";
+import { fetchFrom } from "./fetch.ts";
 import type { RunEvent } from "./types.ts";
 
 export interface Request {
@@ -28,7 +29,7 @@ const STREAM_SILENCE_MS = 45_000;
 const ANSWER_MS = 10_000;
 const UPLOAD_BYTES_PER_MS = 20;
 const NOT_CONNECTED =
-  /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|E(HOST|NET)UNREACH|CONNECT_TIMEOUT|Connection ?refused|certificate/i;
+  /ECONNREFUSED|ENOENT|ENOTFOUND|EAI_AGAIN|E(HOST|NET)UNREACH|CONNECT_TIMEOUT|Connection ?refused|certificate/i;
 const BROWSER_HINT = "check the URL, and that the node was started with --cors-origin and this page's origin";
 
 /** A failure after which another node, or a later request, may succeed. */
@@ -56,9 +57,6 @@ export class Transport {
   constructor(options: NodeOptions) {
     this.#options = options;
     this.#nodes = findNodes(options);
-    if (this.#nodes.some(({ token }) => /[^ -~]/.test(token ?? ""))) {
-      throw new TypeError("the token has a line break or another character that a header cannot carry");
-    }
   }
 
   async json<T>(request: Request, deadline: Deadline): Promise<T> {
@@ -145,8 +143,7 @@ export class Transport {
     if (node.token) headers.Authorization = `Bearer ${node.token}`;
     if (body !== undefined) headers["Content-Type"] = "application/json";
     const interrupt = () => connection.abort();
-    // Chromium's cache would make a second request for a URL wait until the first has been answered.
-    const sent = fetch(node.url + path, { method, body, headers, signal: connection.signal, cache: "no-store" });
+    const sent = fetchFrom(node, path, { method, body, headers, signal: connection.signal });
     const response = await deadline.watch(sent, limitMs + (body?.length ?? 0) / UPLOAD_BYTES_PER_MS, interrupt);
     this.#hasConnected = true;
     if (response.ok) {
@@ -195,8 +192,7 @@ function setbackOf(error: unknown, node: NodeAddress | undefined, connection: Ab
   if (error instanceof MeshError) throw error;
   const inner = ((error as Error | undefined)?.cause ?? error ?? {}) as { code?: string; message?: string };
   const reason = inner.message || inner.code;
-  let hint = typeof process === "undefined" ? BROWSER_HINT : NO_NODE_HINT;
-  if (/certificate/i.test(`${reason}`)) hint = "check the host name, and set NODE_EXTRA_CA_CERTS to the file of its CA";
+  const hint = typeof process === "undefined" ? BROWSER_HINT : connectionHint(`${reason}`);
   const failed = new MeshError("connection_failed", `cannot reach the node at ${node?.url}: ${reason}`, { hint });
   const kind = connection.signal.aborted ? "silent" : "unreachable";
   return new Setback(failed, kind, NOT_CONNECTED.test(`${inner.code} ${reason}`));

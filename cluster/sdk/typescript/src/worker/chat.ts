@@ -14,7 +14,7 @@ import { type Step, stepFields, takeStep } from "./steps.ts";
 
 const REPAIRS_MAX = 2;
 const ROLES = ["system", "user", "assistant", "tool"];
-const OPTIONS = "system tools output history files stream temperature maxTokens maxTurns parameters mcp signal";
+const OPTIONS = "system tools output history files stream temperature maxTokens maxTurns parameters signal";
 
 export interface ToolCall {
   id: string;
@@ -57,8 +57,6 @@ export interface ChatOptions<S extends Schema | undefined = undefined> {
   maxTurns?: number;
   /** Further fields of the provider's request, such as `top_p` or `reasoning_effort`. */
   parameters?: Record<string, unknown>;
-  /** An agent whose MCP servers lend their tools. */
-  mcp?: string;
   signal?: AbortSignal;
 }
 
@@ -100,10 +98,8 @@ export class Chat {
   readonly #scope: Scope;
   readonly #options: ChatOptions<Schema | undefined>;
   readonly #tools: Map<string, Tool>;
-  /** The MCP server of each tool that the node calls. */
-  readonly #servers = new Map<string, string>();
   readonly #messages: Fields[];
-  readonly #fields: Fields & { tools?: Fields[] };
+  readonly #fields: Fields;
   /** Providers want an object, so any other answer stands in a field `value`. */
   readonly #isWrapped: boolean;
 
@@ -117,15 +113,14 @@ export class Chat {
     checkOptions(options, OPTIONS, "ctx.chat");
     const { system, tools = [], output, history, temperature, parameters } = options;
     const { execution } = scope;
-    execution.require(parameters || options.mcp ? "chat_options" : "chat", "this ctx.chat");
+    execution.require(parameters ? "chat_options" : "chat", "this ctx.chat");
     if (!Array.isArray(tools) || !tools.every((each) => each?.parameters)) {
       throw new TypeError("tools is a list of what `tool` returns");
     }
     [this.#context, this.#scope, this.#options] = [context, scope, options];
     this.#tools = new Map(tools.map((each) => [each.name, each]));
     if (this.#tools.size < tools.length) throw new TypeError("two tools have the same name");
-    for (const each of context.ephemeral ? [] : tools)
-      checkClosure(execution.definition, each.run, `the tool '${each.name}'`);
+    for (const each of tools) checkClosure(scope, each.run, `the tool '${each.name}'`, true);
     if (temperature !== undefined && !(typeof temperature === "number" && temperature >= 0)) {
       throw new RangeError("temperature is a number that is not negative");
     }
@@ -147,6 +142,10 @@ export class Chat {
     this.#fields = {
       model: text(model, "the model's name"),
       schema,
+      tools:
+        tools.length > 0
+          ? tools.map(({ name, description, parameters }) => ({ name, description, parameters }))
+          : undefined,
       history: history === true ? 50 : count(history || undefined, "history"),
       // A generator's chunks are what it yields.
       stream: !!(options.stream ?? (!output && !execution.definition.contract.streaming)),
@@ -156,24 +155,17 @@ export class Chat {
       // The part after the dot counts only for changed code. In a retry, concurrent chats may have swapped their keys.
       digest: `${scope.isConcurrent || scope.isWaiting ? asked : "chat"}.${asked}`,
     };
-    for (const { name, description, parameters } of tools) this.#offer({ name, description, parameters });
     checkJson(this.#fields, "the options of ctx.chat");
   }
 
   /** Its steps take their turns among those of the function, so their keys have no slash. */
   async run(key: string): Promise<unknown> {
-    const { output, mcp, maxTurns = 10 } = this.#options;
-    const lent = mcp ? await this.#request<Fields[]>("mcp", `${key}.tools`, { agent: text(mcp, "mcp") }) : [];
-    for (const each of lent) {
-      const name = each.name as string;
-      if (this.#tools.has(name)) throw new TypeError(`the agent '${mcp}' also has a tool '${name}'; rename yours`);
-      this.#servers.set(name, each.server as string);
-      this.#offer(each);
-    }
+    const { output, maxTurns = 10, signal } = this.#options;
     for (let [round, turns, repairs, calls] = [0, 0, 0, 0]; ; round++) {
       type Reply = { text: string; calls?: ToolCall[]; reasoning?: unknown };
       const fields = { ...this.#fields, messages: [...this.#messages] };
-      const reply = await this.#request<Reply>("chat", `${key}.model#${round}`, fields);
+      const reply = (await this.#scope.execution.wait(this.#scope, "chat", `${key}.model#${round}`, fields, signal))
+        .value as Reply;
       const asked = reply.calls?.length ? this.#withUniqueIds(reply.calls) : undefined;
       this.#messages.push({ role: "assistant", content: reply.text, tool_calls: asked, reasoning: reply.reasoning });
       if (asked) {
@@ -201,19 +193,10 @@ export class Chat {
     }
   }
 
-  #offer(description: Fields): void {
-    this.#fields.tools = [...(this.#fields.tools ?? []), description];
-  }
-
-  async #request<T>(type: string, key: string, fields: Fields): Promise<T> {
-    return (await this.#scope.execution.wait(this.#scope, type, key, fields, this.#options.signal)).value as T;
-  }
-
   /** The model is told of a tool's error, so that it can try something else. */
   async #resultOf(call: ToolCall, key: string): Promise<Fields> {
     const { name } = call;
-    const { signal, mcp } = this.#options;
-    const server = this.#servers.get(name);
+    const { signal } = this.#options;
     const isSent = this.#scope.execution.definition.recordSteps !== false && call.arguments.length <= 16 << 10;
     const purpose = { kind: "tool", name: clipped(name, 128), arguments: isSent ? call.arguments : undefined };
     const fields = { ...stepFields("tool", name), parks: true, purpose, digest: digest(call.arguments) };
@@ -221,9 +204,7 @@ export class Chat {
     const body = (step: Step) => this.#call(call, step);
     let content: unknown;
     try {
-      content = await (server
-        ? this.#request("mcp", key, { agent: mcp, server, call })
-        : takeStep(this.#scope, key, { fields, body, options: { signal }, shown }));
+      content = await takeStep(this.#scope, key, { fields, body, options: { signal }, shown });
     } catch (error) {
       signal?.throwIfAborted();
       content = `Error: ${describeError(error).message.replace(/^Error: /, "")}`;
@@ -234,7 +215,7 @@ export class Chat {
   async #call({ name, arguments: written }: ToolCall, step: Step): Promise<string> {
     const found = this.#tools.get(name);
     if (!found) {
-      const names = [...this.#tools.keys(), ...this.#servers.keys()].join(", ") || "none";
+      const names = [...this.#tools.keys()].join(", ") || "none";
       throw new MeshError("invalid_input", `there is no tool '${name.slice(0, 64)}'; the tools are ${names}`);
     }
     const what = `the call of ${name}`;

@@ -152,17 +152,6 @@ export class Context {
     return this.#take("ctx.chat", options.signal, (scope) => chat.run(scope.key("chat")) as Promise<never>);
   }
 
-  /** The passages of a RAG pipeline that fit the query best. */
-  search(pipeline: string, query: string, options: { topK?: number } = {}): Promise<Record<string, unknown>[]> {
-    checkOptions(options, "topK", "ctx.search");
-    this.#execution.require("search", "ctx.search");
-    const fields = { pipeline: text(pipeline, "the pipeline"), query: text(query, "the query") };
-    const all = { ...fields, top_k: count(options.topK, "topK") };
-    return this.#take("ctx.search", undefined, async (scope) => {
-      return (await this.#execution.wait(scope, "search", scope.key("search"), all)).value as never;
-    });
-  }
-
   /** Waits without holding a worker, for up to a year: `await ctx.sleep(60_000)`. */
   sleep(ms: number, options: { signal?: AbortSignal } = {}): Promise<void> {
     checkOptions(options, "signal", "ctx.sleep");
@@ -183,7 +172,9 @@ export class Context {
   timeout(ms: number): AbortSignal {
     const controller = new AbortController();
     const abort = (reason: unknown) => controller.abort(reason);
-    this.sleep(ms).then(() => abort(new DOMException(`${ms} ms have passed`, "TimeoutError")), abort);
+    const expiry = this.sleep(ms);
+    this.#scope().limit(expiry);
+    expiry.then(() => abort(new DOMException(`${ms} ms have passed`, "TimeoutError")), abort);
     return controller.signal;
   }
 
@@ -287,6 +278,7 @@ export class Context {
     const what = "the input of the new run";
     const copy = JSON.parse(encode(input, what));
     return this.#take("ctx.continueAsNew", undefined, async () => {
+      await execution.unawaited.settle();
       await parse(execution.definition.input, copy, what, "invalid_input");
       if (execution.undo) execution.undo.checkReached();
       else execution.finish({ continue: { input: copy } });

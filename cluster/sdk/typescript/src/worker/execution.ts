@@ -76,8 +76,12 @@ export class Execution {
     const input = await parse(definition.input, given, what("the input"), "invalid_input");
     if (this.isOver) return;
     const context = new Context(this);
+    async function* chunks() {
+      if ((yield* definition.run(input, context) as AsyncGenerator<unknown, unknown>) === undefined) return;
+      throw new MeshError("invalid_output", `${what("the output")} is what it yields; yield the value that it returns`);
+    }
     const stream = async () => {
-      for await (const chunk of definition.run(input, context) as AsyncIterable<unknown>) {
+      for await (const chunk of chunks()) {
         await context.chunk(await parse(definition.chunk, chunk, what("a chunk"), "invalid_output"));
         if (this.isOver) break;
       }
@@ -95,6 +99,7 @@ export class Execution {
       }
     }
     if (this.unawaited.size > 0) await this.unawaited.settle();
+    root.checkEnd();
     if (definition.contract.streaming) return;
     if ((result as AsyncIterable<unknown> | undefined)?.[Symbol.asyncIterator]) {
       throw new MeshError("invalid_output", `${what("the output")} is a stream; write the agent as \`async *run\``);

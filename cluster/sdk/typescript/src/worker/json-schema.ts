@@ -1,6 +1,6 @@
 // Checks values against a plain JSON Schema. A library's schema does that itself.
 
-import { isPlainObject } from "../values.ts";
+import { canonical, isPlainObject } from "../values.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: each keyword has a type of its own
 type Keywords = Record<string, any>;
@@ -34,16 +34,11 @@ export function checkKeywords(schema: Keywords | boolean, root = schema as Keywo
   for (const each of inner) checkKeywords(each ?? true, root);
 }
 
-function target(reference: string, root: Keywords): Keywords | undefined {
+export function target(reference: string, root: Keywords): Keywords | undefined {
   const [start, ...names] = reference.split("/");
   const step = (outer: Keywords, name: string) => outer?.[name.replaceAll("~1", "/").replaceAll("~0", "~")];
   return start === "#" ? names.reduce(step, root) : undefined;
 }
-
-const sorted = (_: string, part: unknown) =>
-  isPlainObject(part) ? Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1))) : part;
-/** JSON text that is equal for equal values. */
-export const canonical = (value: unknown): string => JSON.stringify(value, sorted);
 
 /** Each begins with the path of the part that breaks the schema. */
 export function violations(schema: Keywords | boolean, value: unknown, root = schema as Keywords, path = ""): string[] {

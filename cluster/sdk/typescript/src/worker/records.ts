@@ -35,7 +35,11 @@ export function pack(value: unknown, what: string, path: Path = []): unknown {
     return Object.is(value, -0) ? tagged("Number", "-0") : isExactNumber(value) ? value : tagged("Number", `${value}`);
   }
   if (path.length * 3 > DEPTH_MAX) throw refusal(value, Array(DEPTH_MAX + 1), what, "invalid_output");
-  if (Array.isArray(value)) return Array.from(value, inner);
+  if (Array.isArray(value)) {
+    // Such as the rows of a query with their `count`, or a match with its `groups`.
+    const isPlain = value.constructor?.name === "Array" && /^\d*$/.test(Object.keys(value).at(-1) ?? "");
+    if (isPlain) return Array.from(value, inner);
+  }
   if (isPlainObject(value)) {
     const entries = Object.entries(value).map(([key, item]) => [key, inner(item, key)] as const);
     const isAmbiguous = entries.some(([key]) => key === "$js" || !key.isWellFormed());
@@ -62,18 +66,30 @@ export function pack(value: unknown, what: string, path: Path = []): unknown {
   throw refusal(value, path, what, "invalid_output");
 }
 
-function packError(error: Error, path: Path): ErrorRecord {
-  const fields: Record<string, unknown> = {};
-  for (const name of Object.getOwnPropertyNames(error)) {
-    // A chain of causes may be a cycle.
-    if (name === "message" || name === "stack" || SECRET.test(name) || path.length > 8) continue;
+/** The fields of an error, or of a plain object in it, without secrets and without what is no data, such as a socket. */
+function packFields(owner: object, names: string[], path: Path, seen: Set<unknown>): Record<string, unknown> {
+  const fields: [string, unknown][] = [];
+  // A chain of causes may be a cycle.
+  for (const name of path.length > 8 ? [] : names) {
+    if (SECRET.test(name) || name === "$js" || !name.isWellFormed()) continue;
     try {
-      const field = pack(Reflect.get(error, name), "", [...path, name]);
-      if (JSON.stringify(field).length <= 4 * TEXT_MAX) fields[name] = field;
+      const [value, below] = [Reflect.get(owner, name), [...path, name]];
+      if (seen.has(value)) continue;
+      const field = isPlainObject(value)
+        ? packFields(value, Object.keys(value), below, seen.add(value))
+        : pack(value, "", below);
+      seen.delete(value);
+      if (JSON.stringify(field).length <= 4 * TEXT_MAX) fields.push([name, field]);
     } catch {
-      // A field that is no data, such as a socket, is left out.
+      // It is left out.
     }
   }
+  return Object.fromEntries(fields);
+}
+
+function packError(error: Error, path: Path): ErrorRecord {
+  const names = Object.getOwnPropertyNames(error).filter((name) => name !== "message" && name !== "stack");
+  const fields = packFields(error, names, path, new Set([error]));
   const [message, stack] = [clipped(String(error.message), TEXT_MAX), clipped(String(error.stack), TEXT_MAX / 4)];
   return { classes: classesOf(error), name: clipped(String(error.name), 128), message, stack, fields };
 }

@@ -2,7 +2,7 @@
 
 import { type ErrorCode, MeshError } from "../errors.ts";
 import { checkJson, isPlainObject } from "../values.ts";
-import { checkKeywords, violations } from "./json-schema.ts";
+import { checkKeywords, target, violations } from "./json-schema.ts";
 
 export type JsonSchema = { readonly [keyword: string]: unknown };
 
@@ -19,7 +19,8 @@ export interface StandardSchema<Input = unknown, Output = Input> {
     readonly vendor: string;
     readonly types?: { readonly input: Input; readonly output: Output } | undefined;
     readonly validate: (value: unknown) => Verdict<Output> | Promise<Verdict<Output>>;
-    readonly jsonSchema: Record<"input" | "output", (options: { target: "draft-2020-12" }) => Record<string, unknown>>;
+    /** It is required, but some libraries have it without declaring it. */
+    readonly jsonSchema?: Record<"input" | "output", (options: { target: "draft-2020-12" }) => Record<string, unknown>>;
   };
 }
 
@@ -61,16 +62,19 @@ const standardOf = (schema: Schema) => (schema as Partial<StandardSchema> | null
 export function jsonSchemaOf(schema: Schema, side: "input" | "output", what: string): JsonSchema {
   const standard = standardOf(schema);
   try {
-    if (standard && !standard.jsonSchema) {
+    if (standard && !(standard.jsonSchema && "validate" in standard)) {
       throw new Error(
-        `this schema of ${standard.vendor} lacks Standard JSON Schema; upgrade the library, or convert it`,
+        `it needs both Standard Schema and Standard JSON Schema; upgrade ${standard.vendor}, or use its converter`,
       );
     }
-    const found = standard ? { ...standard.jsonSchema[side]({ target: "draft-2020-12" }) } : schema;
+    const found = standard?.jsonSchema ? { ...standard.jsonSchema[side]({ target: "draft-2020-12" }) } : schema;
     if (!isPlainObject(found)) throw new Error('give a library\'s schema, or an object such as { type: "string" }');
     checkJson(found, "it");
     if (!standard) checkKeywords(found);
-    return found;
+    // Zod gives a schema that has an id as a reference, and a model's tool needs its type at the top.
+    const { $ref, ...others } = found;
+    const named = standard && typeof $ref === "string" && target($ref, found);
+    return named ? { ...named, ...others } : found;
   } catch (cause) {
     throw new TypeError(`${what} has no JSON Schema: ${cause instanceof Error ? cause.message : cause}`, { cause });
   }

@@ -13,6 +13,19 @@ import { escaped, type Fields, type Frame } from "./frames.ts";
 import type { Lane } from "./journal.ts";
 import type { ActiveStep } from "./steps.ts";
 
+const isTimer = (signal: AbortSignal) =>
+  Object.getOwnPropertySymbols(signal).some((each) => each.description === "kTimeout");
+// Node marks the signals that a timer aborts. Other runtimes get the same mark here.
+if (!isTimer(AbortSignal.timeout(0))) {
+  const [timeout, any] = [AbortSignal.timeout.bind(AbortSignal), AbortSignal.any.bind(AbortSignal)];
+  const mark = (signal: AbortSignal) => Object.defineProperty(signal, Symbol("kTimeout"), {});
+  AbortSignal.timeout = (ms) => mark(timeout(ms));
+  AbortSignal.any = ([...signals]) => (signals.some(isTimer) ? mark(any(signals)) : any(signals));
+}
+
+/** The node parks a run after 2 s. */
+const BUSY_MS = 500;
+
 /** The scope of the running code, and the number of the last call that this chain of awaits has made in it. */
 export const place = new AsyncLocalStorage<{ scope: Scope; call: number }>();
 
@@ -55,8 +68,14 @@ export class Scope {
   #held: { request: Request; isCancel: boolean }[] = [];
   /** Each has whether it was aborted outside a turn. */
   readonly #signals = new Map<AbortSignal, { isForeign: boolean; listener: () => void }>();
+  /** The number of the latest call of each step, agent or method. */
+  readonly #lastCalls = new Map<string, number>();
+  /** The keys of the steps and children that this turn has asked for without a signal. */
+  #fresh: string[] = [];
   #position = 0;
   #calls = 0;
+  #limits = 0;
+  #busy: ReturnType<typeof setInterval> | undefined;
   #chunks = 0;
   #isScheduled = false;
 
@@ -81,23 +100,48 @@ export class Scope {
   }
 
   /**
-   * Notes a call of the context. After a timer or I/O it is safe only if the function is one chain of awaits: it waits
-   * for nothing else, and has made no call since this chain's last. Otherwise timing would decide which call gets which key.
+   * Notes a call of the context. After a timer or I/O it is safe only if the function waits for nothing else, and no other
+   * chain of awaits has made the same call since this chain's last. Otherwise timing would decide which gets which key.
    */
   admit(what: string): void {
     if (this.isClosed) return;
     if (!this.isInTurn) {
       const from = place.getStore();
-      if (this.isWaiting || from?.scope !== this || from.call !== this.#calls) {
+      if (this.isWaiting || from?.scope !== this || from.call < (this.#lastCalls.get(what) ?? 0)) {
         const hint = "await I/O inside a step, and use ctx.sleep or ctx.timeout instead of a timer";
-        this.#refuse(
+        this.refuse(
           `${what} follows a timer, I/O or a lock outside a step, and a replay could take another order`,
           hint,
         );
       }
       this.#beginTurn();
     }
-    place.enterWith({ scope: this, call: ++this.#calls });
+    this.#lastCalls.set(what, ++this.#calls);
+    place.enterWith({ scope: this, call: this.#calls });
+  }
+
+  /** A function that waits for nothing but the sleeps of `ctx.timeout` is at work, and parking would interrupt it. */
+  limit(expiry: Promise<void>): void {
+    if (this.isClosed) return;
+    const end = () => this.#limits--;
+    this.#limits++;
+    expiry.then(end, end);
+    this.#busy ??= setInterval(() => {
+      if (this.#limits > 0 && this.#awaited.size <= this.#limits) this.execution.tell("busy", this.step?.key ?? "body");
+    }, BUSY_MS);
+  }
+
+  /**
+   * The function returns, so what it has asked for in this turn is lost. A single step may be one that it has started
+   * ahead and does not need, but several are a loop that nothing waits for.
+   */
+  checkEnd(): void {
+    const [key, another] = this.isInTurn ? this.#fresh.filter((each) => this.#awaited.has(each)) : [];
+    if (!key) return;
+    const message = `the function has returned without waiting for ${key}`;
+    const hint = "`forEach` does not wait for an async function; use `for`, or await Promise.all(items.map(...))";
+    if (another) throw new MeshError("handler_error", message, { hint });
+    if (this.execution.frame.diagnostics) this.execution.tell("warn", key, { message: `${message}; ${hint}` });
   }
 
   key(name: string, kind = ""): string {
@@ -112,13 +156,14 @@ export class Scope {
     if (signal && !this.isClosed) this.#watch(signal);
     if (this.#awaited.size > 0) {
       this.isConcurrent = true;
-      if (!execution.frame.order?.exact) this.#refuse("concurrent steps need a newer node", "upgrade the mesh");
+      if (!execution.frame.order?.exact) this.refuse("concurrent steps need a newer node", "upgrade the mesh");
     }
     const request: Request = { type, key, fields, scope: this, signal, step, outcome: Promise.withResolvers() };
     if (this.isClosed || this.isStalled) return this.#unavailable();
     if (signal?.aborted) return Promise.reject(signal.reason);
     if (execution.frame.changed) request.stack = new Error().stack;
     this.#awaited.set(key, request);
+    if (!signal && ["step", "call", "chat"].includes(type)) this.#fresh.push(key);
     if (this.#passed.has(key)) this.#first.push(request);
     if (execution.journal.ended.has(key) || (this.isLive && this.#held.length === 0)) execution.send(request);
     else this.#held.push({ request, isCancel: false });
@@ -172,6 +217,7 @@ export class Scope {
       else request.step?.abort();
     }
     this.isClosed = true;
+    clearInterval(this.#busy);
     for (const { request, isCancel } of this.#held.splice(0)) {
       if (this.execution.journal.open.has(request.key)) this.execution.tell("skip", request.key);
       else if (isCancel) this.execution.cancel(request.key);
@@ -181,6 +227,7 @@ export class Scope {
 
   #beginTurn(): void {
     this.isInTurn = true;
+    this.#fresh = [];
     // A tick that a microtask schedules runs when no microtask is left.
     queueMicrotask(() => nextTick(this.#endTurn));
   }
@@ -255,11 +302,10 @@ export class Scope {
   #watch(signal: AbortSignal): void {
     const refuse = () => {
       const hint = "use the option timeoutMs, or ctx.timeout(ms) instead of AbortSignal.timeout(ms)";
-      this.#refuse("a timer or I/O aborts the signal of a step, which a replay cannot repeat", hint);
+      this.refuse("a timer or I/O aborts the signal of a step, which a replay cannot repeat", hint);
     };
     // The timer of `AbortSignal.timeout` would not even fire in a run that parks.
-    const isTimer = Object.getOwnPropertySymbols(signal).some((each) => each.description === "kTimeout");
-    if (isTimer || this.#signals.get(signal)?.isForeign) refuse();
+    if (isTimer(signal) || this.#signals.get(signal)?.isForeign) refuse();
     if (this.#signals.has(signal)) return;
     const listener = () => {
       watched.isForeign = !this.#isWithinTurn();
@@ -298,7 +344,7 @@ export class Scope {
   }
 
   /** The function cannot catch this. An ephemeral run is never replayed, so it may do anything. */
-  #refuse(message: string, hint: string): void {
+  refuse(message: string, hint: string): void {
     const { execution } = this;
     if (execution.frame.ephemeral || this.isStalled) return;
     if (this.isLive && !execution.undo && !execution.root.isStalled)

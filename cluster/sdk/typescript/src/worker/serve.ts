@@ -4,7 +4,6 @@ import { MeshError } from "../errors.ts";
 import { NO_NODE_HINT } from "../nodes.ts";
 import type { Agent } from "./agent.ts";
 import { Connection } from "./connection.ts";
-import { checkOptions } from "./options.ts";
 import { place } from "./scope.ts";
 import { Socket } from "./socket.ts";
 import { addressesOf, serviceOf, Worker, type WorkerOptions } from "./worker.ts";
@@ -47,7 +46,6 @@ export async function collectServed(load: (add: Collector) => Promise<void>) {
  * await serve([triage, refund]);
  */
 export async function serve(agents: Iterable<Agent>, options: WorkerOptions = {}): Promise<void> {
-  checkOptions(options, "url token data slots drainTimeoutMs caFile log", "serve");
   if (collector) return collector(agents, options);
   if (process.argv.includes("--check")) return report(await check(agents, options));
   const worker = new Worker(agents, options);

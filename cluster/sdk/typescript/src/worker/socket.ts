@@ -2,40 +2,22 @@
 
 import { Buffer } from "node:buffer";
 import { hash, randomInt } from "node:crypto";
-import * as http from "node:http";
-import * as https from "node:https";
+import * as net from "node:net";
+import * as tls from "node:tls";
 import { MeshError } from "../errors.ts";
-import { NO_NODE_HINT, type NodeAddress } from "../nodes.ts";
+import { connectionHint, type NodeAddress } from "../nodes.ts";
 
 const [TEXT, CLOSE, PING, PONG] = [1, 8, 9, 10];
 const MESSAGE_BYTES_MAX = 64 << 20;
 const BACKLOG_BYTES_MAX = 1 << 20;
+const HANDSHAKE_MS = 10_000;
+const HEAD_BYTES_MAX = 64 << 10;
 
-/** `url` may also be `unix:PATH`. */
-export interface Address extends NodeAddress {
-  /** The only certificates to trust. */
-  ca?: string | undefined;
-}
-
-function get(node: Address, path: string, headers: Record<string, string>, timeout: number): http.ClientRequest {
-  const socketPath = node.url.startsWith("unix:") ? node.url.slice("unix:".length) : undefined;
-  if (node.token) headers.authorization = `Bearer ${node.token}`;
-  const url = (socketPath ? "http://node" : node.url) + path;
-  const options = { headers, socketPath, timeout, ca: node.ca, agent: false };
-  const request = (url.startsWith("https:") ? https : http).request(url, options);
-  request.on("timeout", () => request.destroy(new Error(`no answer within ${timeout / 1000} s`))).end();
-  return request;
-}
-
-/** The status of a GET, or undefined without an answer. */
-export function probe(node: Address, path: string): Promise<number | undefined> {
-  return new Promise((resolve) => {
-    const request = get(node, path, {}, 2000).on("error", () => resolve(undefined));
-    request.on("response", (answer) => {
-      resolve(answer.statusCode);
-      answer.destroy();
-    });
-  });
+function connect({ url, ca }: NodeAddress, target: URL): net.Socket {
+  if (url.startsWith("unix:")) return net.connect({ path: url.slice("unix:".length) });
+  const host = target.hostname.replace(/^\[|\]$/g, "");
+  if (target.protocol === "http:") return net.connect({ host, port: Number(target.port || 80) });
+  return tls.connect({ host, port: Number(target.port || 443), ca, servername: net.isIP(host) ? undefined : host });
 }
 
 export class Socket {
@@ -43,7 +25,7 @@ export class Socket {
   /** Counts arrivals, pings included. */
   heard = 0;
   readonly closed: Promise<void>;
-  readonly #stream: http.Socket;
+  readonly #stream: net.Socket;
   #unread: Buffer[];
   /** How many more bytes the next frame needs. */
   #missing = 0;
@@ -51,39 +33,42 @@ export class Socket {
   #room: PromiseWithResolvers<void> | undefined;
 
   /** Rejects with `connection_denied` or `connection_failed`. */
-  static open(node: Address, path: string): Promise<Socket> {
+  static open(node: NodeAddress, path: string): Promise<Socket> {
     const key = Buffer.from(crypto.getRandomValues(new Uint8Array(16))).toString("base64");
     const accepted = hash("sha1", `${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`, "base64");
-    const headers = { connection: "Upgrade", upgrade: "websocket", "sec-websocket-version": "13" };
-    return new Promise((resolve, reject) => {
-      const fail = (code: string, problem: string, hint?: string) =>
-        reject(new MeshError(code, `the node at ${node.url} ${problem}`, { hint }));
-      const request = get(node, path, { ...headers, "sec-websocket-key": key }, 10_000);
-      request.on("error", (error) => {
-        fail("connection_failed", `is unreachable: ${error.message || error.code}`, NO_NODE_HINT);
-      });
-      request.on("upgrade", (answer, stream, rest) => {
-        if (answer.headers["sec-websocket-accept"] === accepted) return resolve(new Socket(stream, rest));
-        stream.destroy();
-        fail("connection_failed", "does not speak WebSocket");
-      });
-      request.on("response", (answer) => {
-        const status = answer.statusCode;
-        answer.destroy();
-        if (status !== 401 && status !== 403) return fail("connection_failed", `answered ${status} to a worker`);
-        const reason = status === 401 ? "it is missing, unknown, revoked or expired" : "its role does not allow this";
-        const role = path.endsWith("/check") ? "observer or admin" : "worker";
-        fail(
-          "connection_denied",
-          `refused the token: ${reason}`,
-          `set MESHNODE_API_KEY to a key with the role ${role}`,
-        );
-      });
-    });
+    const target = new URL((node.url.startsWith("unix:") ? "http://node" : node.url) + path);
+    const lines = [`GET ${target.pathname} HTTP/1.1`, `Host: ${target.host}`, "Connection: Upgrade"];
+    lines.push("Upgrade: websocket", "Sec-WebSocket-Version: 13", `Sec-WebSocket-Key: ${key}`);
+    if (node.token) lines.push(`Authorization: Bearer ${node.token}`);
+    const { promise, resolve, reject } = Promise.withResolvers<Socket>();
+    const stream = connect(node, target);
+    const fail = (problem: string, hint?: string, code = "connection_failed") => {
+      reject(new MeshError(code, `the node at ${node.url} ${problem}`, { hint }));
+      stream.destroy();
+    };
+    let bytes = Buffer.from("");
+    const readHead = (data: Buffer) => {
+      bytes = Buffer.concat([bytes, data]);
+      const end = bytes.toString("latin1").indexOf("\r\n\r\n");
+      if (end < 0 && bytes.length < HEAD_BYTES_MAX) return;
+      stream.off("data", readHead);
+      const head = bytes.subarray(0, end).toString();
+      const status = /^HTTP\S+ (\d+)/.exec(head)?.[1] ?? "no HTTP";
+      if (status === "101" && head.includes(accepted)) return resolve(new Socket(stream, bytes.subarray(end + 4)));
+      if (status !== "401" && status !== "403") return fail(`answered ${status} to a worker`);
+      const reason = status === "401" ? "it is missing, unknown, revoked or expired" : "its role does not allow this";
+      const role = path.endsWith("/check") ? "observer or admin" : "worker";
+      fail(`refused the token: ${reason}`, `set MESHNODE_API_KEY to a key with the role ${role}`, "connection_denied");
+    };
+    stream.on("data", readHead).on("close", () => fail("has closed the connection"));
+    stream.on("error", ({ message, code }) => fail(`is unreachable: ${message || code}`, connectionHint(message)));
+    stream.write(`${lines.join("\r\n")}\r\n\r\n`);
+    const timer = setTimeout(() => fail(`has not answered within ${HANDSHAKE_MS / 1000} s`), HANDSHAKE_MS);
+    return promise.finally(() => clearTimeout(timer));
   }
 
-  private constructor(stream: http.Socket, rest: Buffer) {
-    this.#stream = stream.setNoDelay().setTimeout(0).setKeepAlive(true, 10_000);
+  private constructor(stream: net.Socket, rest: Buffer) {
+    this.#stream = stream.setNoDelay().setKeepAlive(true, 10_000);
     this.#unread = [rest];
     this.closed = new Promise((resolve) => stream.on("close", () => resolve()));
     const makeRoom = () => {
@@ -92,7 +77,7 @@ export class Socket {
     };
     stream.on("data", (data) => this.#read(data));
     stream.on("drain", makeRoom).on("close", makeRoom);
-    stream.on("error", () => stream.destroy()).on("end", () => stream.destroy());
+    stream.on("end", () => stream.destroy());
   }
 
   send(text: string): void {
@@ -141,7 +126,7 @@ export class Socket {
       if (bytes.length < start) break;
       const size = short < 126 ? short : short === 126 ? bytes.readUIntBE(2, 2) : bytes.readUIntBE(4, 6);
       const opcode = first & 0x0f;
-      if (size > MESSAGE_BYTES_MAX || opcode === CLOSE) return void this.close();
+      if (size > MESSAGE_BYTES_MAX || opcode === CLOSE) return void this.#stream.destroy();
       this.#missing = start + size - bytes.length;
       if (this.#missing > 0) break;
       const payload = bytes.subarray(start, start + size);

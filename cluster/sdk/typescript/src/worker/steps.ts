@@ -1,10 +1,10 @@
 // Executes a step at least once, and records it once.
 
 import { MeshError } from "../errors.ts";
+import { canonical } from "../values.ts";
 import { checkClosure } from "./closures.ts";
 import { clipped, digest, type Fields, type Outcome, shortened } from "./frames.ts";
 import type { Permit } from "./grant.ts";
-import { canonical } from "./json-schema.ts";
 import { checkOptions, count, duration } from "./options.ts";
 import { Unawaited } from "./pending.ts";
 import { pack, rebuildError, recordError, unpack } from "./records.ts";
@@ -92,7 +92,7 @@ export interface StepPlan {
 
 /** Checks the arguments of `ctx.step`. */
 export function planOf(scope: Scope, name: string, body: StepPlan["body"], options: StepOptions<never>): StepPlan {
-  const { definition, frame } = scope.execution;
+  const { frame } = scope.execution;
   const what = `the step '${name}'`;
   checkOptions(options, "retry timeoutMs once undo input signal", what);
   const { once, undo, retry, input } = options;
@@ -103,7 +103,7 @@ export function planOf(scope: Scope, name: string, body: StepPlan["body"], optio
   if (undo && (scope.step || frame.ephemeral)) {
     throw new TypeError(`${what} cannot have \`undo\` in another step or an ephemeral run, where no replay reaches it`);
   }
-  if (!frame.ephemeral) checkClosure(definition, body, what);
+  checkClosure(scope, body, what);
   duration(options.timeoutMs, "timeoutMs");
   const fields: Fields = { ...stepFields("step", name), once: !!once || undefined, undo: !!undo || undefined };
   const shown = input === undefined ? undefined : { input: pack(input, `the input of ${what}`), always: false };
@@ -192,6 +192,7 @@ export class ActiveStep {
     try {
       const result = await scope.enter(() => this.plan.body(step));
       if (this.unawaited.size > 0) await this.unawaited.settle();
+      scope.checkEnd();
       this.#end({ value: pack(result, `the result of the step '${this.key}'`) }, permit);
     } catch (error) {
       this.#end({ error: recordError(error) }, permit);

@@ -1,19 +1,18 @@
 // Keeps a set of agents attached to the mesh.
 
-import { existsSync, readFileSync } from "node:fs";
 import { hostname } from "node:os";
+import { fetchFrom } from "../client/fetch.ts";
 import { MeshError } from "../errors.ts";
-import { findNodes, NO_NODE_HINT, type NodeOptions } from "../nodes.ts";
+import { findNodes, NO_NODE_HINT, type NodeAddress, type NodeOptions } from "../nodes.ts";
 import type { Agent, Definition } from "./agent.ts";
 import { Connection, type Service } from "./connection.ts";
 import { within } from "./execution.ts";
-import { count, duration } from "./options.ts";
-import { type Address, probe, Socket } from "./socket.ts";
+import { checkOptions, count, duration } from "./options.ts";
+import { Socket } from "./socket.ts";
 import { sourceDigest } from "./source.ts";
 
 const WELCOME_SECONDS = 30;
 const SILENCE_SECONDS = 12;
-const CONNECTED = "/readyz?connected=true";
 /** The options of an agent that an older node would ignore, by the feature that they need. */
 const FEATURES = {
   triggers: ["schedule", "channels"],
@@ -26,27 +25,26 @@ export interface WorkerOptions extends NodeOptions {
   slots?: number;
   /** How long the steps in progress may take when the worker stops. The default is 30,000. */
   drainTimeoutMs?: number;
-  /** A PEM file with the only certificates to trust. The default is `MESHNODE_CA_FILE`. */
-  caFile?: string;
   /** Gets the worker's messages. By default they go to standard error. */
   log?: (message: string) => void;
 }
 
-/** Like `findNodes`. A worker can also use a node's Unix socket, which needs no token and no HTTP address. */
-export function addressesOf(options: WorkerOptions): Address[] {
-  const { MESHNODE_NODE, MESHNODE_DATA, MESHNODE_CA_FILE } = process.env;
-  const urls = options.url ?? (options.data === undefined ? MESHNODE_NODE || undefined : undefined);
-  const names = (typeof urls === "string" ? urls.split(",") : (urls ?? [])).map((name) => name.trim());
-  if (names.length > 0 && names.every((name) => name.startsWith("unix:"))) return names.map((url) => ({ url }));
-  const caFile = options.caFile ?? MESHNODE_CA_FILE;
-  const ca = caFile && existsSync(caFile) ? readFileSync(caFile, "utf8") : undefined;
-  if (caFile && !ca?.includes("-----BEGIN")) throw new TypeError(`the CA file ${caFile} is missing, or is no PEM file`);
-  const found = findNodes(options).map((node) => ({ ...node, ca }));
-  const data = options.data ?? MESHNODE_DATA;
-  return urls === undefined && data && !options.token ? [{ url: `unix:${data}/api.sock` }, ...found] : found;
+/** Like `findNodes`, but the Unix socket of a named data directory comes first. */
+export function addressesOf(options: WorkerOptions): NodeAddress[] {
+  const { MESHNODE_NODE, MESHNODE_DATA } = process.env;
+  const data = options.data ?? (MESHNODE_NODE ? undefined : MESHNODE_DATA);
+  const found = findNodes(options);
+  return data && options.url === undefined && !options.token ? [{ url: `unix:${data}/api.sock` }, ...found] : found;
+}
+
+/** 200 if the node is connected to its mesh, 503 if not, and undefined without an answer. */
+async function probe(node: NodeAddress): Promise<number | undefined> {
+  const answer = fetchFrom(node, "/readyz?connected=true", { signal: AbortSignal.timeout(2000) });
+  return await answer.then((response) => response.text().then(() => response.status)).catch(() => undefined);
 }
 
 export function serviceOf(agents: Iterable<Agent>, options: WorkerOptions): Service {
+  checkOptions(options, "url token data caFile slots drainTimeoutMs log", "a worker");
   const definitions = new Map<string, Definition>();
   for (const definition of (Symbol.iterator in Object(agents) ? agents : []) as Iterable<Definition>) {
     if (!definition?.contract) throw new TypeError("a worker serves a list of what `agent` returns");
@@ -100,11 +98,13 @@ export class Worker {
     };
     this.ready = Promise.race([this.#welcome.promise, closedEarly()]);
     this.ready.catch(() => {});
+    // Once `ready` has resolved, nobody may be waiting for the error.
+    this.closed.catch((error) => this.#wasWelcomed && this.#service.log(`the worker has stopped: ${error}`));
   }
 
   /** Takes no more runs, lets the steps in progress end, and disconnects. Open runs continue on other workers. */
   async close(options: Pick<WorkerOptions, "drainTimeoutMs"> = {}): Promise<void> {
-    const timeoutMs = options.drainTimeoutMs ?? this.#options.drainTimeoutMs ?? 30_000;
+    const timeoutMs = duration(options.drainTimeoutMs, "drainTimeoutMs", 0) ?? this.#options.drainTimeoutMs ?? 30_000;
     this.#isClosing = true;
     const drained = [...this.#connections].map((connection) => {
       if (timeoutMs === 0) return connection.leave("was left");
@@ -142,7 +142,7 @@ export class Worker {
   }
 
   /** Serves through one node, and returns why that ended. */
-  async #attach(node: Address, nodes: Address[]): Promise<MeshError> {
+  async #attach(node: NodeAddress, nodes: NodeAddress[]): Promise<MeshError> {
     let socket: Socket;
     try {
       socket = await Socket.open(node, "/v1/workers/connect");
@@ -179,7 +179,7 @@ export class Worker {
   }
 
   /** Counts ticks and not time, so that a step which blocks this process is not taken for a silent node. */
-  #watch(connection: Connection, node: Address, nodes: Address[]) {
+  #watch(connection: Connection, node: NodeAddress, nodes: NodeAddress[]) {
     const others = nodes.filter((each) => each !== node);
     let [ticks, silent, heard] = [0, 0, 0];
     return setInterval(async () => {
@@ -188,8 +188,8 @@ export class Worker {
       if (++ticks === WELCOME_SECONDS && connection.features.length === 0) void connection.leave("has sent no welcome");
       if (others.length === 0) return;
       if (silent >= SILENCE_SECONDS) void connection.leave("has stopped responding");
-      if (ticks % 10 !== 0 || (await probe(node, CONNECTED)) !== 503) return;
-      const statuses = await Promise.all(others.map((other) => probe(other, CONNECTED)));
+      if (ticks % 10 !== 0 || (await probe(node)) !== 503) return;
+      const statuses = await Promise.all(others.map(probe));
       // A node that is shutting down answers 503 too, and the current steps may still finish.
       if (statuses.includes(200) && !connection.isDraining) void connection.leave("is cut off from its mesh");
     }, 1000);
