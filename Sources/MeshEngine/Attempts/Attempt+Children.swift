@@ -75,7 +75,7 @@ extension Attempt {
             self.state.withLock { $0.completions[start.key] = subscription }
         }
         if let earlier { for await _ in earlier {} }
-        do { try await self.begin(start, .child(request)) { sent.finish() } } catch {
+        do { try await self.begin(self.belated(start), .child(request)) { sent.finish() } } catch {
             if let host, let claim = request.claim { engine.executor.withdraw(claim, on: host) }
             throw error
         }

@@ -357,8 +357,9 @@ extension Attempt {
         return end
     }
 
-    /// A lazy step may enter the journal after the failure of a later one. A retry must not take it for a reaction to that.
-    private func belated(_ start: StepStart) -> StepStart {
+    /// A lazy step, or a child that waits for a slot, may enter the journal after the failure of a later step. A retry must
+    /// not take it for a reaction to that.
+    func belated(_ start: StepStart) -> StepStart {
         var start = start
         if self.state.withLock({ $0.besideFailure.contains(start.key) }) { start.isBeside = true }
         return start
