@@ -23,12 +23,14 @@ import Testing
             case .frame(.end(let key, let end)): ["end", key, end.error?.code]
             case .frame(.finish(let end)): ["finish", end.error?.code]
             case .refused(let key, let error): ["refused", key, error.code]
+            case .fatal(let end): ["fatal", end.error?.code]
             case .dropped: ["dropped"]
             case .frame: ["parsed"]
             }
         }
         #expect(try outcome("end", "value") == ["end", "k", "too_large"])
         #expect(try outcome("finish", "output") == ["finish", "too_large"])
+        #expect(try outcome("chunk", "data") == ["fatal", "too_large"])
         #expect(try outcome("call", "input") == ["refused", "k", "too_large"])
         #expect(try outcome("progress", "data") == ["dropped"])
     }

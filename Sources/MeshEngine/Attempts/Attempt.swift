@@ -230,7 +230,7 @@ package final class Attempt: Sendable {
     package var record: RunRecord { self.state.withLock { $0.history.record } }
     package var isStopping: Bool { self.state.withLock { $0.history.record.open?.stop != nil } }
 
-    private var hasTerm: Bool { self.state.withLock { $0.termEnd.map { $0 > .now } ?? false } }
+    var hasTerm: Bool { self.state.withLock { $0.termEnd.map { $0 > .now } ?? false } }
 
     /// Returns nil if the run has ended, is parked or has another attempt.
     func run(_ body: @escaping @Sendable (RunContext) async throws -> JSONValue) async throws -> RunActor.Release? {
@@ -257,7 +257,12 @@ package final class Attempt: Sendable {
                 lastRead = .now
             }
             if self.isOver { function.cancel() }
-            let decision = self.state.withLock { self.decide($0) }
+            let decision = self.state.withLock { state in
+                let decision = self.decide(state)
+                // Another attempt may take a parked run at once, so no step or term may rely on the lease any more.
+                if case .park = decision { state.leaseEnd = min(state.leaseEnd, .now) }
+                return decision
+            }
             let pause: Duration = if case .wait = decision { Self.progressPause } else { .zero }
             if .now - lastProgress >= pause, await self.storeProgress() {
                 lastProgress = .now

@@ -46,6 +46,7 @@ extension WorkerExecution {
         return self.attempt.state.withLock { state in
             let end = min(state.leaseEnd, now + Self.termMax)
             guard end > now, !state.isOver, !state.shouldYield, !state.isYielding, state.stall == nil,
+                state.outcome == nil,
                 state.history.record.open?.stop == nil, state.replay?.isOver == true, state.queue.waiting.isEmpty,
                 let until = clock.reading(at: end)
             else { return nil }

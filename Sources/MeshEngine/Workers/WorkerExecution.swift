@@ -76,7 +76,10 @@ package final class WorkerExecution: Sendable {
             try? await self.send(.stop(self.attempt.isStopping ? .canceled : .suspended))
         }
         if let finish { await self.endBody(usage: finish.usage) }
-        for task in self.cancelSteps() { await task.value }
+        let steps = self.cancelSteps()
+        // Only a run that the node has failed still has a term, and its worker should not use the rest.
+        if finish != nil, self.attempt.hasTerm { try? await self.channel.send(JSON.encode(NodeFrame.stop(.suspended))) }
+        for task in steps { await task.value }
         guard let finish else {
             try Task.checkCancellation()
             throw AgentError(.agentDied, "the worker \(self.channel.instance) disconnected during the call")
@@ -147,6 +150,8 @@ package final class WorkerExecution: Sendable {
         (start.ephemeral, start.files) = (self.isEphemeral, self.attempt.frameFiles)
         self.state.withLock { [undo = start.undo] in $0.undo = undo }
         start.grant = self.makeGrant()
+        // Nobody would read of a step that began under a later term.
+        defer { self.granting.withLock { $0.grant = nil } }
         if self.attempt.service.engine.directCall(of: self.run.id) == nil {
             try await self.send(.run(start), term: self.nextTerm())
         }
@@ -172,6 +177,7 @@ package final class WorkerExecution: Sendable {
                     case .frame(.finish(let outcome)):
                         self.endGrant()
                         return outcome
+                    case .fatal(let outcome): return outcome
                     case .frame(.note(let events)):
                         guard await self.record(events) else { return nil }
                         self.granting.withLock { $0.barriers += 1 }

@@ -6,6 +6,8 @@ enum WorkerLine {
     case frame(WorkerFrame)
     /// A request that is answered with this error.
     case refused(key: String, AgentError)
+    /// It fails the run, although the function goes on.
+    case fatal(WorkerFrame.Outcome)
     /// Progress, which is not recorded.
     case dropped
 
@@ -22,7 +24,8 @@ enum WorkerLine {
             switch head.type {
             case .progress, .warn, .described: self = .dropped
             case .end: self = .frame(.end(key: key, outcome))
-            case .finish, .chunk, .note: self = .frame(.finish(outcome))
+            case .finish: self = .frame(.finish(outcome))
+            case .chunk, .note: self = .fatal(outcome)
             default: self = .refused(key: key, error)
             }
             return
