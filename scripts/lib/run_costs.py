@@ -88,8 +88,12 @@ def average_cost(nodes: list[Node], run: Callable[[], object], count: int, idle_
     return (spent - Cost(0, 0, idle_bytes_per_second * (time.monotonic() - began))) / count
 
 
-def wait_leaders_spread(nodes: list[Node]) -> None:
-    """A new mesh begins with all leaders on its first node. Waits until they are spread and have stopped moving."""
+def wait_leaders_spread(nodes: list[Node], share: float | None = None) -> None:
+    """A new mesh begins with all leaders on its first node. Waits until they are spread and have stopped moving.
+
+    Each node must then lead at least `share` of an even part.
+    """
+    least = share or (0.87 if len(nodes) <= 3 else 0.5)
     previous: list[str] = []
 
     def are_spread() -> bool:
@@ -98,10 +102,9 @@ def wait_leaders_spread(nodes: list[Node]) -> None:
         leaders = [
             each["node"] for partition in partitions for each in partition["replicas"] if each["role"] == "leader"
         ]
-        share = 0.87 if len(nodes) <= 3 else 0.5
         have_moved, previous = leaders != previous, leaders
         return not have_moved and all(
-            leaders.count(node.name) >= share * len(partitions) / len(nodes) for node in nodes
+            leaders.count(node.name) >= least * len(partitions) / len(nodes) for node in nodes
         )
 
     nodes[0].wait_until("the leaders are spread", are_spread, poll=2)
