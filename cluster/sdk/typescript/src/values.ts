@@ -8,7 +8,6 @@ const FIXES = new Map([
   ["Map", "send Object.fromEntries(map), or [...map]"],
   ["Set", "send [...set]"],
   ["URL", "send url.href"],
-  ["Promise", "await it"],
   ["Response", "send await response.json(), or its text"],
 ]);
 
@@ -41,6 +40,7 @@ function problemOf(value: unknown): [problem: string, fix: string] {
     return Number.isFinite(value) ? ["an integer beyond 2^53", "send it as a string"] : [String(value), "use null"];
   }
   if (typeof value !== "object") return [`a ${typeof value}`, "send only data"];
+  if (value instanceof Promise) return ["a promise", "await it"];
   if (value instanceof Error) return ["an error", "throw it, or send its message"];
   if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return ["bytes", "send them as base64, or as a file"];
   if (Array.isArray(value))

@@ -317,6 +317,26 @@ describe("a worker", { concurrency: true }, () => {
     );
   });
 
+  test("refuses a promise in place of its value", async () => {
+    const one = (ctx: Context) => ctx.step("one", () => 1);
+    await assert.rejects(
+      outputOf((ctx) => ({ total: one(ctx) })),
+      /has a promise at \/total; await it/,
+    );
+    await assert.rejects(
+      outputOf((ctx) => `Pay ${one(ctx)}?`),
+      /used as a text or a number; await it/,
+    );
+  });
+
+  test("names the cause of an error", async () => {
+    const failure = new TypeError("fetch failed", { cause: new Error("connect ECONNREFUSED") });
+    await assert.rejects(
+      outputOf((ctx) => ctx.step("get", () => Promise.reject(failure))),
+      { message: "TypeError: fetch failed (connect ECONNREFUSED)" },
+    );
+  });
+
   test("derives the idempotency key of the protocol's example", () => {
     assert.equal(keyedDigest("seed", "upper#0"), "9fe8532cd8ab96bebbfad1c1b45ed16e");
   });

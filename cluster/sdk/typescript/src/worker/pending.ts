@@ -9,6 +9,11 @@ class Pending<T> extends Promise<T> {
     return Promise;
   }
 
+  /** Otherwise a prompt or an answer would hold "[object Promise]", and a comparison would be false. */
+  [Symbol.toPrimitive](): never {
+    throw new TypeError("a promise of ctx is used as a text or a number; await it");
+  }
+
   // biome-ignore lint/suspicious/noThenProperty: `await` calls this method of a subclass
   override then<A = T, B = never>(
     onValue?: ((value: T) => A | PromiseLike<A>) | null,

@@ -169,7 +169,11 @@ export function describeError(error: unknown): WireError {
     return { code: clipped(String(error.code), 128), message, hint, details: { ...details, ...own } };
   }
   const hint = lost && `to catch it with instanceof after its step, list ${lost} in the agent's \`errors\``;
-  return { code: "handler_error", message: `${error.name === "Error" ? type : error.name}: ${message}`, hint, details };
+  // `fetch` says only "fetch failed", and has the reason in its cause.
+  const inner: (Error & { code?: unknown }) | undefined = error.cause instanceof Error ? error.cause : undefined;
+  const cause = clipped(String(inner?.message || inner?.code || ""), 1000);
+  const whole = message.includes(cause) ? message : `${message} (${cause})`;
+  return { code: "handler_error", message: `${error.name === "Error" ? type : error.name}: ${whole}`, hint, details };
 }
 
 /** Like `describeError`, with what `rebuildError` needs. */
