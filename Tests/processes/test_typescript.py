@@ -19,6 +19,13 @@ import { agent, serve } from "meshnode/worker";
 import { word } from "./word.ts";
 await serve([agent({ name: "word", run: () => word })]);
 """
+UNLOADABLE = {
+    "own/common.ts": ('import "meshnode";', 'set "type": "module"'),
+    "own/short.mts": ('import "./kind";', "by its whole name"),
+    "own/built.mts": ('import "./kind.mjs";', 'not as "./tools.js"'),
+    "own/typed.mts": ('import { Kind } from "./kind.mts";', "`import type`"),
+    "own/enum.mts": ("enum Kind { One }", "Node only removes types"),
+}
 MANAGED = "apiVersion: meshnode/v1\nkind: Worker\nmetadata: {name: managed}\nspec: {command: [node, dist/managed.ts]}\n"
 PYTHON = "from meshnode import Mesh\nmesh = Mesh()\n@mesh.agent\ndef twice(text: str) -> str:\n    return text * 2\n"
 
@@ -54,6 +61,14 @@ class FirstHour(MeshCase):
         self.refuse(self.execute("meshnode", "worker", "agent.ts"), 2, "needs the package meshnode; run npm install")
         install(project, self.environment)
         self.refuse(self.execute("meshnode", "worker", "agent.ts", "--slot"), 2, "'--slot' is neither")
+        for name, (text, fix) in UNLOADABLE.items():
+            self.save({"own/package.json": '{"type": "commonjs"}', "own/kind.mts": "export type Kind = 1;", name: text})
+            self.assertIn(fix, self.execute("meshnode", "worker", name).stderr)
+        self.save({"own/use.ts": 'export { Client } from "meshnode";\nexport { agent } from "meshnode/worker";\n'})
+        older = ("--noEmit", "--skipDefaultLibCheck", "--module", "commonjs", "--target", "es2020")
+        types = npm_archive.SDK / "types/node.d.ts"
+        self.assertEqual(self.execute(*npm_archive.TSC, *older, "own/use.ts", types).stdout, "")
+        shutil.rmtree(project / "own")
 
         self.save(examples(GUIDE) | examples(npm_archive.SDK / "README.md"))
         # In place of @types/node.

@@ -17,6 +17,8 @@ SDK = ROOT / "cluster/sdk/typescript"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "meshnode")
 TOOLS = Path(os.environ.get("MESHNODE_TYPESCRIPT") or CACHE / "typescript")
 TSC = (TOOLS / "bin/node", TOOLS / "lib/node_modules/typescript/bin/tsc")
+# The worker's declarations need these, whatever the target of the user's project is.
+LIBRARIES = '/// <reference lib="es2024.promise" />\n/// <reference lib="esnext.disposable" />\n'
 MISSING = "the npm archive needs Node and TypeScript; install micromamba, and run scripts/setup --typescript"
 
 
@@ -38,6 +40,11 @@ def build_npm_archive(scratch: Path) -> Path:
     for name, source in manifest["exports"].items():
         stem = source.replace("./src/", "./dist/").removesuffix(".ts")
         manifest["exports"][name] = {"types": f"{stem}.d.ts", "default": f"{stem}.js"}
+    # A project that compiles to CommonJS may resolve types without reading `exports`.
+    types = {name.removeprefix("./"): [files["types"]] for name, files in manifest["exports"].items()}
+    manifest |= {"types": types.pop(".")[0], "typesVersions": {"*": types}}
+    worker = package / types["worker"][0]
+    worker.write_text(LIBRARIES + worker.read_text())
     (package / "package.json").write_text(json.dumps(manifest, indent=2) + "\n")
     shutil.copyfile(SDK / "README.md", package / "README.md")
     shutil.copyfile(ROOT / "LICENSE", package / "LICENSE")

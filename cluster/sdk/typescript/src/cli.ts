@@ -13,6 +13,21 @@ Serves the agents that the files export or pass to serve(), until SIGTERM or SIG
   --slots N  how many runs to execute at once
   --check    replay the open runs against this code without executing a step; exit with 1 if some would stall`;
 
+/** Node runs a file without a build, so it refuses some code that `tsc` and bundlers accept. */
+const LOAD_HINTS: [RegExp, string][] = [
+  [
+    /import statement outside a module|Unexpected token 'export'/,
+    'set "type": "module" in package.json, or name the file .mts',
+  ],
+  [
+    /Cannot find module '.*(?<!\.[cm]?[jt]s)' imported|Directory import/,
+    'import a file by its whole name, as in "./tools.ts"',
+  ],
+  [/Cannot find module '.*\.m?js' imported/, 'import a TypeScript file as "./tools.ts", and not as "./tools.js"'],
+  [/does not provide an export named/, "if that is a type, import it with `import type`"],
+  [/not supported in strip-only mode/, "Node only removes types; rewrite this, or compile it and serve the .js file"],
+];
+
 /** Ends the process, also if a file has left a timer or a connection open. */
 export async function main(words: string[]): Promise<never> {
   try {
@@ -21,6 +36,8 @@ export async function main(words: string[]): Promise<never> {
   } catch (error) {
     const hint = error instanceof MeshError && error.hint ? ` (${error.hint})` : "";
     console.error(error instanceof MeshError ? `meshnode worker: ${error.message}${hint}` : error);
+    const fix = error instanceof Error && LOAD_HINTS.find(([pattern]) => pattern.test(error.message))?.[1];
+    if (fix) console.error(`meshnode worker: ${fix}`);
     process.exitCode = words.includes("--check") || (error as MeshError)?.code === "usage" ? 2 : 1;
   }
   // Writes to a pipe may be pending.
