@@ -53,7 +53,11 @@ export async function startModel(replies: Replies): Promise<ScriptedModel> {
     ...Object.fromEntries(variables),
     no_proxy: `127.0.0.1,${process.env.no_proxy ?? process.env.NO_PROXY ?? ""}`,
   };
-  return { env, requests, close: () => server.close().closeAllConnections() };
+  const close = () => {
+    server.close();
+    server.closeAllConnections();
+  };
+  return { env, requests, close };
 }
 
 function inFormat(path: string, reply: Reply, count: number): object {
