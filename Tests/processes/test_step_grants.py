@@ -67,6 +67,15 @@ async def pausing(tag: str, ctx: Context) -> None:
         block(tag)
     await ctx.step("second", effect, tag, "second")
 
+@mesh.agent(undo_on_failure=True)
+async def idling(tag: str, ctx: Context) -> None:
+    async def undo(*_) -> None:
+        await effect(tag, "undo")
+
+    await ctx.with_options(undo=undo).step("first", effect, tag, "first")
+    if ctx.attempt == 1:
+        await asyncio.Event().wait()
+
 @mesh.agent
 async def waiting(tag: str, ctx: Context) -> None:
     await ctx.step("first", block, tag)
@@ -194,6 +203,25 @@ class StepGrants(AgentCase):
             # A worker that has not got the stop could begin a step until then.
             term_end = max(frame.get("real_until", 0) for frame in tap.of("node"))
             self.assertGreaterEqual(tap.of("node", "run")[1]["arrived"], term_end)
+
+    def test_a_run_that_the_node_fails_is_stopped_within_its_term_and_undone_after_it(self):
+        def spoil(frame):
+            frame["arrived"] = clock()
+            if frame["type"] == "recorded" and frame["key"] == "first#0":
+                tap.add({"type": "chunk", "id": frame["id"], "key": "body", "data": 10**400})
+
+        tap, _ = self.worker(spoil)
+        # On a busy machine, a term may end before the node has read the chunk.
+        for number in range(20):
+            tap.frames.clear()
+            run = self.start("idling", f"failed{number}")
+            self.assertEqual(self.wait_run(run, "failed")["error"]["code"], "invalid_output")
+            self.assertEqual([name for name, *_ in self.effects(f"failed{number}")], ["first", "undo"])
+            term_end = max(frame.get("until", 0) for frame in tap.of("node"))
+            self.assertGreaterEqual(tap.of("node", "run")[1]["arrived"], term_end)
+            if any(frame["arrived"] < term_end for frame in tap.of("node", "stop")):
+                return
+        self.fail("the worker could use the whole of each term")
 
     def test_a_draining_worker_begins_no_step(self):
         def keep_granting(frame):

@@ -20,11 +20,17 @@ class Tap:
         self.delivered = set()
         """The types of the frames that were written to the worker."""
         self._to_node, self._is_cut = [], False
+        self._worker_socket = None
         self._listener = socket.create_server(f"{directory}/api.sock", family=socket.AF_UNIX)
         threading.Thread(target=self._accept, daemon=True).start()
 
     def of(self, sender, kind=None):
         return [frame for who, frame in list(self.frames) if who == sender and kind in (None, frame["type"])]
+
+    def add(self, frame):
+        """The node gets the frame as if from the worker, which must be silent."""
+        payload = json.dumps(frame).encode()
+        self._worker_socket.sendall(struct.pack(">BBH4x", TEXT, 128 | 126, len(payload)) + payload)
 
     def cut(self):
         """The node sees the connection end, and the worker does not."""
@@ -56,7 +62,10 @@ class Tap:
             while not head.endswith(b"\r\n\r\n") and (line := reader.readline()):
                 head += line
             target.sendall(head)
-            read = self._message if b"websocket" in head.lower() else lambda *_: reader.read1()
+            is_socket = b"websocket" in head.lower()
+            if is_socket and sender == "worker":
+                self._worker_socket = target
+            read = self._message if is_socket else lambda *_: reader.read1()
             while data := read(sender, reader):
                 with contextlib.suppress(OSError):
                     target.sendall(data)
