@@ -217,6 +217,11 @@ class Dev(DirectoryCase):
         self.assertEqual(self.mesh.processes(), [])
         self.refuse(self.command("dev", "project", "--nodes", "1"), 2, "has 3 nodes", "--reset")
 
+        # As after a start that was interrupted before the nodes had bound their ports.
+        records = list(self.mesh.folder.rglob("addresses.json"))
+        self.assertEqual(len(records), 3)
+        for record in records:
+            record.unlink()
         dev = self.start("project")
         self.assertIn("a unchanged", dev.text())
         self.assertEqual(self.status()["mesh"]["id"], mesh)

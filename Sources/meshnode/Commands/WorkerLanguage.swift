@@ -7,7 +7,11 @@ enum WorkerLanguage {
     case typescript
 
     /// - Parameter arguments: those of `meshnode worker`.
-    init(arguments: [String]) { self = arguments.contains(where: Self.isScript) ? .typescript : .python }
+    init(arguments: [String]) {
+        // The TypeScript SDK says how to turn CommonJS into a module.
+        let isForNode = arguments.contains { Self.isScript($0) || $0.hasSuffix(".cjs") || $0.hasSuffix(".cts") }
+        self = isForNode ? .typescript : .python
+    }
 
     static func isScript(_ path: String) -> Bool { [".ts", ".mts", ".js", ".mjs"].contains(where: path.hasSuffix) }
 

@@ -82,6 +82,7 @@ final class DevMesh: Sendable {
                 }
                 try await Task.sleep(for: .milliseconds(50))
             }
+            node.rememberBind()
             self.started.withLock { _ = $0.insert(node) }
         }
     }
@@ -167,7 +168,7 @@ final class DevMesh: Sendable {
 
     /// The node's previous address if that is free, since the other nodes look for it there.
     private func bindAddress(of node: DevNode) async -> HostPort {
-        if let previous = node.addresses.flatMap({ try? HostPort(parsing: $0.bind) }),
+        if let previous = node.rememberBind().flatMap({ try? HostPort(parsing: $0) }),
             (try? await MeshNetwork.probe(bind: HostAndPort(host: previous.host, port: previous.port))) != nil
         {
             return previous

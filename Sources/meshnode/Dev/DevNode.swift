@@ -27,6 +27,16 @@ struct DevNode: Sendable, Hashable {
         return try? JSON.decode(from: bytes)
     }
 
+    /// Where the other nodes last knew it. A node removes its own record as it starts, so this keeps a copy.
+    @discardableResult func rememberBind() -> String? {
+        let file = self.directory + ".bind"
+        guard let bind = self.addresses?.bind else {
+            return (try? FileIO.read(file, limit: 256)).map { String(decoding: $0, as: UTF8.self) }
+        }
+        try? bind.write(toFile: file, atomically: true, encoding: .utf8)
+        return bind
+    }
+
     /// Its socket accepts connections. The file alone says nothing, because a killed node leaves it behind.
     var isListening: Bool {
         guard let address = try? SocketAddress(unixDomainSocketPath: self.directory + "/api.sock") else { return false }
