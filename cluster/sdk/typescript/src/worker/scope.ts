@@ -15,8 +15,8 @@ import type { ActiveStep } from "./steps.ts";
 
 const isTimer = (signal: AbortSignal) =>
   Object.getOwnPropertySymbols(signal).some((each) => each.description === "kTimeout");
-// Node marks the signals that a timer aborts. Other runtimes get the same mark here.
-if (!isTimer(AbortSignal.timeout(0))) {
+// Node 26 marks the signals that a timer aborts. Other runtimes get the same mark here.
+if (!isTimer(AbortSignal.any([AbortSignal.timeout(0)]))) {
   const [timeout, any] = [AbortSignal.timeout.bind(AbortSignal), AbortSignal.any.bind(AbortSignal)];
   const mark = (signal: AbortSignal) => Object.defineProperty(signal, Symbol("kTimeout"), {});
   AbortSignal.timeout = (ms) => mark(timeout(ms));
