@@ -249,9 +249,7 @@ describe("a worker", { concurrency: true }, () => {
       for (const name of names) void (async () => await ctx.step("mail", () => name))();
     };
     await assert.rejects(outputOf(mailing(["ann", "bob"])), { hint: /forEach/ });
-    const { run } = await start(mailing(["ann"]));
-    await run.result();
-    assert.match(JSON.stringify((await run.get()).warnings), /without waiting for mail#0/);
+    await assert.rejects(outputOf(mailing(["ann"])), { message: /without waiting for mail#0/ });
     let mails = 0;
     await outputOf(async (ctx) => {
       if (mails > 0) return;

@@ -131,17 +131,13 @@ export class Scope {
     }, BUSY_MS);
   }
 
-  /**
-   * The function returns, so what it has asked for in this turn is lost. A single step may be one that it has started
-   * ahead and does not need, but several are a loop that nothing waits for.
-   */
+  /** The function returns, so a step that it has asked for in this turn would never execute. */
   checkEnd(): void {
-    const [key, another] = this.isInTurn ? this.#fresh.filter((each) => this.#awaited.has(each)) : [];
+    const key = this.isInTurn && this.#fresh.find((each) => this.#awaited.has(each));
     if (!key) return;
-    const message = `the function has returned without waiting for ${key}`;
-    const hint = "`forEach` does not wait for an async function; use `for`, or await Promise.all(items.map(...))";
-    if (another) throw new MeshError("handler_error", message, { hint });
-    if (this.execution.frame.diagnostics) this.execution.tell("warn", key, { message: `${message}; ${hint}` });
+    throw new MeshError("handler_error", `the function has returned without waiting for ${key}`, {
+      hint: "await the async function that takes it; `forEach` does not, so use `for` or Promise.all(items.map(...))",
+    });
   }
 
   key(name: string, kind = ""): string {
