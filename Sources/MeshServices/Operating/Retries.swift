@@ -92,7 +92,9 @@ package struct Retries: CallerService {
 
     /// Nil if it has expired.
     private func endedChild(_ id: String?, of parent: String) async throws -> RunHistory? {
-        guard let id, let child = try await self.actors.history(of: self.service.latest(of: id)) else { return nil }
+        guard let id, let child = try await self.actors.history(ofStopping: self.service.latest(of: id)) else {
+            return nil
+        }
         guard child.end != nil else {
             throw MeshError(
                 .conflict, "run \(child.id), a child of \(parent), has not ended", hint: "retry when it has")
@@ -247,5 +249,16 @@ package struct Retries: CallerService {
         var end = StepEnd(key: key, result: RawJSON(run.output ?? .null), at: run.end?.at ?? 0)
         if isUndoable, !run.undoable.isEmpty { end.effects = .undoable(run: run.id) }
         return end
+    }
+}
+
+extension ActorClient {
+    /// Gives the run a moment to end. A parent may fail while a child that it has canceled is still stopping.
+    func history(ofStopping id: String, detail: JournalDetail = .all) async throws -> RunHistory? {
+        var backoff = PollBackoff(for: .seconds(4))
+        while true {
+            let run = try await self.history(of: id, detail: detail)
+            guard let run, run.end == nil, try await backoff.wait() else { return run }
+        }
     }
 }

@@ -62,10 +62,10 @@ struct RetryLineage {
     ) async throws -> Lineage? {
         let undoing = run.steps[WorkerFrame.undoPrefix + step.start.key]?.start.child
         guard var id = undoing ?? step.start.child else { return nil }
-        var found = try await actors.history(of: id, detail: .none)
+        var found = try await actors.history(ofStopping: id, detail: .none)
         for _ in 0..<Lineage.hopsMax {
             guard let next = found?.record.lineage?.next, found?.status != .completed else { break }
-            (id, found) = (next, try await actors.history(of: next, detail: .none))
+            (id, found) = (next, try await actors.history(ofStopping: next, detail: .none))
         }
         let isIntact = step.hasSucceeded && undoing == nil
         let (isResumed, last) = (
