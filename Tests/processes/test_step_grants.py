@@ -3,6 +3,7 @@
 import json
 import signal
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from agent_support import NUMBERS, AgentCase
@@ -194,12 +195,17 @@ class StepGrants(AgentCase):
         with self.subTest("none begins after a cancel, or while the run is undone"):
             tap.frames.clear()
             run = self.blocked("pausing", "canceled")
-            self.cancel(run)
-            wait_until("the stop is in the worker's socket", lambda: "stop" in tap.delivered)
-            self.release("canceled")
+            # The answer to a cancel waits for the undo, and so for the worker.
+            with ThreadPoolExecutor() as pool:
+                canceling = pool.submit(self.cancel, run)
+                wait_until("the stop is in the worker's socket", lambda: "stop" in tap.delivered)
+                wait_until("the undo is sent", lambda: len(tap.of("node", "run")) > 1)
+                self.release("canceled")
+                canceling.result()
             self.wait_run(run, "canceled")
             self.assertEqual([name for name, *_ in self.effects("canceled")], ["first", "undo"])
-            self.assertEqual(["grant" in frame for frame in tap.of("node", "run")], [True, False])
+            # A worker that blocks for five pings gets the undo again.
+            self.assertEqual([frame["attempt"] for frame in tap.of("node", "run") if "grant" in frame], [1])
             # A worker that has not got the stop could begin a step until then.
             term_end = max(frame.get("real_until", 0) for frame in tap.of("node"))
             self.assertGreaterEqual(tap.of("node", "run")[1]["arrived"], term_end)
