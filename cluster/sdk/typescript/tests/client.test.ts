@@ -28,7 +28,7 @@ const fragile = agent({
   async run(_, ctx) {
     await ctx.step("first", () => void effects.push("first"));
     if (isBroken) throw new Error("broken");
-    return "mended";
+    return "fixed";
   },
 });
 const add = tool({
@@ -252,7 +252,7 @@ test("runs are canceled, retried and deleted", async () => {
   const failed = await mesh.start(fragile, null);
   await assert.rejects(failed.result(), { code: "handler_error", agent: "fragile", run: failed.id });
   isBroken = false;
-  assert.equal(await (await failed.retry()).result(), "mended");
+  assert.equal(await (await failed.retry()).result(), "fixed");
   assert.deepEqual(
     effects.filter((each) => each === "first"),
     ["first"],
