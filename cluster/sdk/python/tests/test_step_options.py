@@ -393,3 +393,8 @@ async def test_a_delay_does_not_count_against_the_timeout(mesh: AgentMesh) -> No
 def test_only_a_given_limit_shortens_the_first_pause(retry: Retry, pauses: list[float]) -> None:
     for least, pause in zip(pauses, retry.pauses(), strict=False):
         assert least <= pause <= 1.1 * least
+
+
+def test_a_retry_without_a_longest_delay_still_reports_a_number() -> None:
+    assert (Retry().max_delay, Retry(delay=3600).max_delay) == (30, 3600)
+    assert Retry() == Retry(max_delay=30)

@@ -54,10 +54,12 @@ class Retry:
     def __post_init__(self) -> None:
         if self.attempts < 1 or self.delay < 0 or self.backoff < 1:
             raise ValueError("a retry needs at least 1 attempt, a delay of at least 0 and a backoff of at least 1")
+        if self.max_delay is None:
+            object.__setattr__(self, "max_delay", max(30.0, self.delay))
 
     def pauses(self) -> Iterator[float]:
         """The seconds before each further attempt."""
-        delay, longest = self.delay, max(30, self.delay) if self.max_delay is None else self.max_delay
+        delay, longest = self.delay, self.max_delay or 0.0
         while True:
             yield min(delay, longest) * _jitter.uniform(1, 1.1)
             delay = min(delay, longest) * self.backoff
