@@ -277,9 +277,10 @@ struct ExecHandlersTests {
 
     @Test("the guard's lines name process groups and nothing that means everybody")
     func groups() {
-        #expect(OrphanGuard.groups(in: "12 345") == [12, 345])
-        #expect(OrphanGuard.groups(in: "") == [])
-        for wrong in ["0", "1", "-1", "-12", "12 x", "99999999999"] { #expect(OrphanGuard.groups(in: wrong) == nil) }
+        #expect(Orphans(line: "12 345 +7")?.groups == [12, 345])
+        #expect(Orphans(line: "12 345 +7")?.firstUnlistedStart == 7)
+        #expect(Orphans(line: "+0")?.groups == [])
+        for wrong in ["0", "1", "-1", "-12", "12 x", "99999999999"] { #expect(Orphans(line: wrong) == nil) }
     }
 
     @Test("a folder that is not there is named")

@@ -64,6 +64,25 @@ class Handlers(MeshCase):
         node.kill()
         wait_until("the program and what it started are gone", lambda: not any(map(is_running, pids)))
 
+    def test_a_daemon_that_is_killed_while_it_starts_a_program_leaves_none_behind(self):
+        node = self.mesh.create("alpha")
+        self.apply(node, "sudden", "/sudden/{key}", ["sh", "-c", "kill -9 $PPID; sleep 600 & sleep 600"])
+        node.command("send", "/sudden/a", "--data", "1", "--timeout", "2s")
+        self.assertEqual(node.wait_exit(), -9)
+        wait_until("the program and its children are gone", lambda: not self.mesh.processes())
+
+    def test_the_guard_finds_the_programs_that_began_after_the_last_line(self):
+        def start(name):
+            process = subprocess.Popen(["sleep", "600"], start_new_session=True, env={"_MESHNODE_START": name})
+            self.addCleanup(lambda: process.kill() or process.wait())
+            return process
+
+        spared, killed = [start("ab-6"), start("cd-7"), start("abc-7")], [start("ab-7"), start("ab-10")]
+        guard = self.mesh.command("guard", input="+5\n+7\n", environment={"_MESHNODE_START": "ab"})
+        self.assertEqual(guard.returncode, 0, guard.stderr)
+        wait_until("they are killed", lambda: all(process.poll() is not None for process in killed))
+        self.assertEqual([process.poll() for process in spared], [None] * 3)
+
     def test_the_guard_kills_whom_the_last_whole_line_names(self):
         # Sessions of their own, as programs have; a killed daemon can leave half a number behind.
         first, second = (subprocess.Popen(["sleep", "600"], start_new_session=True) for _ in range(2))

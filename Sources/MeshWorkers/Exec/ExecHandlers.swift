@@ -28,9 +28,7 @@ public struct ExecHandlers: ActorHandlers {
             }
         guard let permit = SpawnPermit.take() else { throw Self.shortage("file descriptors") }
         do {
-            _ = try await Subprocess.run(
-                Self.configuration(of: exec), input: .inputWriter, output: .sequence, error: .sequence
-            ) { execution in
+            _ = try await Self.spawn(exec, guardian: self.guardian) { execution in
                 permit.release()
                 await self.converse(with: execution, exec: exec, path: path, turns)
             }
@@ -45,9 +43,6 @@ public struct ExecHandlers: ActorHandlers {
         with execution: ExecProcess.Running, exec: ActorDefinition.Exec, path: ActorPath,
         _ turns: (any ActorHandler) async -> Void
     ) async {
-        let group = execution.processIdentifier.value
-        self.guardian?.add(group)
-        defer { self.guardian?.remove(group) }
         var logger = self.logger
         logger[metadataKey: "path"] = "\(path)"
         logger[metadataKey: "pid"] = "\(execution.processIdentifier.value)"
@@ -64,7 +59,24 @@ public struct ExecHandlers: ActorHandlers {
         logger.debug("stopped a program")
     }
 
-    static func configuration(of exec: ActorDefinition.Exec) -> Configuration {
+    /// Starts the program and runs `body`. If the daemon is killed in between, `guardian` kills the program.
+    static func spawn<Value>(
+        _ exec: ActorDefinition.Exec, guardian: OrphanGuard?, _ body: (ExecProcess.Running) async -> Value
+    ) async throws -> ExecutionResult<Value, SequenceOutput, SequenceOutput> {
+        let start = await guardian?.beginStart()
+        defer { if let start { guardian?.remove(start) } }
+        return try await Subprocess.run(
+            self.configuration(of: exec, start: start), input: .inputWriter, output: .sequence, error: .sequence
+        ) { execution in
+            guard let guardian, let start else { return await body(execution) }
+            guardian.add(execution.processIdentifier.value, for: start)
+            // The group's id is free once the program is reaped, which follows this closure.
+            defer { guardian.remove(start) }
+            return await body(execution)
+        }
+    }
+
+    private static func configuration(of exec: ActorDefinition.Exec, start: ProgramStart?) -> Configuration {
         let program = exec.command.first ?? ""
         var options = PlatformOptions()
         // A session of its own: a Ctrl-C at the daemon's terminal is the daemon's affair, and the group can be killed
@@ -78,6 +90,7 @@ public struct ExecHandlers: ActorHandlers {
         for variable in exec.environment where variable.key != Inheritance.variable {
             variables[Environment.Key(stringLiteral: variable.key)] = variable.value
         }
+        if let start { variables[Environment.Key(stringLiteral: ProgramStart.variable)] = start.description }
         return Configuration(
             executable: program.contains("/") ? .path(FilePath(program)) : .name(program),
             arguments: Arguments(Array(exec.command.dropFirst())), environment: .inherit.updating(variables),

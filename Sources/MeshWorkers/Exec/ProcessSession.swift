@@ -15,8 +15,11 @@ enum ProcessSession {
         return sizes.max { $0 < $1 }.flatMap { $0.resident > 0 && kill($0.process, SIGKILL) == 0 ? $0.process : nil }
     }
 
+    static func processes() -> [Int32] {
+        ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap { Int32($0) }
+    }
+
     private static func members(of leaders: Set<Int32>) -> [Int32] {
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
-        return names.compactMap { Int32($0) }.filter { leaders.contains(getsid($0)) }
+        self.processes().filter { leaders.contains(getsid($0)) }
     }
 }

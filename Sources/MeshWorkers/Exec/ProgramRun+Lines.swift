@@ -11,10 +11,8 @@ extension ProgramRun {
         receive: @escaping @Sendable (LineSplitter.Line) -> Void
     ) async -> Outcome {
         do {
-            let result = try await Subprocess.run(
-                ExecHandlers.configuration(of: exec), input: .inputWriter, output: .sequence, error: .sequence
-            ) { execution in
-                await self.relay(execution, input, lineBytesMax, guardian, receive)
+            let result = try await ExecHandlers.spawn(exec, guardian: guardian) { execution in
+                await self.relay(execution, input, lineBytesMax, receive)
             }
             return switch result.terminationStatus {
             case .exited(let code): .failed(status: "exited with status \(code)", lastOutput: result.closureResult)
@@ -30,13 +28,10 @@ extension ProgramRun {
 
     /// Returns the end of the program's standard error.
     private static func relay(
-        _ execution: ExecProcess.Running, _ input: MessageQueue, _ lineBytesMax: Int, _ guardian: OrphanGuard?,
+        _ execution: ExecProcess.Running, _ input: MessageQueue, _ lineBytesMax: Int,
         _ receive: @Sendable (LineSplitter.Line) -> Void
     ) async -> [UInt8] {
-        let group = execution.processIdentifier.value
         let kill: @Sendable () -> Void = { try? execution.send(signal: .kill, toProcessGroup: true) }
-        guardian?.add(group)
-        defer { guardian?.remove(group) }
         return await withTaskCancellationHandler {
             async let written: Void = self.write(input, to: execution)
             async let errors = self.read(execution.standardError) { $0 = $0.suffix(1_024) }

@@ -36,12 +36,9 @@ public enum ProgramRun {
     ) async -> Outcome? {
         guard let permit = SpawnPermit.take() else { return nil }
         do {
-            let result = try await Subprocess.run(
-                ExecHandlers.configuration(of: exec), input: .inputWriter, output: .sequence, error: .sequence
-            ) { execution in
+            let result = try await ExecHandlers.spawn(exec, guardian: guardian) { execution in
                 permit.release()
-                return await self.communicate(
-                    with: execution, input: input, outputBytesMax: outputBytesMax, guardian: guardian)
+                return await self.communicate(with: execution, input: input, outputBytesMax: outputBytesMax)
             }
             let (output, errors) = result.closureResult
             let lastOutput = errors.isEmpty ? output : errors
@@ -59,15 +56,10 @@ public enum ProgramRun {
     }
 
     private static func communicate(
-        with execution: ExecProcess.Running, input: [UInt8], outputBytesMax: Int, guardian: OrphanGuard?
+        with execution: ExecProcess.Running, input: [UInt8], outputBytesMax: Int
     ) async -> (output: [UInt8], errors: [UInt8]) {
-        let group = execution.processIdentifier.value
         let kill: @Sendable () -> Void = { try? execution.send(signal: .kill, toProcessGroup: true) }
-        guardian?.add(group)
-        defer {
-            kill()
-            guardian?.remove(group)
-        }
+        defer { kill() }
         return await withTaskCancellationHandler {
             async let written: Void = self.write(input, to: execution)
             async let output = self.read(execution.standardOutput) { $0.removeLast(max(0, $0.count - outputBytesMax)) }

@@ -23,11 +23,9 @@ public final class SupervisedProgram: Sendable {
     ) async throws(HandlerStartError) -> Value {
         guard let permit = SpawnPermit.take() else { throw ExecHandlers.shortage("file descriptors") }
         do {
-            return try await Subprocess.run(
-                ExecHandlers.configuration(of: exec), input: .inputWriter, output: .sequence, error: .sequence
-            ) { execution in
+            return try await ExecHandlers.spawn(exec, guardian: guardian) { execution in
                 permit.release()
-                return await SupervisedProgram(execution).lend(to: body, guardian: guardian, logger: logger)
+                return await SupervisedProgram(execution).lend(to: body, logger: logger)
             }.closureResult
         } catch let error as SubprocessError {
             let failure = ExecHandlers.startError(error, exec)
@@ -55,12 +53,7 @@ public final class SupervisedProgram: Sendable {
         return self.output.withLock { $0.lines }
     }
 
-    private func lend<Value>(
-        to body: (SupervisedProgram) async -> Value, guardian: OrphanGuard?, logger: Logger
-    ) async -> Value {
-        let processGroup = self.execution.processIdentifier.value
-        guardian?.add(processGroup)
-        defer { guardian?.remove(processGroup) }
+    private func lend<Value>(to body: (SupervisedProgram) async -> Value, logger: Logger) async -> Value {
         try? await self.execution.standardInputWriter.finish()
         let readers = Task {
             async let output: Void = self.read(self.execution.standardOutput, into: logger)

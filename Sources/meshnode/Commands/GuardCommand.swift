@@ -11,14 +11,14 @@ struct GuardCommand: ParsableCommand {
     func run() throws {
         // It has to outlive whatever ends the daemon.
         for number in [SIGTERM, SIGINT, SIGHUP] { signal(number, SIG_IGN) }
-        var last: [Int32] = []
+        var last = Orphans()
         // A line without an end was being written when the daemon was killed: its last number is the beginning of another.
         while let line = readLine(strippingNewline: false), line.hasSuffix("\n") {
-            guard let groups = OrphanGuard.groups(in: line.dropLast()) else {
+            guard let orphans = Orphans(line: line.dropLast()) else {
                 throw CommandFailure("'\(line.prefix(64))' names no process groups", status: .usage)
             }
-            last = groups
+            last = orphans
         }
-        for group in last { kill(-group, SIGKILL) }
+        last.kill()
     }
 }
