@@ -63,6 +63,14 @@ package enum FileIO {
     /// Written beside, fsynced, renamed over the old one, directory fsynced: a reader sees the old file or the new one,
     /// also after a power cut.
     static func replace(_ path: String, with bytes: [UInt8], mode: mode_t = 0o600) throws {
+        do {
+            try self.writeAndRename(bytes, to: path, mode: mode)
+        } catch let error as MeshError where error.hint == fullDiskFix {
+            throw MeshError(error.code, "\(error.message); \(fullDiskFix), then restart the node")
+        }
+    }
+
+    private static func writeAndRename(_ bytes: [UInt8], to path: String, mode: mode_t) throws {
         let temporary = path + ".new"
         let descriptor = unsafe open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw fileFailure("write", temporary) }
@@ -98,9 +106,12 @@ package enum FileIO {
     }
 }
 
+private let fullDiskFix = "free disk space"
+
 /// A failed call on a file as an operator reads it: what, where, why, and the fix. Made right after the call, while
 /// `errno` still tells why.
 func fileFailure(_ action: String, _ path: String, fix: String = "") -> MeshError {
+    let fix = errno == ENOSPC || errno == EDQUOT ? fullDiskFix : fix
     let reason = unsafe String(cString: strerror(errno))
     return MeshError(.unavailable, "cannot \(action) \(path): \(reason)", hint: fix)
 }
