@@ -49,7 +49,7 @@ from ._worker._reports import report_usage
 
 _keep_former_names()
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 
 __all__ = [
     "ActorContext",
