@@ -74,7 +74,8 @@ extension Attempt {
             }
             self.state.withLock { $0.completions[start.key] = subscription }
         }
-        if let earlier { for await _ in earlier {} }
+        // A canceled call waits too, because the next child waits only for this one.
+        if let earlier { await Task.immediate { for await _ in earlier {} }.value }
         do { try await self.begin(self.belated(start), .child(request)) { sent.finish() } } catch {
             if let host, let claim = request.claim { engine.executor.withdraw(claim, on: host) }
             throw error
