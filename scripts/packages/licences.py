@@ -38,6 +38,8 @@ def swift_sections() -> Iterator[Section]:
 
 
 def debian_sections(bundle: Bundle) -> Iterator[Section]:
+    # Linked statically, it would not be among the bundle's libraries.
+    yield "OpenSSL's libcrypto", Path("/usr/share/doc/libssl-dev/copyright")
     for library in bundle.origins:
         if "/swift/linux/" in str(library):
             continue
