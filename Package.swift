@@ -30,9 +30,15 @@ let staticRuntime: [LinkerSetting] =
 
 /// `build_release --product meshnode` sets the variable, which changes only the link. It cannot be the default in
 /// release: the tests inherit meshnode's linker settings, and Swift Testing loads the shared runtime.
+let isStatic = Context.environment["MESHNODE_STATIC"] == "1"
 let daemonRuntime: [LinkerSetting] =
-    Context.environment["MESHNODE_STATIC"] == "1"
-    ? staticRuntime + ["CoreFoundation", "_FoundationICU"].map { .linkedLibrary($0) } : []
+    isStatic ? staticRuntime + ["CoreFoundation", "_FoundationICU"].map { .linkedLibrary($0) } : []
+
+/// A libcrypto.so in the packages would replace the newer one that the system's libpq needs.
+let libcrypto: [LinkerSetting] =
+    isStatic
+    ? [.linkedLibrary(":libcrypto.a"), .unsafeFlags(["-Xlinker", "--exclude-libs=libcrypto.a"])]
+    : [.linkedLibrary("crypto")]
 
 let collections: [Target.Dependency] = [
     .product(name: "DequeModule", package: "swift-collections"),
@@ -80,7 +86,8 @@ func module(
     let optimized: [SwiftSetting] = isOptimized ? [.unsafeFlags(["-O"], .when(configuration: .debug))] : []
     return .target(
         name: name, dependencies: dependencies, exclude: exclude, resources: resources,
-        swiftSettings: settings + optimized + [.unsafeFlags(flags, .when(configuration: .release))])
+        swiftSettings: settings + optimized + [.unsafeFlags(flags, .when(configuration: .release))],
+        linkerSettings: name == "MeshGateway" ? libcrypto : [])
 }
 func program(_ name: String, _ dependencies: [Target.Dependency], linking: [LinkerSetting] = []) -> Target {
     // The daemon's program is only its command line.
@@ -203,7 +210,7 @@ let package = Package(
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
         .systemLibrary(name: "CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(name: "CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
-        .systemLibrary(name: "CLibcrypto", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CLibcrypto", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CEditLine", providers: [.apt(["libedit-dev"])]),
         .systemLibrary(name: "CRocksDB", pkgConfig: "rocksdb", providers: [.apt(["librocksdb-dev"])]),
         // Types of NVIDIA's management library, which is opened at run time.

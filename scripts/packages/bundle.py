@@ -89,6 +89,8 @@ def collect(binary: Path, directory: Path, version: str) -> Bundle:
         raise PackageError(f"{binary} is {reported!r}, but the sources have version {version}; build it again")
     if any(name.startswith("libswift") for name in needed):
         print(f"package: {binary} loads the Swift runtime dynamically, so the packages will be larger")
+    elif any(name.startswith("libcrypto") for name in needed):
+        raise PackageError(f"{binary} loads libcrypto, whose copy would break the system's libpq; link it statically")
     program, lib = directory / "libexec/meshnode", directory / "lib"
     program.parent.mkdir(parents=True)
     lib.mkdir()
