@@ -30,6 +30,8 @@ public final class OrphanGuard: Sendable {
     private let arguments: [String]
     private let logger: Logger
     private let state = Mutex(State())
+    /// The programs that wait for the process may hold all other permits.
+    private let firstPermit = Mutex(SpawnPermit.take())
     private let changes: AsyncStream<Void>
     private let changed: AsyncStream<Void>.Continuation
 
@@ -101,7 +103,8 @@ public final class OrphanGuard: Sendable {
                 executablePathOverride: self.arguments.first, remainingValues: Array(self.arguments.dropFirst())),
             environment: .inherit.updating([Environment.Key(stringLiteral: ProgramStart.variable): self.daemon]),
             platformOptions: options)
-        guard let permit = SpawnPermit.take() else { throw Errno.tooManyOpenFiles }
+        let first = self.firstPermit.withLock { $0.take() }
+        guard let permit = first ?? SpawnPermit.take() else { throw Errno.tooManyOpenFiles }
         _ = try await Subprocess.run(configuration, input: .inputWriter, output: .discarded, error: .discarded) {
             execution in
             permit.release()
