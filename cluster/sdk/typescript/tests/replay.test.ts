@@ -66,6 +66,7 @@ test("random concurrent programs replay exactly", async (context) => {
     for (const [name, executions] of traces) {
       const longest = executions.reduce((one, other) => (other.length > one.length ? other : one));
       for (const trace of executions) assert.deepEqual(trace, longest.slice(0, trace.length), `${name} has diverged`);
+      assert.ok(!longest.join().includes("handler_error"), `${name} has taken a loser for a forgotten await`);
     }
   }
 });

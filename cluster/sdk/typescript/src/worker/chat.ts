@@ -7,6 +7,7 @@ import type { Context } from "./context.ts";
 import type { RunFile } from "./context-types.ts";
 import { clipped, digest, escaped, type Fields } from "./frames.ts";
 import { checkOptions, count, text } from "./options.ts";
+import { all } from "./pending.ts";
 import { describeError } from "./records.ts";
 import { type JsonSchema, jsonSchemaOf, type Parsed, parse, type Schema } from "./schema.ts";
 import type { Scope } from "./scope.ts";
@@ -174,7 +175,7 @@ export class Chat {
           throw new MeshError("max_iterations", `the model still called tools after ${turns} turns`, { hint });
         }
         const results = asked.map((call) => this.#resultOf(call, `${key}.tool.${escaped(call.name)}#${calls++}`));
-        this.#messages.push(...(await Promise.all(results)));
+        this.#messages.push(...(await all(results)));
         continue;
       }
       if (!output) return reply.text;

@@ -4,6 +4,7 @@ import { MeshError } from "../errors.ts";
 import { encode, exact } from "../values.ts";
 import type { Agent } from "./agent.ts";
 import { checkOptions, count, duration, text } from "./options.ts";
+import { all } from "./pending.ts";
 import type { Scope } from "./scope.ts";
 import { pausesOf, type Retry } from "./steps.ts";
 
@@ -90,7 +91,7 @@ export function traverse(inputs: Iterable<unknown>, agent: Agent | string, optio
         }
       }
     };
-    await Promise.all(Array.from({ length: Math.min(concurrency, children.length) }, work));
+    await all(Array.from({ length: Math.min(concurrency, children.length) }, work));
     return results;
   };
 }

@@ -17,7 +17,7 @@ import { planOf, type Step, type StepOptions, takeStep } from "./steps.ts";
 /**
  * The second argument of an agent's `run`. Its promises may be combined in any way, with `Promise.all`, `race`, `any`
  * or a pool, and a replay sees them settle in the same order. A promise that loses a race goes on until the function
- * returns, unless its `signal` aborts.
+ * returns, unless its `signal` aborts. Any other async function or `then` that is unfinished by then fails the run.
  */
 export class Context {
   readonly agent: string;
@@ -174,6 +174,7 @@ export class Context {
     const abort = (reason: unknown) => controller.abort(reason);
     const expiry = this.sleep(ms);
     this.#scope().limit(expiry);
+    this.#scope().unawaited.excuse(expiry);
     expiry.then(() => abort(new DOMException(`${ms} ms have passed`, "TimeoutError")), abort);
     return controller.signal;
   }
@@ -279,6 +280,7 @@ export class Context {
     const copy = JSON.parse(encode(input, what));
     return this.#take("ctx.continueAsNew", undefined, async () => {
       await execution.unawaited.settle();
+      await execution.unawaited.checkChains(1);
       await parse(execution.definition.input, copy, what, "invalid_input");
       if (execution.undo) execution.undo.checkReached();
       else execution.finish({ continue: { input: copy } });
@@ -329,7 +331,7 @@ export class Context {
     if (signal !== undefined && !(signal instanceof AbortSignal)) throw new TypeError(`${what} takes an AbortSignal`);
     const scope = this.#scope();
     scope.admit(what);
-    return (scope.step ?? this.#execution).unawaited.track(work(scope), isWait ? what : undefined, signal);
+    return scope.unawaited.track(work(scope), what, isWait, signal);
   }
 
   #recorded<T>(kind: string, body: () => T): Promise<T> {

@@ -100,6 +100,7 @@ export class Execution {
     }
     if (this.unawaited.size > 0) await this.unawaited.settle();
     root.checkEnd();
+    await this.unawaited.checkChains();
     if (definition.contract.streaming) return;
     if ((result as AsyncIterable<unknown> | undefined)?.[Symbol.asyncIterator]) {
       throw new MeshError("invalid_output", `${what("the output")} is a stream; write the agent as \`async *run\``);

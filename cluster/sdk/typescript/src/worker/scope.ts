@@ -11,6 +11,7 @@ import { MeshError } from "../errors.ts";
 import type { Execution } from "./execution.ts";
 import { escaped, type Fields, type Frame } from "./frames.ts";
 import type { Lane } from "./journal.ts";
+import type { Unawaited } from "./pending.ts";
 import type { ActiveStep } from "./steps.ts";
 
 const isTimer = (signal: AbortSignal) =>
@@ -25,6 +26,9 @@ if (!isTimer(AbortSignal.any([AbortSignal.timeout(0)]))) {
 
 /** The node parks a run after 2 s. */
 const BUSY_MS = 500;
+
+export const AWAIT_HINT =
+  "await each async function and `then` that uses ctx; `forEach` does not, so use `for` or Promise.all(items.map(...))";
 
 /** The scope of the running code, and the number of the last call that this chain of awaits has made in it. */
 export const place = new AsyncLocalStorage<{ scope: Scope; call: number }>();
@@ -78,10 +82,15 @@ export class Scope {
   #busy: ReturnType<typeof setInterval> | undefined;
   #chunks = 0;
   #isScheduled = false;
+  #hasReturned = false;
 
   constructor(execution: Execution, prefix: string, step?: ActiveStep) {
     [this.execution, this.step, this.#prefix] = [execution, step, prefix];
     this.#lane = execution.journal.lane(prefix);
+  }
+
+  get unawaited(): Unawaited {
+    return (this.step ?? this.execution).unawaited;
   }
 
   /** Everything recorded was handed out. */
@@ -104,7 +113,11 @@ export class Scope {
    * chain of awaits has made the same call since this chain's last. Otherwise timing would decide which gets which key.
    */
   admit(what: string): void {
-    if (this.isClosed) return;
+    if (this.isClosed) {
+      const { link, frame } = this.execution;
+      if (this.#hasReturned) link.log(`run ${frame.run}: ${what} comes after the function has returned; ${AWAIT_HINT}`);
+      return;
+    }
     if (!this.isInTurn) {
       const from = place.getStore();
       if (this.isWaiting || from?.scope !== this || from.call < (this.#lastCalls.get(what) ?? 0)) {
@@ -133,10 +146,11 @@ export class Scope {
 
   /** The function returns, so a step that it has asked for in this turn would never execute. */
   checkEnd(): void {
+    this.#hasReturned = !this.isClosed;
     const key = this.isInTurn && this.#fresh.find((each) => this.#awaited.has(each));
     if (!key) return;
     throw new MeshError("handler_error", `the function has returned without waiting for ${key}`, {
-      hint: "await the async function that takes it; `forEach` does not, so use `for` or Promise.all(items.map(...))",
+      hint: AWAIT_HINT,
     });
   }
 

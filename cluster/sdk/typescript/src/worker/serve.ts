@@ -4,6 +4,7 @@ import { MeshError } from "../errors.ts";
 import { NO_NODE_HINT } from "../nodes.ts";
 import type { Agent } from "./agent.ts";
 import { Connection } from "./connection.ts";
+import { handledLate } from "./pending.ts";
 import { place } from "./scope.ts";
 import { Socket } from "./socket.ts";
 import { addressesOf, serviceOf, Worker, type WorkerOptions } from "./worker.ts";
@@ -58,13 +59,17 @@ export async function serve(agents: Iterable<Agent>, options: WorkerOptions = {}
     void worker.close();
   };
   // Node would end the process, and so interrupt every other run, for a promise that one run awaits too late.
-  const tolerate = (error: unknown) => {
-    const run = place.getStore()?.scope.execution.frame.run;
+  const tolerate = (error: unknown, promise: Promise<unknown>) => {
+    const from = place.getStore();
+    const run = from?.scope.execution.frame.run;
+    // In a step that takes no steps, it is a matter of the step's own I/O.
+    if (from && (from.call > 0 || !from.scope.step)) from.scope.unawaited.noteRejection(promise, error);
     log(
       `${run ? `run ${run}` : "the process"} has a rejected promise that nothing awaits: ${(error as Error)?.stack ?? error}`,
     );
   };
-  const listeners = Object.entries({ SIGTERM: drain, SIGINT: drain, unhandledRejection: tolerate });
+  const rejectionHandled = (promise: Promise<unknown>) => handledLate.add(promise);
+  const listeners = Object.entries({ SIGTERM: drain, SIGINT: drain, unhandledRejection: tolerate, rejectionHandled });
   for (const [event, listener] of listeners) process.on(event, listener);
   try {
     await worker.closed;

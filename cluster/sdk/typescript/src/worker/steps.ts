@@ -193,6 +193,7 @@ export class ActiveStep {
       const result = await scope.enter(() => this.plan.body(step));
       if (this.unawaited.size > 0) await this.unawaited.settle();
       scope.checkEnd();
+      await this.unawaited.checkChains();
       this.#end({ value: pack(result, `the result of the step '${this.key}'`) }, permit);
     } catch (error) {
       this.#end({ error: recordError(error) }, permit);
