@@ -41,7 +41,7 @@ extension ProgramRun {
                 for line in lines.add(buffer.bytes) { receive(line) }
             }
             input.finish()
-            _ = await ExitStatus.awaited(of: group)
+            _ = await ExitStatus.awaited(of: execution.processIdentifier.value)
             kill()
             await written
             return await errors

@@ -66,7 +66,7 @@ public enum ProgramRun {
             async let errors = self.read(execution.standardError) { $0 = $0.suffix(self.errorBytesMax) }
             let (_, result) = await (written, (output, errors))
             // A program may close its output before it has finished.
-            while await ExitStatus.awaited(of: group) == nil, !Task.isCancelled {}
+            while await ExitStatus.awaited(of: execution.processIdentifier.value) == nil, !Task.isCancelled {}
             return result
         } onCancel: {
             kill()
