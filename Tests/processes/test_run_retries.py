@@ -49,6 +49,11 @@ async def failing(text: str, ctx: Context) -> None:
     await ctx.step("call", need, "never")
 
 @mesh.agent
+async def scoring(model: str, ctx: Context) -> int:
+    await ctx.step("before", note, "scoring.before")
+    return await ctx.chat(model, "How many?", returns=int)
+
+@mesh.agent
 async def forgiving(text: str, ctx: Context) -> str:
     try:
         await ctx.call("failing", text)
@@ -104,6 +109,26 @@ class Retries(EngineCase):
         self.wait_run(self.retry(run))
         self.assertEqual([len(self.notes(name)) for name in ("reserve", "pay")], [2, 2])
         self.assertEqual([len(set(self.notes(name))) for name in ("reserve", "pay")], [2, 1])
+
+    def test_a_model_whose_answer_has_failed_the_run_is_asked_again(self):
+        plan = {"pattern": "plan_and_execute", "max_repairs": 1}
+        for name, spec, wrong, right, code in [
+            ("schema", {"output_schema": {"type": "integer"}}, "many", "7", "invalid_output"),
+            ("plan", {"orchestration": plan}, "{", "7", "invalid_plan"),
+            ("python", {}, "many", "7", "invalid_output"),
+        ]:
+            with self.subTest(name):
+                answer = [wrong]
+                model = self.model(lambda _, answer=answer: list(answer))
+                agent = self.agent(model, **spec)
+                run = self.ask("scoring", agent, "failed") if name == "python" else self.ask(agent, status="failed")
+                self.assertEqual(run["error"]["code"], code)
+                calls = len(model.requests)
+                failed = self.wait_run(self.retry(run["id"]), "failed")
+                self.assertEqual(len(model.requests), calls + 1)
+                answer[0] = right
+                self.assertEqual(str(self.wait_run(self.retry(failed["id"]))["output"]), right)
+        self.assertEqual(self.notes("scoring"), ["scoring.before"])
 
     def test_a_race_that_was_decided_is_not_run_again(self):
         run = self.start("racing")

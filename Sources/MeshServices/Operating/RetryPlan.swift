@@ -206,6 +206,11 @@ struct RetryPlan {
         let cause =
             steps.lastIndex { $0.start.key == end?.failedStep && !$0.hasSucceeded }
             ?? end?.guessFailedStep(among: steps)
+        if cause == nil, end?.error?.refusesModelAnswer == true,
+            let answer = steps.lastIndex(where: { $0.start.kind == .model && $0.hasSucceeded })
+        {
+            return answer..<answer + 1
+        }
         guard let last = cause ?? steps.lastIndex(where: { !$0.hasSucceeded }) else { return nil }
         func isSettled(_ step: RunHistory.Step) -> Bool {
             // Of steps that begin together, the one without `isBeside` may enter the journal last.
@@ -246,6 +251,14 @@ struct RetryPlan {
             named.isEmpty
                 ? "the run has no step '\(name.prefix(64))'" : "the run has several steps '\(name.prefix(64))'",
             hint: keys.isEmpty ? "it has no steps at all" : "name one of: \(StepKey.list(keys, atMost: 50))")
+    }
+}
+
+extension AgentError {
+    /// The model's step has succeeded, but a replay of its answer would fail again. Every SDK begins the message so.
+    fileprivate var refusesModelAnswer: Bool {
+        self.has(.invalidPlan)
+            || self.has(.invalidOutput) && ["the model's answer", "tool_choice"].contains(where: self.message.hasPrefix)
     }
 }
 
