@@ -125,6 +125,8 @@ class Batches(BatchCase):
             self.assertEqual(result.returncode, 2, result.stderr)
             self.assertIn(message, result.stderr)
         self.assertIn("twice", self.each("order", "a.csv", "order_id,price\na,1\n", "--output", "a.csv").stderr)
+        below_a_file = self.each("order", "a.csv", "order_id,price\na,1\n", "--output", "a.csv/b.csv")
+        self.refuse(below_a_file, 2, "cannot write a.csv/b.csv")
         body = '{}\n{"input": {"order_id": "a", "price": 1}}\n{"input": {}}'
         self.assertIn("index 1", self.node.request("POST", "/v1/agents/order/batch", body).json["error"]["message"])
         self.assertEqual(self.get("/v1/runs?agent=order"), before)
@@ -184,6 +186,7 @@ class Batches(BatchCase):
         self.assertIn(f"runs retry {unknown} --from row#0", errors[0]["hint"])
         self.refuse(self.node.command("runs", "retry", batch, "--from", "row#0"), 1, f"already retried as {unknown}")
 
+        self.refuse(self.node.command("runs", "retry", unknown, "--from", "row#0", "--from=row#2"), 2, "names one step")
         first = self.retry(unknown, "--from", "row#0")
         statuses = self.column(self.node.command("runs", "watch", batch), "status", 1)
         self.assertEqual(statuses, ["completed", "completed", "failed", "completed"])

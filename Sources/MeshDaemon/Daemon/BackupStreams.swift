@@ -92,7 +92,9 @@ package enum BackupOutput {
         }
         let temporary = path + ".partial"
         let descriptor = unsafe open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw fileFailure("write", temporary) }
+        guard descriptor >= 0 else {
+            throw fileFailure("write", temporary, fix: "name a file in a directory that exists and is writable")
+        }
         defer { close(descriptor) }
         do {
             try await produce { try FileIO.writeAll($0, to: descriptor, path: temporary) }

@@ -132,7 +132,7 @@ struct DocumentLoader {
         for source in target.duplicates { try await self.remove(source) }
         let outcome =
             if result.chunks == 0 { result.changed ? "empty; its passages were removed" : "empty" } else {
-                result.changed ? "\(result.chunks) chunks" : "unchanged"
+                result.changed ? counted(result.chunks, "chunk") : "unchanged"
             }
         return outcome + (target.note.map { "; " + $0 } ?? "")
             + (result.warnings ?? []).map { "; warning: " + $0 }.joined()

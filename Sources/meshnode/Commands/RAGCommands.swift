@@ -39,7 +39,7 @@ struct RAGIngestCommand: DataDirectoryCommand {
                 let (count, chunks) = (
                     loader.report.documents.count, loader.report.documents.reduce(0) { $0 + $1.chunks }
                 )
-                printLine("Ingested \(count) of \(files.count) files, with \(chunks) chunks.")
+                printLine("Ingested \(count) of \(files.count) files, with \(counted(chunks, "chunk")).")
             }
             try loader.checkFailures()
         }

@@ -20,13 +20,11 @@ struct RunsResumeCommand: DataDirectoryCommand {
     @Option(help: ArgumentHelp("Who answers. Default $USER.", valueName: "NAME")) var by: String?
     @Option(help: ArgumentHelp("Why.", valueName: "TEXT")) var comment: String?
 
-    func validate() throws {
-        guard [self.text != nil, self.input != nil, self.approve, self.reject].count(where: \.self) == 1 else {
-            throw ValidationError("give one answer: a text, --input, --approve or --reject")
-        }
-    }
-
     func run() async throws {
+        // Not in `validate`, whose error would hide that of a mistyped flag.
+        guard [self.text != nil, self.input != nil, self.approve, self.reject].count(where: \.self) == 1 else {
+            throw CommandFailure("give one answer: a text, --input, --approve or --reject", status: .usage)
+        }
         let runs = RunClient(addresses: try self.addresses())
         var input = JSONValue.bool(self.approve)
         let open = try await runs.current(self.id).questions.filter { $0.id == self.question ?? $0.id }

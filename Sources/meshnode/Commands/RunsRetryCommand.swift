@@ -25,6 +25,10 @@ struct RunsRetryCommand: DataDirectoryCommand {
     @Flag(help: "With --from, fork the latest run that continues this one.") var follow = false
 
     func validate() throws {
+        // The parser would keep the last one, and a run can be retried only once.
+        guard CommandLine.arguments.count(where: { $0 == "--from" || $0.hasPrefix("--from=") }) < 2 else {
+            throw ValidationError("--from names one step; for another one, retry the new run")
+        }
         if self.follow, self.from == nil { throw ValidationError("--follow needs --from; other retries always follow") }
         guard self.from == nil || self.selection.id != nil else {
             throw ValidationError("--from needs the id of a run")

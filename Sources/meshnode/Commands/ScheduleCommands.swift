@@ -9,7 +9,8 @@ struct ScheduleCommand: AsyncParsableCommand {
         commandName: "schedule", abstract: "Start a run or send a message once at a later time, or repeatedly.",
         discussion: """
             A schedule is an actor at /meshnode/schedule/NAME, so it survives the same node failures as a message. If \
-            due times were missed, one run or message stands for all of them, unless --catch-up is given.
+            due times before the last minute were missed, at most one run or message stands for all of them, unless \
+            --catch-up is given.
             """,
         subcommands: [
             ScheduleSetCommand.self, ScheduleListCommand.self, ScheduleShowCommand.self, ScheduleCancelCommand.self,

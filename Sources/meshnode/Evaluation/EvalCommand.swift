@@ -132,7 +132,7 @@ struct EvalCommand: DataDirectoryCommand {
             let directory = URL(fileURLWithPath: path).deletingLastPathComponent().path
             try? FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
             guard unsafe access(path + "/", F_OK) != 0,
-                unsafe access(access(path, F_OK) == 0 ? path : directory, W_OK) == 0
+                unsafe access(access(path, F_OK) == 0 ? path : directory + "/", W_OK) == 0
             else {
                 throw CommandFailure(
                     "cannot write \(path)", hint: "name a file in a writable directory", status: .usage)
@@ -142,7 +142,9 @@ struct EvalCommand: DataDirectoryCommand {
 
     static func write(_ text: String, to path: String) throws {
         do { try Data(text.utf8).write(to: URL(fileURLWithPath: path)) } catch {
-            throw CommandFailure("cannot write \(path): \(plainText(of: error))")
+            let code = ((error as? CocoaError)?.underlying as? POSIXError)?.code.rawValue
+            let reason = code.map { unsafe String(cString: strerror($0)) } ?? plainText(of: error)
+            throw CommandFailure("cannot write \(path): \(reason)")
         }
     }
 }
