@@ -32,6 +32,13 @@ class Guides(AgentCase):
         self.read(guide("memory.md"), model)
         self.assertIn("within 30 days", model.requests[0].contents("system")[0])
 
+    def test_batches(self):
+        folder = self.mesh.folder / self._testMethodName
+        folder.mkdir()
+        (folder / "tickets.csv").write_text("text\nI was charged twice.\nWhere is my invoice?\n")
+        self.read(guide("batches.md"), self.model(['{"label": "billing"}']))
+        self.assertEqual((folder / "labels.csv").read_text().count(",billing"), 2)
+
     def test_debugging(self):
         def reply(request):
             if not request.contents("tool"):
