@@ -1,5 +1,6 @@
 """Runs the files and commands of the guides on one node. Scripted servers stand in for Ollama."""
 
+import csv
 import re
 
 from agent_support import AgentCase
@@ -37,7 +38,8 @@ class Guides(AgentCase):
         folder.mkdir()
         (folder / "tickets.csv").write_text("text\nI was charged twice.\nWhere is my invoice?\n")
         self.read(guide("batches.md"), self.model(['{"label": "billing"}']))
-        self.assertEqual((folder / "labels.csv").read_text().count(",billing"), 2)
+        rows = csv.DictReader((folder / "labels.csv").read_text().splitlines())
+        self.assertEqual([row["output.label"] for row in rows], ["billing"] * 2)
 
     def test_debugging(self):
         def reply(request):
