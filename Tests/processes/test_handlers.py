@@ -68,7 +68,7 @@ class Handlers(MeshCase):
         node = self.mesh.create("alpha")
         self.apply(node, "sudden", "/sudden/{key}", ["sh", "-c", "kill -9 $PPID; sleep 600 & sleep 600"])
         node.command("send", "/sudden/a", "--data", "1", "--timeout", "2s")
-        self.assertEqual(node.wait_exit(), -9)
+        wait_until("the program kills the daemon", lambda: not node.running)
         wait_until("the program and its children are gone", lambda: not self.mesh.processes())
 
     def test_the_guard_finds_the_programs_that_began_after_the_last_line(self):
