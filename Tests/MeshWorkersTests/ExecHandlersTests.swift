@@ -3,8 +3,9 @@ import Glibc
 import Logging
 import MeshAPI
 import MeshCore
-import MeshWorkers
 import Testing
+
+@testable import MeshWorkers
 
 /// Real programs: what they may do wrong is their own affair, and the daemon lives on.
 @Suite("Programs as actors", .timeLimit(.minutes(10)))
