@@ -1,4 +1,4 @@
-{{- if .Values.backup.enabled }}
+{{- if (.Values.backup | default dict).enabled }}
 {{- $backup := .Values.backup }}
 {{- $name := include "meshnode.name" . }}
 {{- $tls := .Values.tls.secretName }}
