@@ -9,6 +9,7 @@ import openai
 
 import real_model
 from serving_support import ServingCase
+from support import Mesh
 
 SENTENCES = ["The cat sleeps on the sofa.", "A kitten is napping on the couch.", "Café prices rose 3.5% in 2024."]
 
@@ -54,14 +55,16 @@ class OllamaContext(ServingCase):
         self.wait_ready("plain")
         variables = Path(f"/proc/{self.programs()[0]}/environ").read_text().split("\0")
         (address,) = (each.partition("=")[2] for each in variables if each.startswith("OLLAMA_HOST="))
-        servers = {"mesh": {}, "openai_compat": {"endpoint": f"http://{address}/v1"}}
-        for provider, fields in servers.items():
+        # A mesh refuses URLs of its own engines.
+        outsider = self.enterContext(Mesh()).create("outsider")
+        servers = [(self.node, "mesh", {}), (outsider, "openai_compat", {"endpoint": f"http://{address}/v1"})]
+        for node, provider, fields in servers:
             primary = {"provider": provider, "model": "plain", "max_tokens": 4, **fields}
             agent = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": provider}}
             document = json.dumps({**agent, "spec": {"model": {"primary": primary}}})
-            self.succeed(self.node.command("apply", "-f", "-", input=document))
-            self.refuse(self.node.command("run", provider, "river stone " * 300), 1, "exceeds the model's context")
-            self.assertTrue(self.succeed(self.node.command("run", provider, "One, two,")).stdout.strip())
+            self.succeed(node.command("apply", "-f", "-", input=document))
+            self.refuse(node.command("run", provider, "river stone " * 300), 1, "exceeds the model's context")
+            self.assertTrue(self.succeed(node.command("run", provider, "One, two,")).stdout.strip())
 
 
 class Embeddings(ServingCase):

@@ -43,6 +43,10 @@ class ThreeNodes(ServingCase):
         gate.touch()
         self.assertNotEqual(json.loads(text_of(stream))["pid"], new)
         self.wait_ready("moving")
+        # A node takes replicas again a few seconds after the cancel, and the next test needs that.
+        self.succeed(self.node.command("drain", "gamma", "--cancel"))
+        self.deploy("back", gpu=GPU, requires='name == "gamma"')
+        self.wait_ready("back")
 
     def test_real_llama_cpp_answers_agents_and_survives_its_node(self):
         """It is the last by name, because it kills a node."""
