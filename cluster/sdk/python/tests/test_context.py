@@ -271,6 +271,9 @@ async def test_losers_and_siblings_of_a_failure_are_canceled(mesh: AgentMesh) ->
         assert trial.output == ["win", ["a", "b"], "ValueError: fail 1", "ValueError: fail 2", []], trial
     async with FakeNode(mesh):
         await mesh.call(parent)
+        # On a real node, a canceled child may end after its parent.
+        async for run in mesh.runs():
+            await mesh.get_run(run.id).wait(30)
         assert [run.input async for run in mesh.runs(status="canceled")] == ["wait", "wait"]
 
 
