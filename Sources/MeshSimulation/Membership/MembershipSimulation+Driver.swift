@@ -174,7 +174,10 @@ extension MembershipSimulation {
         for delay in [arrivals.first, arrivals.second] {
             guard let delay else { continue }
             let buffer = self.pool.store(bytes)
-            self.queue.schedule(.datagram(from: host, to: target, buffer), at: self.now + delay)
+            // Lateness is a fault, so it ends with the others. Old news needs time to be corrected.
+            let (time, healAt) = (self.now + delay, self.scenario.healAt)
+            let isLate = delay >= SimulatedNetwork.lateBy.lowerBound && self.now < healAt
+            self.queue.schedule(.datagram(from: host, to: target, buffer), at: isLate ? min(time, healAt) : time)
         }
     }
 

@@ -64,6 +64,12 @@ struct MembershipSimulationTests {
         #expect(self.run(seed) { $0.faults = .swarm }.violation == nil)
     }
 
+    @Test("agrees although a late datagram tells a wiped node of a member that has died")
+    func lateNews() {
+        let report = self.run(1_798_575_614_048) { ($0.faults, $0.duration) = (.swarm, .seconds(300)) }
+        #expect(report.violation == nil)
+    }
+
     @Test("is one mesh again after a partition of half a minute", arguments: Scenario.Profile.allCases)
     func partition(profile: Scenario.Profile) {
         let report = self.run(3) {
