@@ -206,7 +206,7 @@ struct RetryPlan {
         let cause =
             steps.lastIndex { $0.start.key == end?.failedStep && !$0.hasSucceeded }
             ?? end?.guessFailedStep(among: steps)
-        if cause == nil, end?.error?.refusesModelAnswer == true,
+        if cause == nil, end?.error.map(Self.refusesModelAnswer) == true,
             let answer = steps.lastIndex(where: { $0.start.kind == .model && $0.hasSucceeded })
         {
             return answer..<answer + 1
@@ -241,6 +241,12 @@ struct RetryPlan {
         return first..<last + 1
     }
 
+    /// The model's step has succeeded, but a replay of its answer would fail again. Every SDK begins the message so.
+    private static func refusesModelAnswer(_ error: AgentError) -> Bool {
+        let isOfModel = ["the model's answer", "tool_choice"].contains(where: error.message.hasPrefix)
+        return error.has(.invalidPlan) || error.has(.invalidOutput) && isOfModel
+    }
+
     private static func position(of name: String, in steps: [RunHistory.Step]) throws(MeshError) -> Int {
         if let index = steps.firstIndex(where: { $0.start.key == name }) { return index }
         let named = steps.indices.filter { steps[$0].start.name == name && steps[$0].start.of == nil }
@@ -251,14 +257,6 @@ struct RetryPlan {
             named.isEmpty
                 ? "the run has no step '\(name.prefix(64))'" : "the run has several steps '\(name.prefix(64))'",
             hint: keys.isEmpty ? "it has no steps at all" : "name one of: \(StepKey.list(keys, atMost: 50))")
-    }
-}
-
-extension AgentError {
-    /// The model's step has succeeded, but a replay of its answer would fail again. Every SDK begins the message so.
-    fileprivate var refusesModelAnswer: Bool {
-        self.has(.invalidPlan)
-            || self.has(.invalidOutput) && ["the model's answer", "tool_choice"].contains(where: self.message.hasPrefix)
     }
 }
 

@@ -74,7 +74,9 @@ public final class OrphanGuard: Sendable {
     }
 
     /// Kills the process that holds the most memory among the programs and their children, and returns its id.
-    public func killLargest() -> Int32? { ProcessSession.killLargest(of: self.state.withLock { Set($0.groups.values) }) }
+    public func killLargest() -> Int32? {
+        ProcessSession.killLargest(of: self.state.withLock { Set($0.groups.values) })
+    }
 
     /// The process is started with the first program, and again if it ends, until the task is cancelled.
     public func run() async {
