@@ -1,6 +1,7 @@
 """Checks that no type above the mesh spans more than ten files, and that the engine names no framework or provider.
 
-It also checks that the TypeScript client imports nothing that a browser lacks.
+It also checks that the TypeScript client imports nothing that a browser lacks, and that no Swift code has a form
+that the optimizer gets wrong.
 """
 
 import re
@@ -16,6 +17,7 @@ DECLARATION = re.compile(
     r"^(?:(?:public|package|final|indirect) )*(struct|class|enum|actor|protocol|extension) ([\w.]+)", re.M
 )
 FOREIGN = re.compile("openai|anthropic|ollama|pydantic|langgraph|langchain|asya|astromesh|a2a", re.I)
+TUPLE_TOKEN = re.compile(r"[][(){},]|\bawait\b")
 
 
 def problems() -> Iterator[str]:
@@ -46,5 +48,20 @@ def not_for_browsers() -> Iterator[str]:
                 reached.append(found)
 
 
+def tuples_that_await() -> Iterator[str]:
+    for path in sorted(SOURCES.rglob("*.swift")):
+        text = path.read_text()
+        for start in re.finditer(r"(?:\breturn|\bin|[{:])\s+\(", text):
+            depth, has_comma = 1, False
+            for token in TUPLE_TOKEN.finditer(text, start.end()):
+                depth += (token[0] in "([{") - (token[0] in ")]}")
+                has_comma |= token[0] == "," and depth == 1
+                if token[0] == "await" and has_comma:
+                    line = text.count("\n", 0, token.start()) + 1
+                    yield f"{path.relative_to(SOURCES)}:{line} awaits inside a tuple; bind the value with `let` first"
+                if depth == 0:
+                    break
+
+
 if __name__ == "__main__":
-    sys.exit("\n".join([*problems(), *not_for_browsers()]) or None)
+    sys.exit("\n".join([*problems(), *not_for_browsers(), *tuples_that_await()]) or None)

@@ -65,7 +65,10 @@ extension ModelClient {
         }
         return await withTaskGroup(of: (Int, ModelCheck).self) { group in
             for (index, call) in calls.enumerated() {
-                group.addTask { (index, await self.check(call.0, needsTools: call.1)) }
+                group.addTask {
+                    let outcome = await self.check(call.0, needsTools: call.1)
+                    return (index, outcome)
+                }
             }
             var checks: [(Int, ModelCheck)] = []
             for await check in group { checks.append(check) }

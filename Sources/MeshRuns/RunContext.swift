@@ -259,7 +259,10 @@ public final class RunContext: Sendable {
             defer { self.host.addBranches(-added) }
             for (index, (element, context)) in zip(elements, contexts).enumerated() {
                 group.addTask {
-                    do { return (index, .success(try await body(element, context))) } catch {
+                    do {
+                        let value = try await body(element, context)
+                        return (index, .success(value))
+                    } catch {
                         return (index, .failure(error))
                     }
                 }

@@ -34,7 +34,10 @@ extension Runtime {
         let local = self.directory.localID
         let deadline = MonotonicClock.now + self.configuration.listingTimeout
         return await withTaskGroup(of: (NodeID, [ActorView]?).self) { group in
-            group.addTask { (local, await self.localActors(prefix: prefix)) }
+            group.addTask {
+                let actors = await self.localActors(prefix: prefix)
+                return (local, actors)
+            }
             for peer in members where peer != local {
                 group.addTask {
                     let body = await self.ask(peer, .actors(prefix: prefix), deadline: deadline)

@@ -49,7 +49,10 @@ extension Runtime {
         let partitions = self.partitions
         let deadline = MonotonicClock.now + Self.verificationTimeout
         return await withTaskGroup(of: (NodeID, [StateDigest]?).self) { group in
-            group.addTask { (local, await partitions.digests()) }
+            group.addTask {
+                let digests = await partitions.digests()
+                return (local, digests)
+            }
             for peer in self.directory.placeable where peer != local {
                 group.addTask {
                     let body = await self.ask(peer, .digests, deadline: deadline)

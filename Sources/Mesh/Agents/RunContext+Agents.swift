@@ -82,7 +82,8 @@ extension RunContext {
         let halves: [(First?, Second?)] = try await self.all([true, false]) {
             (isFirst: Bool, branch: RunContext) -> (First?, Second?) in
             if isFirst { return (try await first.run(branch), nil) }
-            return (nil, try await second.run(branch))
+            let output = try await second.run(branch)
+            return (nil, output)
         }
         guard let left = halves[0].0, let right = halves[1].1 else { preconditionFailure("a branch has no output") }
         return (left, right)

@@ -51,7 +51,8 @@ extension Channel {
             do {
                 let (status, answer) = try await withTimeout(.seconds(15)) { [request] in
                     let response = try await http.execute(request, deadline: .distantFuture)
-                    return (response.status.code, try await response.body.first(bytes: 4_096))
+                    let bytes = try await response.body.first(bytes: 4_096)
+                    return (response.status.code, bytes)
                 }
                 if (200..<300).contains(status) { return status }
                 cause = "HTTP \(status): \(excerpt(of: answer, hiding: token))"

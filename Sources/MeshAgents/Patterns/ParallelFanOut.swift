@@ -20,7 +20,8 @@ extension Pattern {
         }
         let results: [(task: String, result: String)] = try await run.all(planned ?? [task]) { subtask, branch in
             let dialog = prompt.adding("The request: \(task)\n\nDo only this part: \(subtask)")
-            return (subtask, try await self.react("worker", dialog, in: branch).text)
+            let draft = try await self.react("worker", dialog, in: branch)
+            return (subtask, draft.text)
         }
         return try await self.synthesize(task, from: results, prompt, in: run)
     }

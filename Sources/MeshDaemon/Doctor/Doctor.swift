@@ -71,7 +71,10 @@ package enum Doctor {
             var reports: [Int: PathReport] = [:]
             for (index, member) in chosen.enumerated() {
                 if index >= self.atOnce, let (done, report) = await group.next() { reports[done] = report }
-                group.addTask { (index, await node.network.examine(member.description.id)) }
+                group.addTask {
+                    let report = await node.network.examine(member.description.id)
+                    return (index, report)
+                }
             }
             for await (index, report) in group { reports[index] = report }
             return reports

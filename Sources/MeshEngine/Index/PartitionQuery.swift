@@ -36,7 +36,10 @@ struct QueryService<Query: PartitionQuery>: MeshService {
         let query = request.query
         let results = await withTaskGroup(of: (UInt16, Query.Result?).self) { group in
             for partition in self.mesh.leaderships.keys where request.partitions.contains(partition.index) {
-                group.addTask { (partition.index, try? await query.read(partition, of: self.mesh)) }
+                group.addTask {
+                    let result = try? await query.read(partition, of: self.mesh)
+                    return (partition.index, result)
+                }
             }
             return await group.reduce(into: [UInt16: Query.Result]()) { $0[$1.0] = $1.1 }
         }

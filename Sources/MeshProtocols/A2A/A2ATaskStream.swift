@@ -75,7 +75,8 @@ struct A2ATaskStream: Sendable {
     private func directReply() async throws -> (A2ATask, reply: JSONValue?) {
         let task = try await self.agent.settled(self.snapshot)
         guard task.run.status == .completed else { return (task, nil) }
-        return (task, try await self.version.event(replyOf: task.withFiles(from: self.agent.service)))
+        let event = try await self.version.event(replyOf: task.withFiles(from: self.agent.service))
+        return (task, event)
     }
 
     @inline(never)

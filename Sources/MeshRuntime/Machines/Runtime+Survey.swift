@@ -79,7 +79,12 @@ extension Runtime {
     @discardableResult
     func ask(all nodes: [NodeID], _ request: ReplicaRequest) async throws -> [NodeID: [UInt8]] {
         try await withThrowingTaskGroup(of: (NodeID, [UInt8]).self) { group in
-            for node in nodes { group.addTask { (node, try await self.ask(node, request)) } }
+            for node in nodes {
+                group.addTask {
+                    let answer = try await self.ask(node, request)
+                    return (node, answer)
+                }
+            }
             var answers: [NodeID: [UInt8]] = [:]
             for try await (node, answer) in group { answers[node] = answer }
             return answers

@@ -162,7 +162,8 @@ package struct BulkCommands: CallerService {
         let ids = try await self.service.search.ids(matching: filter)
         var runs: [(id: String, round: Int, created: UInt64, isOrdered: Bool)] = []
         try await forEach(ids, atOnce: 64) {
-            ($0, try await self.service.record(of: $0))
+            let record = try await self.service.record(of: $0)
+            return ($0, record)
         } then: { id, record in
             // A parent may have handled the failure of its child.
             guard let record, record.lineage?.next == nil, record.open != nil || record.parent == nil else { return }

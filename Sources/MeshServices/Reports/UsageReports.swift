@@ -90,7 +90,8 @@ package struct UsageReports: CallerService {
                     from: hours.lowerBound - 24 * day, to: hours.upperBound - 24 * day,
                     split: interval.map { UsageActor.Split(interval: $0, day: day) })
                 group.addTask {
-                    (day, try await self.actors.call(SystemPath.usage(page), read, as: UsageActor.Page.self).answer)
+                    let reply = try await self.actors.call(SystemPath.usage(page), read, as: UsageActor.Page.self)
+                    return (day, reply.answer)
                 }
             }
             var found: [(Int, UsageActor.Page)] = []

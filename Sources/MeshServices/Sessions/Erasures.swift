@@ -125,7 +125,8 @@ package struct Erasures: CallerService {
             try await forEach(
                 filters, atOnce: 4, { try await self.service.search.ids(matching: $0) }, then: { ids.formUnion($0) })
             try await forEach(Array(ids), atOnce: 64) {
-                ($0, try await self.service.record(of: $0))
+                let record = try await self.service.record(of: $0)
+                return ($0, record)
             } then: { id, record in
                 guard let record, record.tags?.user ?? user.name == user.name else { return }
                 if record.owner == self.caller.id {

@@ -25,10 +25,9 @@ final class ModelFiles: Sendable {
     /// Paths for the engine's command. A whole repository is passed by its name, and the engine downloads it.
     func fetch(_ options: ModelOptions, for replica: LocalReplica) async throws -> (source: String, tokenizer: String) {
         try Self.makeParent(of: self.directory + "/")
-        return (
-            try await self.fetch(options.source, sha256: options.sha256, for: replica),
-            try await self.fetch(options.tokenizer, sha256: nil, for: replica)
-        )
+        let source = try await self.fetch(options.source, sha256: options.sha256, for: replica)
+        let tokenizer = try await self.fetch(options.tokenizer, sha256: nil, for: replica)
+        return (source, tokenizer)
     }
 
     /// Checks a cached file against the checksum that it had when it was downloaded.

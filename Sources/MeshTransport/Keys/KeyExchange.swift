@@ -136,7 +136,12 @@ actor KeyExchange {
         self.rounds.insert(round)
         defer { self.rounds.remove(round) }
         return await withTaskGroup(of: (NodeID, KeySummary?)?.self) { group in
-            for node in nodes { group.addTask { (node, await self.ask(node, round)) } }
+            for node in nodes {
+                group.addTask {
+                    let answer = await self.ask(node, round)
+                    return (node, answer)
+                }
+            }
             group.addTask {
                 try? await Task.sleep(for: limit)
                 await self.giveUp(round)

@@ -144,7 +144,10 @@ private struct LogReader {
             for member in members {
                 let path = self.path(of: member)
                 group.addTask { [node] in
-                    do { return (member, .success(try await node.decoded(Answer.self, path).value)) } catch {
+                    do {
+                        let answer = try await node.decoded(Answer.self, path).value
+                        return (member, .success(answer))
+                    } catch {
                         return (member, .failure(error))
                     }
                 }

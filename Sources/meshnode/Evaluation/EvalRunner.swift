@@ -79,7 +79,8 @@ struct EvalRunner: Sendable {
                 while open < parallel, !isInterrupted.load(ordering: .relaxed), let (row, column) = waiting.popFirst() {
                     open += 1
                     group.addTask {
-                        (row, column, await self.outcome(of: self.cases[row], with: self.subjects[column]))
+                        let outcome = await self.outcome(of: self.cases[row], with: self.subjects[column])
+                        return (row, column, outcome)
                     }
                 }
                 ProgressBar.show(progress.text)

@@ -108,7 +108,8 @@ struct VectorServer: Sendable {
         do {
             (status, bytes) = try await withTimeout(Self.timeout) { [request] in
                 let response = try await http.execute(request, deadline: .distantFuture)
-                return (response.status.code, try await response.body.first(bytes: 16 << 20))
+                let bytes = try await response.body.first(bytes: 16 << 20)
+                return (response.status.code, bytes)
             }
         } catch is TimedOut {
             throw AgentError(.storeFailed, "\(subject) did not answer within \(Self.timeout)")
