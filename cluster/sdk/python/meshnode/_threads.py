@@ -18,6 +18,7 @@ from typing import Any, Protocol, TypeVar
 T = TypeVar("T")
 
 _END: Any = object()
+_CLOSED_CHECK_SECONDS = 1
 
 
 class Observer(Protocol):
@@ -158,6 +159,9 @@ def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) ->
 
     future = asyncio.run_coroutine_threadsafe(run(), loop)
     try:
+        while not _is_over(future, loop):
+            with contextlib.suppress(concurrent.futures.TimeoutError):
+                future.exception(_CLOSED_CHECK_SECONDS)
         return future.result()
     except concurrent.futures.CancelledError:
         # That class is an Exception, and `except Exception` must not see a run being parked.
@@ -168,6 +172,13 @@ def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) ->
             observer.enter()
 
 
+def _is_over(future: concurrent.futures.Future[Any], loop: asyncio.AbstractEventLoop) -> bool:
+    """A loop that closes drops its tasks. A thread that waited on for one of them would keep the process alive."""
+    if loop.is_closed() and not future.done():
+        future.set_exception(RuntimeError("the client or its event loop was closed during this call"))
+    return future.done()
+
+
 def serves_thread(task: asyncio.Task[Any]) -> bool:
     """Whether `block` has started the task."""
     return getattr(task.get_coro(), "__qualname__", "").startswith(f"{block.__name__}.<locals>.")
@@ -175,13 +186,19 @@ def serves_thread(task: asyncio.Task[Any]) -> bool:
 
 async def on_loop(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) -> T:
     """Calls `start` on that loop, which need not be this one, and waits for its result."""
-    if asyncio.get_running_loop() is loop:
+    if (here := asyncio.get_running_loop()) is loop:
         return await start()
 
     async def run() -> T:
         return await start()
 
-    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(run(), loop))
+    def check() -> None:
+        if not _is_over(future, loop):
+            here.call_later(_CLOSED_CHECK_SECONDS, check)
+
+    future = asyncio.run_coroutine_threadsafe(run(), loop)
+    contextvars.Context().run(check)  # A run must not take the timer for one of its own.
+    return await asyncio.wrap_future(future)
 
 
 def outside_run(function: Callable[[], T]) -> T:
