@@ -10,6 +10,7 @@ failures again.
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -20,6 +21,7 @@ IS_INTEGRATION = sys.argv[1:2] == ["--integration"]
 FOLDER = pathlib.Path(__file__).resolve().parents[1] / ("integration" if IS_INTEGRATION else "processes")
 LANES = 2 if IS_INTEGRATION else 3
 REPORT_END = 1500
+FILE_SECONDS = 3600 if IS_INTEGRATION else 600
 # These keep a mesh of debug builds busy. With less than two cores its leaders miss heartbeats, and so do those of a
 # mesh beside it, so they run when all other files have ended.
 ALONE = {"test_agents_mesh", "test_run_costs", "test_run_faults", "test_status", "test_tutorial"}
@@ -40,6 +42,23 @@ def environment_of(file):
     return {"MESHLOCAL_PARTITIONS": "256" if has_all else "32", **os.environ}
 
 
+def run_file(file):
+    """Its exit status and output. After its deadline, it is ended and prints where its threads wait."""
+    # With a pipe, a process that the tests leave behind would keep us waiting.
+    with tempfile.TemporaryFile("w+", errors="replace") as output:
+        process = subprocess.Popen(
+            [sys.executable, "-X", "faulthandler", "-m", "unittest", "--verbose", file.stem], cwd=FOLDER,
+            stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, env=environment_of(file))
+        try:
+            process.wait(FILE_SECONDS)
+        except subprocess.TimeoutExpired:
+            print(f"\n{'=' * 70}\n{file.name} has not ended within {FILE_SECONDS} s", file=output, flush=True)
+            process.send_signal(signal.SIGABRT)
+        status = process.wait()
+        output.seek(0)
+        return status, output.read()
+
+
 class Lanes:
     def __init__(self, files):
         # Long files have long tests; the longest begin first, so that all lanes end at about the same time.
@@ -55,16 +74,14 @@ class Lanes:
                     return
                 file = self.waiting.pop()
             began = time.monotonic()
-            result = subprocess.run(
-                [sys.executable, "-m", "unittest", "--verbose", file.stem], cwd=FOLDER, stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environment_of(file))
+            status, output = run_file(file)
             with self.lock:
-                print(f"-- {file.name}\n{result.stdout}", flush=True)
+                print(f"-- {file.name}\n{output}", flush=True)
                 self.took.append((time.monotonic() - began, file.name))
-                ran = re.search(r"^Ran (\d+) tests?", result.stdout, re.MULTILINE)
+                ran = re.search(r"^Ran (\d+) tests?", output, re.MULTILINE)
                 self.count += int(ran.group(1)) if ran else 0
-                if result.returncode != 0 or not ran:
-                    self.failed[file.name] = result.stdout[max(result.stdout.find("=" * 70), 0):]
+                if status != 0 or not ran:
+                    self.failed[file.name] = output[max(output.find("=" * 70), 0):]
 
 
 def main():
