@@ -1,4 +1,4 @@
-"""A call that waits for another thread's event loop ends when that loop closes. Otherwise its process could not exit."""
+"""A call that waits for another thread's event loop ends when that loop closes, so that its process can exit."""
 
 import asyncio
 import subprocess
