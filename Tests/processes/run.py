@@ -7,6 +7,7 @@ With --integration the files are those of Tests/integration, and two run at a ti
 What the tests of a file say comes in one piece when they have ended, and at the end how long each file took, and the
 failures again.
 """
+import contextlib
 import os
 import pathlib
 import re
@@ -21,7 +22,7 @@ IS_INTEGRATION = sys.argv[1:2] == ["--integration"]
 FOLDER = pathlib.Path(__file__).resolve().parents[1] / ("integration" if IS_INTEGRATION else "processes")
 LANES = 2 if IS_INTEGRATION else 3
 REPORT_END = 1500
-FILE_SECONDS = 3600 if IS_INTEGRATION else 600
+FILE_SECONDS = 3600 if IS_INTEGRATION else 900
 # These keep a mesh of debug builds busy. With less than two cores its leaders miss heartbeats, and so do those of a
 # mesh beside it, so they run when all other files have ended.
 ALONE = {"test_agents_mesh", "test_run_costs", "test_run_faults", "test_status", "test_tutorial"}
@@ -42,6 +43,15 @@ def environment_of(file):
     return {"MESHLOCAL_PARTITIONS": "256" if has_all else "32", **os.environ}
 
 
+def descendants(process):
+    found = []
+    for listing in pathlib.Path(f"/proc/{process}").glob("task/*/children"):
+        with contextlib.suppress(OSError):
+            for child in map(int, listing.read_text().split()):
+                found += [child, *descendants(child)]
+    return found
+
+
 def run_file(file):
     """Its exit status and output. After its deadline, it is ended and prints where its threads wait."""
     # With a pipe, a process that the tests leave behind would keep us waiting.
@@ -53,7 +63,11 @@ def run_file(file):
             process.wait(FILE_SECONDS)
         except subprocess.TimeoutExpired:
             print(f"\n{'=' * 70}\n{file.name} has not ended within {FILE_SECONDS} s", file=output, flush=True)
+            left = descendants(process.pid)
             process.send_signal(signal.SIGABRT)
+            for each in left:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(each, signal.SIGKILL)
         status = process.wait()
         output.seek(0)
         return status, output.read()

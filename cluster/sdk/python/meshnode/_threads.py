@@ -29,6 +29,10 @@ class Observer(Protocol):
 
     @property
     def is_watching(self) -> bool: ...
+    @property
+    def is_stopped(self) -> bool:
+        """Whether the execution of the run has ended."""
+
     def enter(self) -> None: ...
     def leave(self) -> bool: ...
     def job(self) -> contextlib.AbstractContextManager[None]:
@@ -145,6 +149,7 @@ def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) ->
         if asyncio.get_running_loop() is loop and getattr(loop, "_thread_id", None) in (None, threading.get_ident()):
             raise TypeError("a blocking call would stop the event loop; await the asynchronous form instead")
 
+    _cancel_if_abandoned(loop)
     observer, thread = current_observer.get(), threading.get_ident()
     if observer is not None and not observer.leave():
         observer = None
@@ -160,6 +165,7 @@ def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) ->
     future = asyncio.run_coroutine_threadsafe(run(), loop)
     try:
         while not _is_over(future, loop):
+            _cancel_if_abandoned(loop)
             with contextlib.suppress(concurrent.futures.TimeoutError):
                 future.exception(_CLOSED_CHECK_SECONDS)
         return future.result()
@@ -170,6 +176,12 @@ def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) ->
         future.cancel()
         if observer is not None:
             observer.enter()
+
+
+def _cancel_if_abandoned(loop: asyncio.AbstractEventLoop) -> None:
+    """Ends a handler's thread that has outlived its worker, even if it tries again after every `Exception`."""
+    if not loop.is_running() and (observer := current_observer.get()) is not None and observer.is_stopped:
+        raise asyncio.CancelledError
 
 
 def _is_over(future: concurrent.futures.Future[Any], loop: asyncio.AbstractEventLoop) -> bool:
@@ -186,19 +198,27 @@ def serves_thread(task: asyncio.Task[Any]) -> bool:
 
 async def on_loop(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) -> T:
     """Calls `start` on that loop, which need not be this one, and waits for its result."""
-    if (here := asyncio.get_running_loop()) is loop:
+    if asyncio.get_running_loop() is loop:
         return await start()
 
     async def run() -> T:
         return await start()
 
-    def check() -> None:
-        if not _is_over(future, loop):
-            here.call_later(_CLOSED_CHECK_SECONDS, check)
-
     future = asyncio.run_coroutine_threadsafe(run(), loop)
-    contextvars.Context().run(check)  # A run must not take the timer for one of its own.
-    return await asyncio.wrap_future(future)
+    timers: list[asyncio.TimerHandle] = []
+    contextvars.Context().run(_keep_checking, future, loop, timers)  # A run must not take a timer for its own.
+    try:
+        return await asyncio.wrap_future(future)
+    finally:
+        for timer in timers:
+            timer.cancel()
+
+
+def _keep_checking(
+    future: concurrent.futures.Future[Any], loop: asyncio.AbstractEventLoop, timers: list[asyncio.TimerHandle]
+) -> None:
+    if not _is_over(future, loop):
+        timers[:] = [asyncio.get_running_loop().call_later(_CLOSED_CHECK_SECONDS, _keep_checking, future, loop, timers)]
 
 
 def outside_run(function: Callable[[], T]) -> T:

@@ -1,17 +1,18 @@
 """A call that waits for another thread's event loop ends when that loop closes, so that its process can exit."""
 
 import asyncio
+import gc
 import subprocess
 import sys
 import threading
+import weakref
 from pathlib import Path
 
 import pytest
 
 from meshnode._threads import LoopThread, block, on_loop
 
-# The handler's thread makes its last call when the loop has stopped, but is not closed yet.
-LATE_HANDLER = """
+WORKER = """
 import asyncio, threading
 from meshnode import BlockingContext, Mesh
 from meshnode.testing import FakeNode
@@ -22,21 +23,17 @@ mesh, has_begun, has_stopped = Mesh(drain_timeout=0), threading.Event(), threadi
 def late(ctx: BlockingContext) -> None:
     has_begun.set()
     has_stopped.wait()
-    ctx.sleep(1)
+    while True:
+        try:
+            return ctx.step("fetch", int)
+        except Exception:
+            pass
 
 async def main():
     async with FakeNode(mesh):
         await mesh.start(late)
         while not has_begun.is_set():
             await asyncio.sleep(0.01)
-
-loop = asyncio.new_event_loop()
-loop.run_until_complete(main())
-was_called = threading.Event()
-loop.call_soon_threadsafe = lambda *_, **__: was_called.set()
-has_stopped.set()
-was_called.wait()
-loop.close()
 """
 
 
@@ -61,7 +58,19 @@ def test_closing_a_client_ends_the_calls_of_other_threads(call):
     assert errors == ["the client or its event loop was closed during this call"]
 
 
-def test_a_process_exits_although_a_handler_calls_as_its_loop_closes():
-    command = [sys.executable, "-c", LATE_HANDLER]
+@pytest.mark.parametrize("serve", ["asyncio.run", "asyncio.new_event_loop().run_until_complete"])
+def test_a_process_exits_although_a_handler_outlives_its_loop(serve):
+    command = [sys.executable, "-c", f"{WORKER}\n{serve}(main())\nhas_stopped.set()"]
     result = subprocess.run(command, cwd=Path(__file__).parents[1], capture_output=True, text=True, timeout=30)
     assert result.returncode == 0, result.stderr
+
+
+async def test_a_call_to_another_loop_keeps_no_result():
+    client = LoopThread("client")
+    gc.disable()
+    try:
+        result = weakref.ref(await on_loop(client.loop, lambda: asyncio.sleep(0, threading.Event())))
+        await asyncio.to_thread(client.close, lambda: asyncio.sleep(0))
+        assert result() is None
+    finally:
+        gc.enable()

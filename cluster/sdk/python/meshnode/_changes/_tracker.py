@@ -36,6 +36,7 @@ class _Shared:
     ledger: Ledger
     code: object
     warn: Callable[[str, str], None]
+    is_stopped: Callable[[], bool]
     executing: list[Tracker] = dataclasses.field(default_factory=list)
     applied: dict[str, Any] = dataclasses.field(default_factory=dict)
     loans: list[Loan] = dataclasses.field(default_factory=list)
@@ -61,14 +62,19 @@ class Tracker:
         package: str,
         warn: Callable[[str, str], None],
         on_loss: Callable[[str, str], None],
+        is_stopped: Callable[[], bool] = lambda: False,
     ) -> Tracker:
         """Any thread may call `on_loss` with a step's key, and what it did that no replay can repeat."""
         ledger = Ledger(handler, package, on_loss)
-        return cls(_Shared(ledger, getattr(handler, "__code__", None), warn), ledger.handler)
+        return cls(_Shared(ledger, getattr(handler, "__code__", None), warn, is_stopped), ledger.handler)
 
     @property
     def is_watching(self) -> bool:
         return bool(self._ledger.steps)
+
+    @property
+    def is_stopped(self) -> bool:
+        return self._shared.is_stopped()
 
     def enter(self) -> None:
         self._ledger.switch(self._author)

@@ -142,9 +142,8 @@ class Runner(Execution):
     def _follow_data_and_threads(self) -> None:
         handler, tracker, keys = self.handler, None, None
         if self.order is not None:
-            tracker = Tracker.of_handler(
-                handler.function, handler.package, self.warn, functools.partial(note_loss, self, set())
-            )
+            on_loss = functools.partial(note_loss, self, set())
+            tracker = Tracker.of_handler(handler.function, handler.package, self.warn, on_loss, lambda: self.is_stopped)
             recorded = [*self.frame["order"]["ended"], *self.frame["order"]["open"]]
             keys = ThreadKeys(self.order, recorded, handler.package, self.note_job_end) if self.is_ordered else None
         current_observer.set(tracker)
