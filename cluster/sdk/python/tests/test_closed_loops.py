@@ -1,3 +1,5 @@
+# Tests need no type annotations.
+# mypy: ignore-errors
 """A call that waits for another thread's event loop ends when that loop closes, so that its process can exit."""
 
 import asyncio

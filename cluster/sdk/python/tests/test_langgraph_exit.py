@@ -1,3 +1,5 @@
+# Tests need no type annotations.
+# mypy: ignore-errors
 """A stopped graph saves its nodes' errors from its own threads, which the process joins at its exit."""
 
 import subprocess
