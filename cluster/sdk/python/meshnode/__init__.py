@@ -8,7 +8,7 @@ from ._client._observe import LogEvent, Observe, ObserveConfig
 from ._client._operations import AgentVersion, BulkResult
 from ._client._runs import ChildCounts, Question, Run, RunEvent, RunInfo, RunWarning, Stall
 from ._client._schedules import ScheduleInfo
-from ._client._sessions import Rewind, SessionEntry, SessionInfo, SessionMessage
+from ._client._sessions import BrowserToken, Rewind, SessionEntry, SessionInfo, SessionMessage
 from ._client._subjects import MeshMessage
 from ._client._workspaces import FileChange, Workspace, WorkspaceEntry
 from ._errors import (
@@ -51,7 +51,7 @@ from ._worker._reports import report_usage
 
 _keep_former_names()
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 __all__ = [
     "ActorContext",
@@ -67,6 +67,7 @@ __all__ = [
     "Artifacts",
     "BlockingContext",
     "BlockingSteps",
+    "BrowserToken",
     "Budget",
     "BudgetExceeded",
     "BulkResult",

@@ -7,7 +7,6 @@ import contextlib
 import functools
 import os
 import signal
-import subprocess
 import sys
 import threading
 import traceback
@@ -15,8 +14,9 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import BrokenExecutor
 from contextvars import ContextVar
-from multiprocessing.process import BaseProcess
 from typing import Any
+
+from . import _patches
 
 if sys.platform != "win32":
     import resource
@@ -152,8 +152,7 @@ def _follow_starts() -> None:
     def noting(start: Callable[..., Any]) -> Callable[..., Any]:
         return functools.wraps(start)(lambda *args, **kwargs: (_on_start.get()(), start(*args, **kwargs))[1])
 
-    for owner, name in ((subprocess.Popen, "__init__"), (BaseProcess, "start"), (os, "system")):
-        setattr(owner, name, noting(getattr(owner, name)))
+    _patches.wrap_process_starts(noting)
 
 
 def _has_children() -> bool:
@@ -197,4 +196,4 @@ if sys.platform != "win32":
             with contextlib.suppress(OSError), open(os.devnull) as null:
                 os.dup2(null.fileno(), descriptor, inheritable=False)
 
-    os.register_at_fork(before=_block_signals, after_in_parent=_unblock_signals, after_in_child=_detach_fork)
+    _patches.at_fork(before=_block_signals, after_in_parent=_unblock_signals, after_in_child=_detach_fork)

@@ -15,6 +15,8 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from types import FunctionType
 from typing import Any, Protocol, TypeVar
 
+from . import _patches
+
 T = TypeVar("T")
 
 _END: Any = object()
@@ -40,8 +42,10 @@ class Observer(Protocol):
 
 
 current_observer: contextvars.ContextVar[Observer | None] = contextvars.ContextVar("meshnode_observer", default=None)
-if hasattr(os, "register_at_fork"):  # A thread that the fork lacks may hold the observer's lock.
-    os.register_at_fork(after_in_child=lambda: current_observer.set(None))
+# A thread that the fork lacks may hold the observer's lock.
+_patches.at_fork(after_in_child=lambda: current_observer.set(None))
+_serving: contextvars.ContextVar[int | None] = contextvars.ContextVar("meshnode_serving", default=None)
+"""The id of the task that `block` has started."""
 
 
 @contextlib.contextmanager
@@ -155,6 +159,7 @@ def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) ->
         observer = None
 
     async def run() -> T:
+        _serving.set(id(asyncio.current_task()))
         released = observer.released if observer else {}
         released.pop(thread, None)
         try:
@@ -192,8 +197,8 @@ def _is_over(future: concurrent.futures.Future[Any], loop: asyncio.AbstractEvent
 
 
 def serves_thread(task: asyncio.Task[Any]) -> bool:
-    """Whether `block` has started the task."""
-    return getattr(task.get_coro(), "__qualname__", "").startswith(f"{block.__name__}.<locals>.")
+    """Whether `block` has started the task, which is the current one."""
+    return _serving.get() == id(task)
 
 
 async def on_loop(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) -> T:

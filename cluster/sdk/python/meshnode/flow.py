@@ -220,10 +220,16 @@ def sleep(seconds: Seconds) -> Flow:
 
 
 def approval(
-    prompt: str, timeout: Seconds | None = None, *, approvers: list[str] | None = None, exclude_owner: bool = False
+    prompt: str,
+    timeout: Seconds | None = None,
+    *,
+    approvers: list[str] | None = None,
+    exclude_owner: bool = False,
+    end_user: bool = False,
 ) -> Flow:
     """Passes its input on once a person approves. The prompt is a template, and `approvers` names API keys."""
-    return _node(approval=prompt, timeout=_seconds(timeout), approvers=approvers, exclude_owner=exclude_owner or None)
+    who = {"approvers": approvers, "exclude_owner": exclude_owner or None, "end_user": end_user or None}
+    return _node(approval=prompt, timeout=_seconds(timeout), **who)
 
 
 def ask(
@@ -233,9 +239,10 @@ def ask(
     *,
     approvers: list[str] | None = None,
     exclude_owner: bool = False,
+    end_user: bool = False,
 ) -> Flow:
     """Returns a person's answer, as `input`, `by` and `comment`. If it limits who answers, also as `credential`."""
-    who = {"approvers": approvers, "exclude_owner": exclude_owner or None}
+    who = {"approvers": approvers, "exclude_owner": exclude_owner or None, "end_user": end_user or None}
     return _node(ask=prompt, schema=dict(schema) if schema else None, timeout=_seconds(timeout), **who)
 
 

@@ -28,10 +28,10 @@ from langgraph.checkpoint.serde.base import SerializerProtocol
 
 from ._client._entries import Space
 from ._errors import Conflict, NotFound
+from ._langgraph._steps import GraphSteps, steps_of
 from ._mesh._mesh import AgentMesh
 from ._network._http import Transport
 from ._run._context import current_context
-from ._run._graph_steps import GraphSteps, steps_of
 from ._threads import LoopThread, block, block_iterating, on_loop
 from ._values import _json
 
@@ -337,7 +337,7 @@ class MeshSaver(BaseCheckpointSaver[str]):
 def _install_hooks() -> Exception | None:
     """Outside runs, the checkpointer also serves versions of LangGraph that lack what the hooks need."""
     try:
-        from ._run._graph_hooks import install
+        from ._langgraph._hooks import install
 
         install(MeshSaver)
     except (ImportError, KeyError, AttributeError, TypeError) as error:

@@ -78,9 +78,9 @@ class MeshRunner:
 
     @classmethod
     async def run(
-        cls, starting_agent: Agent[Any], input: Any, *, stream: bool = False, **options: Any
+        cls, starting_agent: Agent[Any], input: Any, *, stream: bool = False, end_user: bool = False, **options: Any
     ) -> RunResult | RunResultStreaming:
-        """Each call of a tool that `needs_approval` becomes a question.
+        """Each call of a tool that `needs_approval` becomes a question. With `end_user`, the run's user may answer it.
 
         Readers of the run get each message when it is complete, or with `stream` as the model writes it.
         """
@@ -95,18 +95,21 @@ class MeshRunner:
                     result = await Runner.run(starting_agent, input, **prepared)
             if not result.interruptions or _context() is None:
                 return result
-            input = await cls.ask_for_approval(result)
+            input = await cls.ask_for_approval(result, end_user=end_user)
             options.pop("context", None)  # The state has it, together with the approvals.
 
     @classmethod
     def run_sync(
-        cls, starting_agent: Agent[Any], input: Any, *, stream: bool = False, **options: Any
+        cls, starting_agent: Agent[Any], input: Any, *, stream: bool = False, end_user: bool = False, **options: Any
     ) -> RunResult | RunResultStreaming:
         """`run` for a plain `def` handler."""
         if (context := _context()) is None:
             return Runner.run_sync(starting_agent, input, **options)
         with thread_call(starting_agent.name, input):
-            return block(context._execution.loop, lambda: cls.run(starting_agent, input, stream=stream, **options))
+            return block(
+                context._execution.loop,
+                lambda: cls.run(starting_agent, input, stream=stream, end_user=end_user, **options),
+            )
 
     @classmethod
     def run_streamed(cls, starting_agent: Agent[Any], input: Any, **options: Any) -> RunResultStreaming:
@@ -115,13 +118,13 @@ class MeshRunner:
             return Runner.run_streamed(starting_agent, input, **prepared)
 
     @classmethod
-    async def ask_for_approval(cls, result: RunResult | RunResultStreaming) -> RunState[Any]:
+    async def ask_for_approval(cls, result: RunResult | RunResultStreaming, *, end_user: bool = False) -> RunState[Any]:
         """Asks a person about each interruption, and returns the state to continue with."""
         if (context := _context()) is None:
             raise RuntimeError("this works only inside a run; call it from a function with @mesh.agent")
         state, calls = result.to_state(), result.interruptions
         answers = await context.sequence(
-            context.ask(f"Allow {call.name} with {call.arguments}?", bool) for call in calls
+            context.ask(f"Allow {call.name} with {call.arguments}?", bool, end_user=end_user) for call in calls
         )
         for call, answer in zip(calls, answers, strict=True):
             if answer.value:

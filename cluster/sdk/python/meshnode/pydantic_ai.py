@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import sys
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Mapping
 from concurrent.futures import Executor, Future
 from contextvars import ContextVar, copy_context
 from typing import Any, ClassVar
 
+from . import _patches
 from ._changes._tracked import TrackedCoroutine
 from ._changes._tracker import Tracker
 from ._run._context import Context, current_context
 from ._run._jobs import thread_call
 from ._run._scope import current_scope
 from ._run._steps import current_step, note_input, tool_fields
+from ._run._tasks import looks_through
+from ._run._wrappers import unwrapped
 from ._threads import current_observer, is_async, observed, on_loop, setting
 from ._values import _shown
 
@@ -118,14 +122,19 @@ class MeshDurability(BaseDurabilityCapability[Any]):
         await on_loop(ctx._execution.loop, lambda: ctx.sleep(seconds))
 
 
-async def ask_for_approval(_: RunContext[Any], requests: DeferredToolRequests) -> DeferredToolResults:
+async def ask_for_approval(
+    _: RunContext[Any], requests: DeferredToolRequests, *, end_user: bool = False
+) -> DeferredToolResults:
     """Asks a person about each call of a tool that has `requires_approval`. The model learns why one was rejected.
 
     Agent(model, name="clerk", capabilities=[HandleDeferredToolCalls(ask_for_approval), MeshDurability()])
+
+    To let the run's user answer, pass `functools.partial(ask_for_approval, end_user=True)`.
     """
     ctx = _required_context()
     questions = (
-        ctx.ask(f"Allow {call.tool_name} with {call.args_as_json_str()}?", bool) for call in requests.approvals
+        ctx.ask(f"Allow {call.tool_name} with {call.args_as_json_str()}?", bool, end_user=end_user)
+        for call in requests.approvals
     )
     answers = await on_loop(ctx._execution.loop, lambda: ctx.sequence(questions))
     return requests.build_results(
@@ -220,7 +229,7 @@ def _loop_for(ctx: Context, toolset_kind: str | None) -> asyncio.AbstractEventLo
     if toolset_kind is None or is_async(ctx._execution.handler.function):
         return workers
     if own.get_task_factory() is None:
-        own.set_task_factory(_scoped_task)
+        _patches.set_task_factory(own, _scoped_task)
     return own
 
 
@@ -229,7 +238,10 @@ def _scoped_task(loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any
     context = options.pop("context", None) or copy_context()
     if _current_call.get() and current_step.get() and (scope := current_scope.get()):
         context = context.copy()
-        context.run(current_scope.set, scope.for_task(coroutine))
+        inner = unwrapped(coroutine, scope.package)
+        is_unwrapped = scope.timeouts.format.is_current(scope) and looks_through(scope, coroutine, inner)
+        named = inner if is_unwrapped else coroutine
+        context.run(current_scope.set, scope.for_task(named, sys._getframe(1)))
         if isinstance(tracker := current_observer.get(), Tracker):
             coroutine = TrackedCoroutine(coroutine, tracker)
     return asyncio.Task(coroutine, loop=loop, **{**options, "context": context})

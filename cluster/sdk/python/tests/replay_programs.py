@@ -2,25 +2,32 @@
 # mypy: ignore-errors
 """Generates concurrent programs, crashes them at every position, and compares what their executions saw.
 
-    python replay_programs.py [--seed N] [--programs N] [--real-node]
+    python replay_programs.py [--seed N] [--programs N] [--real-node] [--libraries] [--cancels]
 
 A program's tasks write all that they see into one list. Once a step has begun, the list up to its call is settled, and
 every later execution must repeat it. Each program runs twice: with a crash after every outcome, and with a few crashes
-at random moments, so that its steps also overlap undisturbed.
+at random moments, so that its steps also overlap undisturbed. Its time limits differ from one execution to the next,
+as they seem to on a busy machine, so a timeout that follows the clock in a replay does not go unnoticed.
+
+With `--libraries`, the programs also use anyio, and their executions move between the workers of `libraries.py`, while
+OpenTelemetry is switched on and off. With `--cancels`, they also take `once` steps and steps with an undo, and are
+canceled at a random moment. Each booking must then be undone, or be named in the run's outcome.
 """
 
 import argparse
 import asyncio
+import collections
 import contextlib
 import contextvars
 import itertools
 import logging
 import random
 import sys
+import threading
 import time
 from collections.abc import AsyncIterator
 
-from meshnode import Context, Mesh, MeshError
+from meshnode import Context, Mesh, MeshError, OutcomeUnknown
 from meshnode._mesh._local import _temporary_node, serving_through
 from meshnode.testing import FakeNode
 
@@ -31,17 +38,21 @@ if sys.version_info >= (3, 11):
     GROUPS.append("task_group")
     WRAPPERS.append("timeout")
 BATCH = 10
+setups_used = collections.Counter()
+"""How often a run has moved from a worker of one setup to a worker of another."""
 
 
-def generate(seed):
+def generate(seed, libraries=False, cancels=False):
     """A block is a list of operations. Each has a kind, a number, a random choice, and its inner blocks."""
     chance, numbers = random.Random(seed), itertools.count()
+    leaves = LEAVES + ["leak"] * libraries + (["book"] * 6 + ["once"] * 2) * cancels
+    groups, wrappers = GROUPS + ["anyio_group"] * 2 * libraries, WRAPPERS + ["anyio_limit"] * 2 * libraries
 
     def operation(depth):
         kind = chance.choice(
-            GROUPS if depth == 0 else GROUPS + WRAPPERS * 2 if chance.random() < 0.5 / depth**2 else LEAVES
+            groups if depth == 0 else groups + wrappers * 2 if chance.random() < 0.5 / depth**2 else leaves
         )
-        count = chance.randint(2, 3) if kind in GROUPS else int(kind in WRAPPERS)
+        count = chance.randint(2, 3) if kind in groups else int(kind in wrappers)
         blocks = [[operation(depth + 1) for _ in range(chance.randint(1, 2))] for _ in range(count)]
         return kind, next(numbers), chance.randrange(6), blocks
 
@@ -58,10 +69,13 @@ def operations(block):
 class Trial:
     """What outlasts the executions of one run."""
 
-    def __init__(self, seed, crashes_always):
-        self.seed, self.program, self.crashes_always = seed, generate(seed), crashes_always
+    def __init__(self, seed, crashes_always, libraries=False, cancels=False):
+        self.seed, self.program, self.crashes_always = seed, generate(seed, libraries, cancels), crashes_always
         self.chance = random.Random(seed)
         self.settled, self.passed, self.recorded, self.problems = {}, set(), set(), []
+        self.booked, self.undone, self.charged, self.setup = set(), set(), set(), None
+        self.cancel_at = self.chance.randint(2, len(list(operations(self.program)))) if cancels else None
+        self.cancel, self.undo_crashes = lambda: None, 0
 
     def delay(self):
         return self.chance.choice([0, 0, 0.001, 0.005, 0.02])
@@ -71,17 +85,26 @@ class Execution:
     def __init__(self, trial, ctx, name="handler"):
         self.trial, self.ctx, self.seen, self.lock = trial, ctx, [], asyncio.Lock()
         self.settled = trial.settled.setdefault(name, [])
+        self.is_nested = name != "handler"
 
     def see(self, number, *what):
         trial, index = self.trial, len(self.seen)
         if self.ctx._execution.is_stopped:
             raise asyncio.CancelledError
+        if (undo := self.ctx._execution.undo) and not undo.missing_below(""):
+            return  # The task that has passed the last step to undo stands still.
         self.seen.append(entry := (number, *what))
         if index < len(self.settled) and self.settled[index] != entry:
             trial.problems.append(f"attempt {self.ctx.attempt} saw {self.seen}, and an earlier one {self.settled}")
         if (place := (number, sum(each[0] == number for each in self.seen[-4:]))) not in trial.passed:
             trial.passed.add(place)
-            if trial.crashes_always or number == "end":
+            if len(trial.passed) == trial.cancel_at:
+                trial.cancel()
+            if undo:  # An undo records nothing while it replays, and a node gives up after five such executions.
+                trial.undo_crashes += 1
+                if trial.undo_crashes <= 2:
+                    self.crash_after(0)
+            elif trial.crashes_always or number == "end":
                 self.crash_after(0)
             elif trial.chance.random() < 0.1:
                 self.crash_after(trial.delay())
@@ -93,7 +116,7 @@ class Execution:
 
         contextvars.Context().run(asyncio.get_running_loop().call_later, seconds, crash)
 
-    async def step(self, number, work):
+    async def step(self, number, work, name="work", undo=None, **options):
         known, trial = len(self.seen), self.trial
 
         async def body(_):
@@ -102,7 +125,8 @@ class Execution:
             self.settled += self.seen[len(self.settled) : known]
             return await work()
 
-        value = await self.ctx.step("work", body, repr(self.seen))
+        steps = self.ctx.with_options(undo=undo) if undo else self.ctx
+        value = await steps.step(name, body, repr(self.seen), **options)
         trial.recorded.add(number)
         return value
 
@@ -118,12 +142,17 @@ class Execution:
                 self.see(number, "canceled")
                 raise
             except Exception as error:
+                if self.ctx._execution.undo and getattr(error, "code", None) == "child_canceled":
+                    await asyncio.Future()  # The run's cancel has reached the child.
                 if not isinstance(error, ValueError | asyncio.TimeoutError) and not hasattr(error, "exceptions"):
                     self.trial.problems.append(f"{number} raised {error!r}")
                 self.see(number, repr(error))
                 if choice % 2:
                     raise ValueError(number) from None
         return block[0][1]
+
+    def limit(self, number, seconds, factors=(1, 1, 0.01, 10_000)):
+        return seconds * random.Random(f"{self.trial.seed} {self.ctx.attempt} {number}").choice(factors)
 
     def tasks(self, blocks):
         return [asyncio.create_task(self.block(each)) for each in blocks]
@@ -136,6 +165,34 @@ class Execution:
             raise ValueError(await self.work())
 
         return await self.step(number, fail)
+
+    async def do_leak(self, number, _):
+        async def leak():
+            await self.work()
+            (reply := asyncio.Future()).cancel()
+            await reply
+
+        with contextlib.suppress(RuntimeError):
+            await self.step(number, leak)
+
+    async def do_book(self, number, _):
+        async def book():
+            self.trial.booked.add(number)
+            await self.work()
+            return number
+
+        if not self.is_nested:
+            return await self.step(number, book, f"book{number}", undo=self.trial.undone.add)
+
+    async def do_once(self, number, _):
+        async def charge():
+            if number in self.trial.charged:
+                self.trial.problems.append(f"the once step {number} was executed again")
+            self.trial.charged.add(number)
+            return await self.work()
+
+        with contextlib.suppress(OutcomeUnknown):
+            return await self.step(number, charge, "charge", once=True)
 
     async def do_thread(self, number, _):
         return await self.step(number, lambda: asyncio.to_thread(time.sleep, self.trial.delay()))
@@ -186,7 +243,7 @@ class Execution:
     async def do_poll(self, number, choice):
         task = asyncio.create_task(self.step(number, self.work))
         for count in range(3):
-            if (await self.passed_on(asyncio.wait([task], timeout=0.003), choice))[0]:
+            if (await self.passed_on(asyncio.wait([task], timeout=self.limit(number, 0.003)), choice))[0]:
                 break
             self.see(number, count)
         return await task
@@ -205,7 +262,8 @@ class Execution:
         return [await task for task in set(self.tasks(blocks))]
 
     async def do_as_completed(self, number, choice, *blocks):
-        for each in asyncio.as_completed([self.block(each) for each in blocks], timeout=None if choice else 0.01):
+        timeout = None if choice else self.limit(number, 0.01)
+        for each in asyncio.as_completed([self.block(each) for each in blocks], timeout=timeout):
             self.see(number, await each)
 
     async def do_pool(self, number, _, *blocks):
@@ -236,6 +294,33 @@ class Execution:
             for each in blocks:
                 group.create_task(self.block(each))
 
+    async def do_anyio_group(self, number, choice, *blocks):
+        import anyio
+
+        async with anyio.create_task_group() as group:
+            for each in blocks:
+                group.start_soon(self.block, each)
+            if choice < 3:
+                for each in range(3):  # These have no step whose cancel would get a position.
+                    group.start_soon(self.block, [("idle", f"{number}.{each}", 0, [])])
+                await self.step(number, self.work)
+                group.cancel_scope.cancel()
+
+    async def do_idle(self, *_):
+        await asyncio.Future()
+
+    async def do_anyio_limit(self, number, choice, block):
+        import anyio
+
+        limit = (anyio.fail_after, anyio.move_on_after)[choice % 2]
+        with contextlib.suppress(TimeoutError):
+            is_late = True
+            while is_late:  # A busy machine may use up the time before the block begins. anyio then sets no timer.
+                with limit(self.limit(number, 0.05 + choice / 50, (1, 1, 0.1, 10_000))) as scope:
+                    if not (is_late := scope.cancel_called):
+                        return await self.block(block), choice < 4 and await self.ctx.sleep(0.1)
+        return "timed out"
+
     async def passed_on(self, coroutine, choice):
         """Awaits it here, as a task of its own, or in the SDK."""
         if choice % 3 == 2:
@@ -243,10 +328,10 @@ class Execution:
         return await (asyncio.create_task(coroutine) if choice % 3 else coroutine)
 
     async def do_wait_for(self, number, choice, block):
-        return await self.passed_on(asyncio.wait_for(self.block(block), 0.002 * 2**choice), number)
+        return await self.passed_on(asyncio.wait_for(self.block(block), self.limit(number, 0.002 * 2**choice)), number)
 
-    async def do_timeout(self, _, choice, block):
-        async with asyncio.timeout(0.02 * (1 + choice)):
+    async def do_timeout(self, number, choice, block):
+        async with asyncio.timeout(self.limit(number, 0.02 * (1 + choice))):
             return await self.block(block)
 
     async def do_lock(self, _, __, block):
@@ -258,9 +343,8 @@ class Execution:
         return await self.step(number, lambda: Execution(self.trial, self.ctx, number).block(block))
 
 
-async def search(seeds, *, real_node=False, stops_at_first=False, timeout=40, grants=True):
-    """What went wrong, one line for each run."""
-    mesh, trials, problems = Mesh(), {}, []
+def mesh_of(trials, on_execution):
+    mesh = Mesh()
 
     @mesh.agent
     async def words(count: int) -> AsyncIterator[str]:
@@ -270,38 +354,101 @@ async def search(seeds, *, real_node=False, stops_at_first=False, timeout=40, gr
 
     @mesh.agent
     async def program(name: str, ctx: Context) -> None:
+        on_execution(trials[name])
         execution = Execution(trials[name], ctx)
         with contextlib.suppress(ValueError):
             await execution.block(execution.trial.program)
         execution.see("end", await execution.step("end", execution.work))
         await ctx.now()
 
+    return mesh
+
+
+def check_undo(trial, info):
+    """A booking that was interrupted cannot be undone, since it has no result."""
+    named = f"{info.error} {info.warnings}"
+    if info.status == "completed":
+        left = trial.undone
+    elif info.status == "canceled" and (info.error or {}).get("code") in (None, "canceled", "outcome_unknown"):
+        left = {each for each in trial.booked ^ trial.undone if f"book{each}#" not in named or each in trial.recorded}
+    else:
+        return trial.problems.append(f"the run is {info.status}: {named} {info.stalled or ''}")
+    if left:
+        trial.problems.append(f"booked {trial.booked} and undone {trial.undone}, and the run is {info.status}: {named}")
+
+
+def ignore_failed_tasks():
+    """Programs leave them behind on purpose."""
+    report = asyncio.get_running_loop().default_exception_handler
+    asyncio.get_running_loop().set_exception_handler(lambda _, about: "handle" in about and report(about))
+
+
+async def search(
+    seeds, *, real_node=False, stops_at_first=False, timeout=40, grants=True, libraries=False, cancels=False
+):
+    """What went wrong, one line for each run."""
+    trials, problems, loop = {}, [], asyncio.get_running_loop()
+    setup_of, executions = {}, collections.Counter()
+    if libraries:
+        from libraries import SETUPS, trace, worker
+
+    def on_execution(trial):
+        before, trial.setup = trial.setup, threading.current_thread().name
+        setups_used[trial.setup] += before not in (None, trial.setup)
+        if libraries:
+            loop.call_soon_threadsafe(switch, trial.chance, trial.setup, context=contextvars.Context())
+
+    def switch(chance, setup):
+        trace(chance.random() < 0.5)
+        if not real_node:  # It prefers the first idle worker, so each setup gets its turn.
+            executions[setup] += 1
+            node.peers.sort(key=lambda peer: (executions[setup_of.get(peer)], chance.random()))
+
+    async def cancel(run, is_due):
+        await is_due.wait()
+        with contextlib.suppress(MeshError):  # The run may have ended.
+            await run.cancel()
+
     async def check(trial):
         trials[name := f"seed {trial.seed}, {'every' if trial.crashes_always else 'random'} crash"] = trial
-        run = await mesh.start(program, name)
+        is_due = asyncio.Event()
+        trial.cancel = lambda: loop.call_soon_threadsafe(is_due.set, context=contextvars.Context())
+        run = await mesh.start("program", name)
+        canceler = asyncio.create_task(cancel(run, is_due))
         for kind, number, *_ in operations(trial.program):
             for value in range(2 * (kind == "signals")):
                 with contextlib.suppress(MeshError):  # The run may have ended.
                     await run.signal(f"s{number}", value)
         try:
-            await run.result(timeout=timeout)
+            check_undo(trial, await run.wait(timeout=timeout)) if cancels else await run.result(timeout=timeout)
         except MeshError as error:
             trial.problems.append(f"{error} {(await run.get()).stalled or ''}")
+        canceler.cancel()
         problems.extend(f"{name}: {each}" for each in trial.problems[:1])
 
-    # Programs leave failed tasks behind on purpose.
-    report = asyncio.get_running_loop().default_exception_handler
-    asyncio.get_running_loop().set_exception_handler(lambda _, about: "handle" in about and report(about))
+    ignore_failed_tasks()
+    mesh = Mesh() if libraries else mesh_of(trials, on_execution)
     async with contextlib.AsyncExitStack() as exits:
         if real_node:
-            await exits.enter_async_context(serving_through(mesh, await exits.enter_async_context(_temporary_node())))
+            await exits.enter_async_context(
+                serving_through(mesh, socket := await exits.enter_async_context(_temporary_node()))
+            )
         else:
             node = await exits.enter_async_context(FakeNode(mesh, skip_sleeps=False))
+            socket = node.socket
+        if libraries:
+            exits.callback(trace, False)
+            for setup in SETUPS:
+                await exits.enter_async_context(
+                    worker(mesh_of(trials, on_execution), socket, setup, ignore_failed_tasks)
+                )
+                if not real_node:
+                    setup_of[node.peers[-1]] = setup
         for first in range(0, len(seeds), BATCH):
             if not real_node:
                 node._grants = grants
             batch = itertools.product(seeds[first : first + BATCH], (True, False))
-            await asyncio.gather(*(check(Trial(*each)) for each in batch))
+            await asyncio.gather(*(check(Trial(*each, libraries, cancels)) for each in batch))
             if problems and stops_at_first:
                 break
             if not real_node:
@@ -316,9 +463,14 @@ if __name__ == "__main__":
     parser.add_argument("--programs", type=int, default=100)
     parser.add_argument("--real-node", action="store_true", help="use the program in $MESHNODE")
     parser.add_argument("--asking", action="store_true", help="the fake node grants no steps")
+    parser.add_argument(
+        "--libraries", action="store_true", help="use Sentry, OpenTelemetry, anyio, uvloop, eager tasks"
+    )
+    parser.add_argument("--cancels", action="store_true", help="cancel runs that have steps to undo")
     options = parser.parse_args()
     logging.getLogger("meshnode").setLevel(logging.ERROR)
     seeds = range(options.seed, options.seed + options.programs)
-    found = asyncio.run(search(seeds, real_node=options.real_node, stops_at_first=True, grants=not options.asking))
+    chosen = {name: getattr(options, name) for name in ("real_node", "libraries", "cancels")}
+    found = asyncio.run(search(seeds, stops_at_first=True, grants=not options.asking, **chosen))
     print("\n".join(found) or f"{len(seeds)} programs from seed {options.seed} replayed exactly")
     sys.exit(bool(found))

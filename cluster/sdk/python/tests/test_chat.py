@@ -319,6 +319,17 @@ async def test_an_older_node_gets_whole_conversations(mesh: AgentMesh, monkeypat
     assert not any({"after", "recall", "history_blocks"} & each.keys() for each in chat_frames(node))
 
 
+async def test_strict_tools_need_a_node_that_knows_them(mesh: AgentMesh, monkeypatch: pytest.MonkeyPatch) -> None:
+    serve_looking_up(mesh, strict_tools=True)
+    async with FakeNode(mesh, replies=["Done."]) as node:
+        await mesh.call("support", "Hi")
+        assert [tool["strict"] for tool in chat_frames(node)[0]["tools"]] == [True]
+        send = FakeRun.send
+        monkeypatch.setattr(FakeRun, "send", lambda run, kind, /, conversation=None, **more: send(run, kind, **more))
+        with pytest.raises(MeshError, match=r"too old for ctx\.chat with strict_tools"):
+            await mesh.call("support", "Hi")
+
+
 async def test_the_nodes_calls_of_recall_take_no_step(mesh: AgentMesh, monkeypatch: pytest.MonkeyPatch) -> None:
     def answer(run: str, frame: dict[str, Any], earlier: Any) -> Any:
         outcome = scripted(run, frame, earlier)

@@ -353,6 +353,17 @@ async def test_questions_have_types_authors_and_deadlines(mesh: AgentMesh) -> No
     assert answers == [Answer(Order(number=1, due=date(2030, 1, 2)), "ann", "urgent")]
 
 
+async def test_a_brief_list_has_no_steps_and_short_values(mesh: AgentMesh) -> None:
+    @mesh.agent
+    async def measure(text: str, ctx: Context) -> int:
+        return await ctx.step("measure", len, text)
+
+    async with FakeNode(mesh):
+        await mesh.call(measure, "x" * 300)
+        listed = [(run.input, run.output, run.steps) async for run in mesh.runs(brief=True)]
+        assert listed == [("x" * 199 + "…", 300, [])]
+
+
 async def test_usage_belongs_to_the_step_and_counts_against_the_budget(mesh: AgentMesh) -> None:
     @mesh.agent
     async def spend(rounds: int, ctx: Context) -> None:

@@ -209,3 +209,21 @@ async def test_a_replay_has_what_tools_changed_in_the_context(mesh: AgentMesh) -
             await run.resume("yes")
             await run.result()
             assert "hunter2" not in str(node.frames)
+
+
+@pytest.mark.parametrize("end_user", [False, True])
+async def test_an_approval_may_be_the_end_users(mesh: AgentMesh, end_user: bool) -> None:
+    @function_tool(needs_approval=True)
+    def refund() -> str:
+        return "refunded"
+
+    async with scripted([]) as model:
+        billing = Agent("billing", instructions="billing refund", tools=[refund], model=model)
+
+        @mesh.agent
+        def support(text: str, _: BlockingContext) -> Any:
+            return MeshRunner.run_sync(billing, text, end_user=end_user).final_output
+
+        async with FakeNode(mesh):
+            run = await mesh.start(support, "Hi")
+            assert [question.end_user for question in (await run.wait()).questions] == [end_user]

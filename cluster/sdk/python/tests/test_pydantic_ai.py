@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import functools
 import json
 import sqlite3
 from collections.abc import AsyncIterable, AsyncIterator
@@ -179,6 +180,20 @@ async def test_a_person_approves_one_call_and_rejects_the_other(mesh: AgentMesh)
             await run.resume("Oslo" in questions[0].prompt, question=questions[0], comment="Too far")
         assert await run.result() == "Oslo is dry. Too far. "
     assert effects == ["model 1", "Oslo", "model 3"]
+
+
+async def test_an_approval_may_be_the_end_users(mesh: AgentMesh) -> None:
+    capabilities = [HandleDeferredToolCalls(functools.partial(ask_for_approval, end_user=True)), MeshDurability()]
+    agent = Agent(weather_model([]), name="guide", capabilities=capabilities)
+    serve(mesh, agent)
+
+    @agent.tool_plain(requires_approval=True)
+    def weather(city: str) -> str:
+        return f"{city} is dry"
+
+    async with FakeNode(mesh):
+        run = await mesh.start("ask", "Where?")
+        assert {question.end_user for question in (await run.wait()).questions} == {True}
 
 
 async def test_outside_a_run_the_agent_works_as_before() -> None:

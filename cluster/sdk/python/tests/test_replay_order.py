@@ -11,6 +11,7 @@ import pytest
 
 from meshnode import Context, Mesh
 from meshnode._run import _parking
+from meshnode._run._undo import Undo
 from meshnode.testing import Boundary, FakeNode
 from meshnode.testing._replay import FakeOrder
 from replay_programs import search
@@ -117,3 +118,17 @@ async def test_a_cancel_is_recorded_before_the_decision_that_follows_it(mesh):
         await mesh.call(racing)
     sent = [(frame["type"], frame.get("key")) for sender, frame in node.frames if sender == "worker"]
     assert sent[sent.index(("step", "race#0")) - 1] == ("note", None)
+
+
+async def test_a_canceled_program_undoes_or_names_every_booking():
+    assert await search(range(10), cancels=True) == []
+
+
+async def test_a_planted_hole_in_undo_is_caught(monkeypatch):
+    note = Undo.note
+
+    async def forget_concurrent(self, key, name, body, options):
+        await note(self, key, name, (lambda: asyncio.sleep(0)) if "/" in key else body, options)
+
+    monkeypatch.setattr(Undo, "note", forget_concurrent)
+    assert any("and undone" in each for each in await search(range(4), cancels=True))

@@ -3,11 +3,13 @@
 import asyncio
 import itertools
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from meshnode import AgentMesh, BlockingContext, Context, MeshError, NotFound, Passage
-from meshnode.testing import FakeNode, crash_at_every_step
+from meshnode.testing import FakeNode, _pipelines, crash_at_every_step
+from meshnode.testing._runs import FakeRun
 
 pytestmark = pytest.mark.fake_only("the pipelines are the fake node's")
 DOCUMENTS = {"docs": {"orders": "Where the order is going\n\nA-10293 has shipped", "terms": "退款需要五天"}}
@@ -24,8 +26,8 @@ async def test_the_client_ingests_and_searches(mesh: AgentMesh, tmp_path: Path) 
         assert await mesh.search("docs", "whales", top_k=1) == [best]
         with pytest.raises(ValueError, match="top_k"):
             await mesh.search("docs", "whales", top_k=0)
-        with pytest.raises(ValueError, match="no metadata"):
-            await mesh.ingest("docs", file, metadata={"year": 2020})
+        await mesh.ingest("docs", "Żaba".encode("cp1250"), source="b.txt", metadata={"year": 2021}, encoding="cp1250")
+        assert [each.content for each in await mesh.search("docs", "ants", filter={"year": 2021})] == ["Żaba"]
         with pytest.raises(ValueError, match="pass Path"):
             await mesh.ingest("docs", str(file))
         assert (await mesh.ingest("docs", str(file), source="name")).chunks == 1
@@ -36,6 +38,30 @@ async def test_the_client_ingests_and_searches(mesh: AgentMesh, tmp_path: Path) 
             await mesh.ingest("docs", b"text")
         with pytest.raises(MeshError, match="extractors"):
             await mesh.ingest("docs", b"%PDF", source="a.pdf")
+
+
+async def test_a_filter_is_obeyed_or_refused(mesh: AgentMesh, monkeypatch: pytest.MonkeyPatch) -> None:
+    @mesh.agent
+    async def find(wanted: dict[str, Any], ctx: Context) -> str:
+        return "".join(each.source for each in await ctx.search("docs", "frogs", filter=wanted))
+
+    async with FakeNode(mesh):
+        for source, value in {"a": 1, "b": True, "c": "1"}.items():
+            await mesh.ingest("docs", "Frogs", source=source, metadata={"k": value})
+        filters: list[dict[str, Any]] = [{"k": 1}, {"k": [True, "1"]}, {"source": "c"}, {"k": []}, {"other": 1}, {}]
+        assert [await mesh.call(find, each) for each in filters] == ["a", "bc", "c", "", "", "abc"]
+        with pytest.raises(MeshError, match="the filter's 'k'"):
+            await mesh.call(find, {"k": None})
+
+        # A node of 0.3.0 ignores the filter.
+        send = FakeRun.send
+        monkeypatch.setattr(FakeRun, "send", lambda run, kind, /, conversation=None, **more: send(run, kind, **more))
+        monkeypatch.setattr(_pipelines, "is_allowed", lambda *_: True)
+        assert await mesh.call(find, {}) == "abc"
+        with pytest.raises(MeshError, match="too old"):
+            await mesh.call(find, {"k": 1})
+        with pytest.raises(MeshError, match="too old"):
+            await mesh.search("docs", "frogs", filter={"k": 1})
 
 
 async def test_searches_survive_crashes(mesh: AgentMesh) -> None:

@@ -3,16 +3,19 @@
 export {
   type CallOptions,
   Client,
+  type ClientOptions,
   type RunFilter,
   type SessionFilter,
   type StartOptions,
   type Target,
+  type TokenOptions,
 } from "./client/client.ts";
 export type { WaitOptions } from "./client/deadline.ts";
 export type { KVEntry, KVStore, WriteOptions } from "./client/kv.ts";
 export type { ResumeOptions, RetryOptions, Run, StreamOptions } from "./client/run.ts";
 export type { Session } from "./client/session.ts";
 export type { PublishOptions, SubscribeOptions } from "./client/subjects.ts";
+export type { TokenSource } from "./client/token.ts";
 export type * from "./client/types.ts";
 export type { PathOptions, PutOptions, SessionWorkspace, Workspace } from "./client/workspace.ts";
 export { type ErrorCode, MeshError } from "./errors.ts";

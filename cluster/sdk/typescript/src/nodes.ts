@@ -10,6 +10,8 @@ export interface NodeOptions {
   data?: string;
   /** A PEM file with the only certificates to trust. The default is `MESHNODE_CA_FILE`. */
   caFile?: string;
+  /** Chooses a namespace for a JWT that grants several. The default is `MESHNODE_NAMESPACE`. */
+  namespace?: string;
 }
 
 export interface NodeAddress {
@@ -18,6 +20,7 @@ export interface NodeAddress {
   token?: string;
   /** The only certificates to trust. Only an `https` node has them. */
   ca?: string;
+  namespace?: string | undefined;
 }
 
 /** The hint for a mesh that cannot be found or reached. */
@@ -38,7 +41,10 @@ const files = () => process.getBuiltinModule("node:fs");
  */
 export function findNodes(options: NodeOptions = {}): NodeAddress[] {
   const file = options.caFile ?? environment().MESHNODE_CA_FILE;
-  const nodes = namedNodes(options);
+  const namespace = (options.namespace ?? environment().MESHNODE_NAMESPACE) || undefined;
+  if (/[^ -~]/.test(namespace ?? ""))
+    throw new TypeError(`${JSON.stringify(namespace)} is not the name of a namespace`);
+  const nodes = namedNodes(options).map((node) => (namespace ? { ...node, namespace } : node));
   if (nodes.some(({ token }) => /[^ -~]/.test(token ?? ""))) {
     throw new TypeError("the token has a line break or another character that a header cannot carry");
   }

@@ -58,9 +58,21 @@ const countdown = agent({
   },
 });
 const parent = agent({ name: "parent", run: (_, ctx) => ctx.call("asking") });
+const fleeting = agent({ name: "fleeting", runRetentionMs: 1000, sessionRetentionMs: 1000, run: () => "done" });
+const stepping = agent({
+  name: "stepping",
+  async run(_, ctx) {
+    for (let number = 0; number < 4; number++) await ctx.step("count", () => number);
+  },
+});
+const limiting = agent({
+  name: "limiting",
+  input: { type: "integer" },
+  run: (steps, ctx) => ctx.call("stepping", null, { budget: { steps, descendants: 0 } }),
+});
 
 const mesh = await startTestMesh({
-  agents: [record, words, fragile, chatting, patient, countdown, parent],
+  agents: [record, words, fragile, chatting, patient, countdown, parent, fleeting, stepping, limiting],
   replies: ({ messages }) =>
     messages.length === 1 ? { tool: "add", input: { a: 2 } } : JSON.stringify(messages.at(-1)),
   env: { MESHLOCAL_PARTITIONS: "8" },
@@ -273,6 +285,22 @@ test("a list has every run with its labels, across pages", async () => {
   assert.deepEqual(listed.map(({ id }) => id).sort(), runs.map(({ id }) => id).sort());
   assert(proxy.requests.some(({ url }) => url.includes("after=")));
   assert((await mesh.agents()).some(({ name }) => name === "words"));
+});
+
+test("a budget limits steps and descendants, and a brief list has no steps", async () => {
+  await mesh.call(limiting, 4, { budget: { steps: 5, descendants: 1 } });
+  await assert.rejects(mesh.call(limiting, 2), { code: "budget_exceeded" });
+  await assert.rejects(mesh.call(limiting, 4, { budget: { descendants: 0 } }), { code: "budget_exceeded" });
+  const newest = async () => (await mesh.runs({ agent: stepping, brief: true }).next()).value;
+  const listed = await until("it is listed", newest);
+  assert.deepEqual(listed.steps, []);
+});
+
+test("an agent has its own retention", async () => {
+  assert.throws(() => agent({ name: "brief", runRetentionMs: 30, run() {} }), /runRetentionMs.*from 1000/);
+  const { id } = await mesh.start(fleeting, null, { session: "s" });
+  const headers = { Authorization: `Bearer ${token}` };
+  await until("it is deleted", async () => (await fetch(`${url}/v1/runs/${id}`, { headers })).status === 404);
 });
 
 test("files come back as they were sent", async () => {

@@ -5,6 +5,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { createServer } from "node:http";
 import { after, describe, test } from "node:test";
 import { Client, type Run } from "../src/index.ts";
+import { startModel } from "../src/scripted-model.ts";
 import {
   type Agent,
   type AgentOptions,
@@ -14,6 +15,7 @@ import {
   type Schema,
   type StandardSchema,
   type Step,
+  tool,
   Worker,
 } from "../src/worker/index.ts";
 import { startNode, until } from "./helpers.ts";
@@ -304,6 +306,10 @@ describe("branches that a function drops", { concurrency: true }, () => {
   const declined = (ctx: Context) => ctx.step("charge", () => Promise.reject(new Error("declined")));
   const bodies: Record<string, [Body, boolean]> = {
     "a failed Promise.all": [(ctx) => Promise.all([slow(ctx), declined(ctx)]).catch(() => {}), true],
+    "a pool without a final Promise.all": [
+      (ctx) => Promise.race([slow(ctx), ctx.step("quick", () => 1)].map((branch) => branch.then(String))),
+      true,
+    ],
     "a pool that loses a race": [
       (ctx) => {
         const pool = new Promise((done) => [1, 2, 3].map(() => slow(ctx).then(done, done)));
@@ -517,12 +523,46 @@ test("ctx.search returns the passages of a pipeline", async (context) => {
     pipeline: "docs",
     document: "Bicycles may be returned.",
     source: "returns.md",
+    metadata: { shop: "north" },
   });
   const { output } = await replayed(async (ctx) => [
     (await ctx.search("docs", "bicycles", { topK: 1 })).map(({ content }) => content),
     await ctx.search("absent", "bicycles").catch((error) => error.code),
   ]);
   assert.deepEqual(output, [["Bicycles may be returned."], "not_found"]);
+
+  const filtered = await replayed(async (ctx) => {
+    const count = async (shop?: string | string[]) =>
+      (await ctx.search("docs", "a", { filter: { shop: shop as string } })).length;
+    return [await count(["north", "south"]), await count("south"), await count().catch((error) => error.name)];
+  });
+  assert.deepEqual(filtered.output, [1, 0, "TypeError"]);
+});
+
+test("only a strict tool is offered as strict", async (context) => {
+  const model = await startModel(["Done."]);
+  context.after(model.close);
+  const primary = { provider: "openai_compat", model: "any", endpoint: model.env.OPENAI_BASE_URL };
+  const definition = {
+    apiVersion: "meshnode/v1",
+    kind: "Agent",
+    metadata: { name: "lender" },
+    spec: { model: { primary } },
+  };
+  const headers = { authorization: `Bearer ${node.token}`, "content-type": "application/json" };
+  const answer = await fetch(`${node.url}/v1/definitions`, {
+    method: "POST",
+    headers,
+    body: JSON.stringify(definition),
+  });
+  assert.ok(answer.ok, await answer.text());
+  const tools = [tool({ name: "exact", strict: true, run: () => "" }), tool({ name: "loose", run: () => "" })];
+  assert.equal((await replayed((ctx) => ctx.chat("lender", "Hi", { tools }))).output, "Done.");
+  const offered = model.requests[0]?.tools as { function: { strict?: boolean } }[];
+  assert.deepEqual(
+    offered.map((each) => each.function.strict),
+    [true, undefined],
+  );
 });
 
 test("an output schema keeps the literals of its enum", () => {

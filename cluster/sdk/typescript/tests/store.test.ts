@@ -1,9 +1,9 @@
-// The client's key-value store, subjects and contracts, and the helpers that crash and skip sleeps.
+// The client's key-value store, subjects and contracts, a chat over AG-UI, and the helpers that crash and skip sleeps.
 
 import assert from "node:assert/strict";
 import { after, describe, test } from "node:test";
 import { crashAtEveryStep, startTestMesh } from "../src/testing.ts";
-import { agent } from "../src/worker/index.ts";
+import { agent, tool } from "../src/worker/index.ts";
 
 const DAY_MS = 86_400_000;
 const patient = agent({
@@ -18,7 +18,14 @@ const patient = agent({
     return [woken, await ctx.step("work", work, { signal }), await ctx.step("outer", inner, { signal })];
   },
 });
-const mesh = await startTestMesh({ agents: [patient], skipSleeps: true });
+const look = tool({ name: "look", input: { type: "object" }, run: () => "shipped" });
+const support = agent({
+  name: "support",
+  input: { type: "string" },
+  run: (text, ctx) => ctx.chat("openai:any", text, { tools: [look] }),
+});
+const replies = [{ tool: "look", input: { order: 7 } }, "It has shipped."];
+const mesh = await startTestMesh({ agents: [patient, support], replies, skipSleeps: true });
 after(() => mesh.stop());
 
 describe("a client", { concurrency: true }, () => {
@@ -77,6 +84,26 @@ describe("a client", { concurrency: true }, () => {
     assert.equal((await mesh.contract(patient)).description, "Takes its time.");
     await assert.rejects(mesh.contract("absent"), { code: "not_found" });
   });
+});
+
+test("AG-UI shows a chat's tool call once, with its arguments and its result", async () => {
+  const response = await fetch(`${mesh.node.url}/agui/support`, {
+    method: "POST",
+    headers: { authorization: `Bearer ${mesh.node.token}`, "content-type": "application/json" },
+    body: JSON.stringify({ threadId: "t", runId: "r", messages: [{ id: "m", role: "user", content: "Order 7?" }] }),
+  });
+  const events = [...(await response.text()).matchAll(/^data:(.*)$/gm)].map(([, data = ""]) => JSON.parse(data));
+  assert.deepEqual(
+    events
+      .filter(({ type }) => type.startsWith("TOOL_CALL_"))
+      .map((event) => [event.type, event.toolCallName ?? event.delta ?? event.content]),
+    [
+      ["TOOL_CALL_START", "look"],
+      ["TOOL_CALL_ARGS", '{"order":7}'],
+      ["TOOL_CALL_END", undefined],
+      ["TOOL_CALL_RESULT", "shipped"],
+    ],
+  );
 });
 
 test("skipped sleeps end in their order, and not while a step works", async () => {

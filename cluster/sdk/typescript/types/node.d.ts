@@ -52,6 +52,7 @@ declare module "node:assert/strict" {
     notEqual(actual: unknown, expected: unknown, message?: string): void;
     deepEqual(actual: unknown, expected: unknown, message?: string): void;
     match(actual: string, pattern: RegExp, message?: string): void;
+    doesNotMatch(actual: string, pattern: RegExp, message?: string): void;
     throws(action: () => unknown, expected?: Expected, message?: string): void;
     rejects(action: Promise<unknown> | (() => Promise<unknown>), expected?: Expected, message?: string): Promise<void>;
     fail(message?: string): never;

@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+from .. import _patches
 from .._errors import InvalidOutput
 from .._threads import current_observer
 from ._activity import has_native_threads
@@ -106,7 +107,7 @@ class Tracker:
             yield
         finally:
             if takes_turns:
-                sys.setprofile(None)
+                _patches.set_profile(None)
             with ledger.lock:
                 if step.has_ended:
                     ledger.look(step.places)

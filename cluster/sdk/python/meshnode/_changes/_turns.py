@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 import threading
 import time
 from typing import Any
 
+from .. import _patches
 from ._edits import Author
 from ._ledger import Ledger
 
@@ -52,15 +52,15 @@ def take_turns(ledger: Ledger, step: Author) -> None:
         ):
             # The holder may wait for a module that this thread is importing, or be missing after a fork.
             if not ledger.lock.acquire(timeout=_LOCK_SECONDS):
-                return sys.setprofile(None)
+                return _patches.set_profile(None)
             try:
                 resume() if is_blocked else ledger.switch(None)
                 is_blocked = not is_blocked
             finally:
                 ledger.lock.release()
         elif events < 0:
-            sys.setprofile(None)
+            _patches.set_profile(None)
 
     with ledger.lock:
-        sys.setprofile(profile)
+        _patches.set_profile(profile)
         resume()

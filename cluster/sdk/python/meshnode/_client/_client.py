@@ -39,10 +39,11 @@ class Client(Schedules, Sessions, Documents):
         data: str | os.PathLike[str] | None = None,
         token: str | None = None,
         ca_file: str | os.PathLike[str] | None = None,
+        namespace: str | None = None,
     ) -> None:
         if url is not None:
-            find_nodes(url, data, token, ca_file)  # Reports a malformed URL where it was written.
-        self._transport = Transport(lambda: find_nodes(url, data, token, ca_file))
+            find_nodes(url, data, token, ca_file, namespace)  # Reports a malformed URL where it was written.
+        self._transport = Transport(lambda: find_nodes(url, data, token, ca_file, namespace))
         self._contracts: dict[str, tuple[float, AgentContract]] = {}
         self._key_prefixes: dict[str, str] = {}
         """By agent: what the node last suggested for our own idempotency keys, so that it leads their runs."""

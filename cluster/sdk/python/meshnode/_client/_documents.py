@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 from collections.abc import Mapping
 from pathlib import Path
@@ -10,9 +11,10 @@ from typing import Any
 
 from pydantic import BaseModel, Field
 
+from .._errors import node_too_old
 from .._network._http import Transport, segment
 from .._values import _json
-from .._values._passages import Passage, passages, search_fields
+from .._values._passages import Filter, Passage, is_allowed, passages, search_fields
 
 
 class Ingested(BaseModel):
@@ -24,19 +26,30 @@ class Ingested(BaseModel):
     changed: bool
     """False if the pipeline had this version already."""
     warnings: list[str] = Field(default_factory=list)
-    """What was left out of a file."""
+    """What was left out of a file, or that its encoding was guessed."""
 
 
 class Documents:
     _transport: Transport
 
     async def search(
-        self, pipeline: str, query: str, *, top_k: int | None = None, timeout: float | None = 300
+        self,
+        pipeline: str,
+        query: str,
+        *,
+        top_k: int | None = None,
+        filter: Filter | None = None,
+        timeout: float | None = 300,
     ) -> list[Passage]:
         """The passages of a RAG pipeline that best match the query, the best first. In a handler, use `ctx.search`."""
-        body = _json.encode_input(search_fields(pipeline, query, top_k), "the query")
+        fields = search_fields(pipeline, query, top_k, filter)
+        body = _json.encode_input(fields, "the query")
         response = await self._transport.request("POST", "/v1/rag/query", body, timeout=timeout)
-        return passages(response.json()["results"])
+        found = passages(response.json()["results"])
+        # A node of 0.3.0 ignores the filter.
+        if not all(is_allowed(each.source, each.metadata, fields.get("filter", {})) for each in found):
+            raise node_too_old("a search with a filter")
+        return found
 
     async def ingest(
         self,
@@ -45,6 +58,7 @@ class Documents:
         *,
         source: str | None = None,
         metadata: Mapping[str, Any] | None = None,
+        encoding: str | None = None,
         timeout: float | None = 3600,
     ) -> Ingested:
         """Adds a document to a RAG pipeline, or replaces the one with this `source`. It needs the role `admin`.
@@ -53,6 +67,7 @@ class Documents:
             await mesh.ingest("docs", Path("terms.pdf"))
 
         A string is the text itself, of up to 1 MiB. A path or bytes are a file, from which the node extracts the text.
+        `encoding`, such as "gbk", applies to a text file that is not Unicode.
         """
         if isinstance(document, os.PathLike) and await asyncio.to_thread(os.path.isdir, document):
             raise ValueError(f"{document} is a directory; ingest each of its files, or use 'meshnode rag sync'")
@@ -63,11 +78,9 @@ class Documents:
             body = _json.encode_input(fields, "the document")
             response = await self._transport.request("POST", "/v1/rag/ingest", body, timeout=timeout)
             return Ingested.model_validate(response.json())
-        if metadata:
-            raise ValueError("a file takes no metadata; pass its text as a string")
-        query = {"source": source}
+        query = {"source": source, "metadata": json.dumps(dict(metadata)) if metadata else None, "encoding": encoding}
         if isinstance(document, os.PathLike):
-            query = {"source": source or os.fspath(document), "path": os.path.realpath(document)}
+            query |= {"source": source or os.fspath(document), "path": os.path.realpath(document)}
             document = await asyncio.to_thread(Path(document).read_bytes)
         elif not isinstance(document, bytes) or not source:
             raise TypeError('a document is a string, a Path, or bytes with a name such as source="terms.pdf"')

@@ -77,9 +77,13 @@ class Operations:
 
     _transport: Transport
 
-    async def runs(self, **filters: Unpack[RunFilters]) -> AsyncGenerator[RunInfo]:
-        """The runs that match, the newest first: `async for run in mesh.runs(labels={"batch": "7"})`."""
-        query, after = _query(filters), None
+    async def runs(self, *, brief: bool = False, **filters: Unpack[RunFilters]) -> AsyncGenerator[RunInfo]:
+        """The runs that match, the newest first: `async for run in mesh.runs(labels={"batch": "7"})`.
+
+        With `brief` the node need not read their journals: the runs have no steps, and their input, output and error
+        message are cut to 200 characters.
+        """
+        query, after = _query(filters) | ({"brief": "true"} if brief else {}), None
         while True:
             page = await self._transport.get("/v1/runs", **query, after=after)
             for run in page["runs"]:

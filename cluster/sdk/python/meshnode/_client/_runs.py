@@ -34,6 +34,7 @@ class Question(BaseModel):
     deadline: datetime | None = None
     approvers: list[str] | None = None
     exclude_owner: bool = False
+    end_user: bool = False
 
 
 class Stall(BaseModel):

@@ -57,6 +57,7 @@ class AgentMesh(Host):
     certificates to trust. `slots` is how many runs this process executes at once. With `keep_types`, a step returns
     the type that its function returned, and `ctx.call(function)` the type of the function's annotation. `state` says
     which files agents find below `/state`: `auto`, `shared`, `global`, or `off`, which leaves `open` and `os` alone.
+    `namespace` chooses one for a JWT that grants several; the default is `MESHNODE_NAMESPACE`.
     """
 
     local = LocalNode()
@@ -72,12 +73,13 @@ class AgentMesh(Host):
         data: str | os.PathLike[str] | None = None,
         token: str | None = None,
         ca_file: str | os.PathLike[str] | None = None,
+        namespace: str | None = None,
         slots: int = 64,
         drain_timeout: float = 30,
         keep_types: bool = False,
         state: StateMode | None = None,
     ) -> None:
-        super().__init__(url, data=data, token=token, ca_file=ca_file)
+        super().__init__(url, data=data, token=token, ca_file=ca_file, namespace=namespace)
         if slots < 1:
             raise ValueError(f"slots must be at least 1, not {slots}")
         self.slots, self.drain_timeout = slots, drain_timeout
@@ -432,6 +434,7 @@ class Mesh(AgentMesh):
         data: str | os.PathLike[str] | None = None,
         token: str | None = None,
         ca_file: str | os.PathLike[str] | None = None,
+        namespace: str | None = None,
         slots: int = 64,
         drain_timeout: float = 30,
         keep_types: bool = True,
@@ -442,6 +445,7 @@ class Mesh(AgentMesh):
             data=data,
             token=token,
             ca_file=ca_file,
+            namespace=namespace,
             slots=slots,
             drain_timeout=drain_timeout,
             keep_types=keep_types,

@@ -15,7 +15,7 @@ from .._client._documents import Ingested
 from .._client._operations import AgentVersion, BulkResult
 from .._client._runs import Question, Run, RunEvent, RunInfo
 from .._client._schedules import ScheduleInfo
-from .._client._sessions import Rewind, SessionEntry, SessionInfo
+from .._client._sessions import BrowserToken, Rewind, SessionEntry, SessionInfo
 from .._threads import LoopThread, block, block_iterating
 from .._values._contract import AgentContract, CatalogEntry
 from .._values._passages import Passage
@@ -86,6 +86,9 @@ class SyncClient:
 
     def get_session(self, agent: Target, session: str, **options: Any) -> SessionInfo:
         return self._block(lambda: self._mesh.get_session(agent, session, **options))
+
+    def create_token(self, agent: Target, session: str, **options: Any) -> BrowserToken:
+        return self._block(lambda: self._mesh.create_token(agent, session, **options))
 
     def rename_session(self, agent: Target, session: str, title: str | None, **options: Any) -> str | None:
         return self._block(lambda: self._mesh.rename_session(agent, session, title, **options))

@@ -9,7 +9,7 @@ import socket
 import ssl
 import sys
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -24,6 +24,13 @@ class Address:
     socket: str | None = None
     token: str | None = field(default=None, repr=False)
     ca_file: str | None = None
+    namespace: str | None = None
+
+    @property
+    def headers(self) -> dict[str, str]:
+        """What every request to it carries."""
+        headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
+        return headers | ({"Meshnode-Namespace": self.namespace} if self.namespace else {})
 
     def __str__(self) -> str:
         return self.socket or self.url
@@ -34,8 +41,21 @@ def find_nodes(
     data: str | os.PathLike[str] | None = None,
     token: str | None = None,
     ca_file: str | os.PathLike[str] | None = None,
+    namespace: str | None = None,
 ) -> list[Address]:
     """Arguments beat the environment, and URLs beat a data directory. A dev mesh is used only if nothing is named."""
+    namespace = os.environ.get("MESHNODE_NAMESPACE") if namespace is None else namespace
+    if namespace and not (namespace.isascii() and namespace.isprintable()):
+        raise ValueError(f"{namespace!r} is not the name of a namespace")
+    return [replace(node, namespace=namespace or None) for node in _named_nodes(nodes, data, token, ca_file)]
+
+
+def _named_nodes(
+    nodes: str | Sequence[str] | None,
+    data: str | os.PathLike[str] | None,
+    token: str | None,
+    ca_file: str | os.PathLike[str] | None,
+) -> list[Address]:
     if nodes is None and data is None:
         nodes = os.environ.get("MESHNODE_NODE")
     named_data = data or os.environ.get("MESHNODE_DATA")

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 import sys
 import weakref
 from collections.abc import AsyncGenerator
 
 import aiohttp
 
+from .. import _patches
 from .._errors import ConnectionFailed
 from ._address import Address, tls_context
 from ._requests import Requests
@@ -39,7 +39,7 @@ class Pool:
                 connector = aiohttp.TCPConnector(limit=0, ssl=tls_context(node.ca_file) if node.ca_file else True)
             session = self._sessions[node] = aiohttp.ClientSession(
                 connector=connector,
-                headers={"Authorization": f"Bearer {node.token}"} if node.token else None,
+                headers=node.headers,
                 cookie_jar=aiohttp.DummyCookieJar(),
                 timeout=aiohttp.ClientTimeout(total=None),
             )
@@ -80,5 +80,4 @@ def _disown_pools() -> None:
         pool.disown()
 
 
-if sys.platform != "win32":
-    os.register_at_fork(after_in_child=_disown_pools)
+_patches.at_fork(after_in_child=_disown_pools)

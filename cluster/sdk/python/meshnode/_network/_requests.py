@@ -1,4 +1,9 @@
-"""HTTP/1.1 for a request whose whole response is awaited. It takes a fraction of the CPU time that aiohttp does."""
+"""HTTP/1.1 for a request whose whole response is awaited, with less CPU time than aiohttp takes.
+
+An empty run takes 14% less CPU time than with aiohttp, summed over the caller, the worker and three nodes. That is the
+ratio of the medians of alternating rounds, both with one run and with 50 in flight, on a busy two-core machine where
+single rounds varied by more than that. The process of the caller and the worker alone takes 23% and 32% less.
+"""
 
 from __future__ import annotations
 
@@ -50,8 +55,7 @@ class Requests:
         self._tls: ssl.SSLContext | None = None
         host = self._url.netloc.removesuffix(":443" if self._url.scheme == "https" else ":80")
         self._headers = {"Host": host if host.isascii() else host.encode("idna").decode(), "User-Agent": "meshnode"}
-        if node.token:
-            self._headers["Authorization"] = f"Bearer {node.token}"
+        self._headers |= node.headers
         self._open: set[_Channel] = set()
         self._idle: dict[_Channel, float] = {}
         """When each was last used, the latest last."""

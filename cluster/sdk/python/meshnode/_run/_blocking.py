@@ -148,8 +148,10 @@ class BlockingMethods(BlockingSteps):
         timeout: Seconds | None = None,
         approvers: Sequence[str] | None = None,
         exclude_owner: bool = False,
+        end_user: bool = False,
     ) -> Any:
-        return self.ask(prompt, schema, timeout=timeout, approvers=approvers, exclude_owner=exclude_owner).value
+        who: dict[str, Any] = {"approvers": approvers, "exclude_owner": exclude_owner, "end_user": end_user}
+        return self.ask(prompt, schema, timeout=timeout, **who).value
 
     def ask(
         self,
@@ -159,10 +161,11 @@ class BlockingMethods(BlockingSteps):
         timeout: Seconds | None = None,
         approvers: Sequence[str] | None = None,
         exclude_owner: bool = False,
+        end_user: bool = False,
     ) -> Answer[Any]:
-        options: dict[str, Any] = {"timeout": timeout, "approvers": approvers, "exclude_owner": exclude_owner}
+        who: dict[str, Any] = {"approvers": approvers, "exclude_owner": exclude_owner, "end_user": end_user}
         with thread_call("ask", prompt):
-            return block(self._loop, lambda: self._context.ask(prompt, schema, **options))
+            return block(self._loop, lambda: self._context.ask(prompt, schema, timeout=timeout, **who))
 
     def history(self, count: int = 50) -> list[dict[str, Any]]:
         return block(self._loop, lambda: self._context.history(count))

@@ -6,13 +6,13 @@ A step's function may take any time to stop, or may not stop at all, and a repla
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from typing import Any
 
 from .._network._connection import Frame
 from ._execution import Execution
 from ._order import CANCEL, Action
 from ._positions import Position
+from ._scope import Scope
 from ._step_changes import StepChanges
 
 _IGNORED = "ignored"
@@ -24,6 +24,17 @@ def cancel_count(task: asyncio.Task[Any] | None = None) -> int:
     task = task or asyncio.current_task()
     cancelling = getattr(task, "cancelling", None)
     return int(cancelling() if cancelling else getattr(task, "cancels", 0))
+
+
+def is_leaked_cancel(execution: Execution, scope: Scope, cancels: int) -> bool:
+    """Whether a `CancelledError` comes from something that a step awaited, and not from a cancel of the step.
+
+    `cancels` is the task's count from when the function began.
+    """
+    task = asyncio.current_task()
+    is_counted = hasattr(task, "cancelling") or hasattr(task, "cancels")
+    is_passed_over = execution.undo is not None and not execution.undo.contains(scope)
+    return is_counted and cancel_count(task) <= cancels and not execution.is_stopped and not is_passed_over
 
 
 def note_ignored(execution: Execution, key: str) -> None:
@@ -39,7 +50,9 @@ def was_ignored(execution: Execution, key: str) -> bool:
     return order.has_recorded(key) and not order.events.get((CANCEL, key))
 
 
-async def cancel_step(execution: Execution, key: str, changes: StepChanges, *, has_ended: bool) -> Frame | None:
+async def cancel_step(
+    execution: Execution, key: str, changes: StepChanges, cancel: asyncio.CancelledError, *, has_ended: bool
+) -> Frame | None:
     """Returns at the cancel's position. In a replay, it returns the result of a step that has ended all the same."""
     order = execution.order
     if order is None or not execution.is_ordered or execution.is_stopped:
@@ -64,8 +77,11 @@ async def cancel_step(execution: Execution, key: str, changes: StepChanges, *, h
         order.happen(CANCEL, key, happen)
     execution.on_stop.append(reached.set)
     while not reached.is_set():
-        with contextlib.suppress(asyncio.CancelledError):
+        try:
             await reached.wait()
+        except asyncio.CancelledError as later:
+            # The caller raises the first cancel, and anyio recognizes its own by the message.
+            cancel.args = cancel.args or later.args
     execution.on_stop.remove(reached.set)
     await changes.replay(recorded)
     if not (is_recorded := order.has_recorded(key)) and not has_ended:

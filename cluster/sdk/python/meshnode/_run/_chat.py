@@ -34,6 +34,7 @@ _REPAIRS_MAX = 2
 class ChatOptions(TypedDict, total=False):
     system: str | None
     tools: Iterable[Callable[..., Any]]
+    strict_tools: bool
     history: bool | int
     steer: bool
     files: Iterable[RunFile | BlockingFile]
@@ -60,6 +61,7 @@ class Chat:
         *,
         system: str | None = None,
         tools: Iterable[Callable[..., Any]] = (),
+        strict_tools: bool = False,
         history: bool | int = False,
         steer: bool = False,
         files: Iterable[RunFile | BlockingFile] = (),
@@ -107,8 +109,9 @@ class Chat:
         if steer and not history:
             raise ValueError("steer=True needs history, since a steering message belongs to the session")
         self._node_keeps_dialog = bool(context._execution.frame.get("conversation"))
-        if (steer or tools_of) and not self._node_keeps_dialog:
-            raise node_too_old(f"ctx.chat with {'steer' if steer else 'tools_of'}")
+        for name, is_used in (("steer", steer), ("tools_of", tools_of), ("strict_tools", strict_tools)):
+            if is_used and not self._node_keeps_dialog:
+                raise node_too_old(f"ctx.chat with {name}")
         if callable(tools):
             raise TypeError("tools is a list of functions, as in tools=[lookup]")
         self._context, self._blocking, self._max_turns = context, blocking, max_turns
@@ -130,7 +133,7 @@ class Chat:
         """How many of the messages the node has."""
         fields = {
             "model": model,
-            "tools": [tool.description for tool in listed] or None,
+            "tools": [tool.description | ({"strict": True} if strict_tools else {}) for tool in listed] or None,
             "schema": self._format and self._format.schema,
             "history": _EXCHANGES if history is True else history or None,
             "history_blocks": (history is True and self._node_keeps_dialog) or None,

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypedDict, TypeVar, 
 from .._errors import node_too_old
 from .._threads import block
 from .._values._durations import Seconds
-from .._values._passages import Passage, passages, search_fields
+from .._values._passages import Filter, Passage, passages, search_fields
 from .._values._targets import Target, agent_name
 from .._values._usage import Budget
 from ._blocking import BlockingMethods
@@ -74,6 +74,7 @@ class Context(Methods):
         `model` is a served model, an agent whose `spec.model` to use, or a name such as "openai:gpt-5". `prompt` is a
         string or a list of messages, and `history` puts the session's last exchanges before it. `tools` are functions,
         which may take a context. Each model call and each tool call is a step, and text streams to the run's readers.
+        With `strict_tools=True`, the provider keeps the model's arguments to the schemas of these functions.
         `mcp` names an agent whose MCP tools the model gets too, and `parameters` go into the model's request.
         `tools_of` names an agent whose tools and skills it gets, with their approvals and the workspace.
         With `steer=True` and `history`, the model also gets the messages that come meanwhile with `on_busy="steer"`.
@@ -81,14 +82,17 @@ class Context(Methods):
         """
         return self._watch("chat", _chat(self, self.blocking, model, prompt, returns, options))
 
-    def search(self, pipeline: str, query: str, *, top_k: int | None = None) -> Pending[list[Passage]]:
+    def search(
+        self, pipeline: str, query: str, *, top_k: int | None = None, filter: Filter | None = None
+    ) -> Pending[list[Passage]]:
         """Has the node search a RAG pipeline as a step, and returns the passages, the best first.
 
-            passages = await ctx.search("docs", "refund policy", top_k=5)
+            passages = await ctx.search("docs", "refund policy", top_k=5, filter={"customer": "acme"})
 
-        `top_k` is by default the pipeline's. The run's `sources` list the documents found.
+        `top_k` is by default the pipeline's. `filter` names the metadata that a document must have, with one value or a
+        list of values for each key. The run's `sources` list the documents found.
         """
-        return self._watch("search", _search(self, search_fields(pipeline, query, top_k)))
+        return self._watch("search", _search(self, search_fields(pipeline, query, top_k, filter)))
 
     @overload
     def call(
@@ -164,8 +168,10 @@ class BlockingContext(BlockingMethods):
         with thread_call("chat", prompt):
             return block(self._loop, lambda: _chat(self._context, self, model, prompt, returns, options))
 
-    def search(self, pipeline: str, query: str, *, top_k: int | None = None) -> list[Passage]:
-        fields = search_fields(pipeline, query, top_k)
+    def search(
+        self, pipeline: str, query: str, *, top_k: int | None = None, filter: Filter | None = None
+    ) -> list[Passage]:
+        fields = search_fields(pipeline, query, top_k, filter)
         with thread_call("search", fields):
             return block(self._loop, lambda: _search(self._context, fields))
 
@@ -216,6 +222,8 @@ def _search(context: Methods, fields: dict[str, Any]) -> Pending[list[Passage]]:
     # During an upgrade an older node may execute the run, and it would reject the worker for this frame.
     if not (execution.frame.get("diagnostics") or execution.frame.get("ephemeral")):
         raise node_too_old("ctx.search")
+    if "filter" in fields and not execution.frame.get("conversation"):
+        raise node_too_old("ctx.search with a filter")
     return context._wait("search", context._scope().key("search"), fields, passages)
 
 

@@ -24,6 +24,7 @@ from .._values._usage import Usage
 from ._awaits import Awaits
 from ._exits import ExitGuard
 from ._grant import Grant
+from ._once import OnceGuard
 from ._open_keys import OpenKeys
 from ._options import Body, Options
 from ._order import LOOKUPS, Order
@@ -132,6 +133,8 @@ class Execution(abc.ABC):
         self._has_news = frame.get("attempt", 1) == 1
         self._thread_timer: asyncio.TimerHandle | None = None
         self._thread_observer: Observer | None = None
+        self._once_guard: OnceGuard | None = None
+        self._warnings: set[str] = set()
         self.is_stalled = False
 
     @abc.abstractmethod
@@ -215,6 +218,10 @@ class Execution(abc.ABC):
             return copy.deepcopy(self._results[key])
         if scope is not None and scope.step is not None:
             scope.step.has_steps = True
+            if scope.step.needs_format:
+                self.timeouts.format.is_current(scope)
+            for wrapper in scope.step.departures:
+                self.timeouts.format.note_departure(scope, wrapper)
         if self.order is None or self.is_stopped or self._polls(scope, kind, fields):
             self.send(kind, key, fields, field, value)
         else:
@@ -227,6 +234,9 @@ class Execution(abc.ABC):
                 send = functools.partial(self._send_new_step, self.order, self._grant, key, fields)
             else:
                 send = functools.partial(self.send, kind, key, fields, field, value)
+            if fields.get("once") and self.undo is None and self.order.is_new(key):
+                self._once_guard = self._once_guard or OnceGuard(self.order, self.frame["order"])
+                send = functools.partial(self._once_guard.send, self, key, send)
             self.order.ask(kind, key, send, at_once=self.undo is not None and self.undo.contains(scope))
         answer: asyncio.Future[Frame] = self.loop.create_future()
         self.requests[key] = Request(kind, answer, scope)
@@ -272,6 +282,14 @@ class Execution(abc.ABC):
         if self.is_stopped:
             raise asyncio.CancelledError
 
+    def awaits_answer(self, key: str) -> bool:
+        return key in self.requests
+
+    def send_busy(self) -> None:
+        """Puts off the parking of the run."""
+        if self.frame.get("diagnostics"):
+            self.connection.send({"type": "busy", "id": self.id})
+
     def _polls(self, scope: Scope | None, kind: str, fields: Frame) -> bool:
         """A task that only reads the same again and again must not hold back the outcomes of the others."""
         if scope is None:
@@ -310,6 +328,11 @@ class Execution(abc.ABC):
         log.warning("run %s: %s", self.frame.get("run"), text)
         if self.frame.get("diagnostics") and not self.is_stopped:
             self.connection.send({"type": "warn", "id": self.id, "key": key, "message": text[:512]})
+
+    def warn_once(self, text: str) -> None:
+        if text not in self._warnings:
+            self._warnings.add(text)
+            self.warn("", text)
 
     def report_stall(self, key: str, reason: str) -> None:
         """Reports that the journal does not fit this code. The node then stops the execution."""

@@ -17,6 +17,7 @@ from ._scope import Scope
 Rewrite = Callable[[str], str]
 _SHORT_ID_LENGTH = 8
 _ENTRIES_MAX = 32
+_RUN_PACKAGES = ("meshnode._run", "meshnode._langgraph")
 
 
 class RunIdentity:
@@ -54,9 +55,7 @@ class RunIdentity:
         """The field `item`: a hash of what a step's function is given or has captured, if its digest lacks that."""
         call = functools.partial(function, *args, **kwargs)
         values, marks, code = _bound(call), [], getattr(call.func, "__code__", None)
-        is_plain = all(
-            type(each) in SCALARS or type(each).__module__.startswith("meshnode._run") for each in values[1:]
-        )
+        is_plain = all(type(each) in SCALARS or type(each).__module__.startswith(_RUN_PACKAGES) for each in values[1:])
         if is_plain and inspect.isroutine(function) and not _bound(function):
             return None
         for index, value in enumerate(values):

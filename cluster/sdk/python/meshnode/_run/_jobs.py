@@ -14,6 +14,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from types import FrameType
 from typing import Any
 
+from .. import _patches
 from .._state._intercept import within
 from .._threads import block, current_observer, observed, setting
 from ._scope import Scope, current_scope
@@ -36,9 +37,10 @@ _current = _Current()
 @functools.cache
 def follow_jobs() -> None:
     """Call it before a `FileSystem` wraps the same methods, since that restores what it has found."""
-    submit: Callable[..., Future[Any]] = ThreadPoolExecutor.submit
-    start = threading.Thread.start
+    _patches.wrap_threads(_following_submit, _following_start)
 
+
+def _following_submit(submit: Callable[..., Future[Any]]) -> Callable[..., Future[Any]]:
     @functools.wraps(submit)
     def submit_job(pool: ThreadPoolExecutor, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         scope = current_scope.get()
@@ -54,6 +56,10 @@ def follow_jobs() -> None:
             keys.loop.call_soon(future.add_done_callback, keys.note_end, context=contextvars.Context())
         return future
 
+    return submit_job
+
+
+def _following_start(start: Callable[[Any], None]) -> Callable[[Any], None]:
     @functools.wraps(start)
     def start_job(thread: Any) -> None:
         scope, observer = current_scope.get(), current_observer.get()
@@ -62,8 +68,7 @@ def follow_jobs() -> None:
             thread.run = functools.partial(_run, _job(scope, target), observer, thread.run, is_pooled=False)
         start(thread)
 
-    ThreadPoolExecutor.submit = submit_job  # type: ignore[method-assign, assignment]
-    threading.Thread.start = start_job  # type: ignore[method-assign, assignment]
+    return start_job
 
 
 @contextlib.contextmanager

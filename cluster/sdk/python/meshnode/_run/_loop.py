@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import contextvars
-import functools
+import inspect
 import sys
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
+from types import FrameType
 from typing import Any
 
+from .. import _patches
 from .._threads import current_observer, run_observed
-from ._scope import Scope, Timer, current_scope, install_task_factory, is_called_by_library, is_in
+from ._format import FEATURE
+from ._scope import Scope, Timer, current_scope, is_called_by_library, is_in
+from ._tasks import install_task_factory
+from ._wakeups import is_delivery
 
 # Timeouts and sleeps are recognized by the callbacks of their timers.
 _TIMEOUTS = {("asyncio.tasks", "_release_waiter"), ("asyncio.timeouts", "_on_timeout")}
@@ -22,6 +26,7 @@ _ORDERED_TIMEOUTS = _TIMEOUTS | {
     ("asyncio.tasks", "_handle_timeout"),
     ("async_timeout", "_on_timeout"),
 }
+_ANYIO_TIMEOUT = ("anyio._backends._asyncio", "_timeout")
 _ON_TIMEOUT = getattr(getattr(asyncio, "Timeout", None), "_on_timeout", False)
 _YIELDS_MAX, _OVERDUE_YIELDS_MAX = 1000, 20
 _ALARMS_MAX = 16
@@ -31,17 +36,8 @@ _SLEEP = ("asyncio.futures", "_set_result_unless_cancelled")
 def prepare_loop(loop: asyncio.AbstractEventLoop) -> list[str]:
     """Lets executions know their tasks, callbacks and timeouts. Returns the worker's features on this loop."""
     install_task_factory(loop)
-    vars(asyncio.tasks)["set"] = vars(sys.modules.get("asyncio.taskgroups", asyncio.tasks))["set"] = _new_set
-    hooks: dict[str, Callable[..., Any]] = {"call_soon": _call_soon, "call_soon_threadsafe": _call_soon}
-    hooks["call_at"] = _call_at
-    if not isinstance(loop, asyncio.BaseEventLoop):  # There, `call_later` calls `call_at`.
-        hooks["call_later"] = _call_at
-    with contextlib.suppress(AttributeError):
-        for name, hook in hooks.items():
-            if getattr(method := getattr(loop, name), "func", None) is not hook:
-                setattr(loop, name, functools.partial(hook, method))
-        return ["diagnostics", "order"]
-    return ["diagnostics"]
+    _patches.replace_asyncio_sets(_new_set)
+    return ["diagnostics", "order", FEATURE] if _patches.hook_loop(loop, _call_soon, _call_at) else ["diagnostics"]
 
 
 def _call_soon(
@@ -55,7 +51,9 @@ def _call_soon(
         return asyncio.get_running_loop().call_later(0, callback)
     if scope.step is not None:
         scope.step.callbacks += 1
-    if not scope.is_plain_step and not _spins(scope, callback, arguments):
+    if is_delivery(callback) and (wakeups := scope.timeouts.wakeups_for(scope)):
+        wakeups.note_delivery()
+    elif not scope.is_plain_step and not _spins(scope, callback, arguments):
         scope.timeouts.note_callback()
     if observer := current_observer.get() if context is None else context.get(current_observer):
         return schedule(run_observed, observer, callback, *arguments, context=context)
@@ -78,22 +76,44 @@ def _call_at(
     if (scope := current_scope.get()) is None:
         return schedule(when, callback, *arguments, **options)
     name = getattr(callback, "__module__", ""), getattr(callback, "__name__", "")
-    if name not in (_ORDERED_TIMEOUTS if scope.timeouts.is_ordered else _TIMEOUTS):
+    caller = sys._getframe(1)
+    if name == _ANYIO_TIMEOUT and scope.timeouts.format.is_current(scope):
+        scope.timeouts.format.note_departure(scope)
+        callback, caller = _expiry_of(callback.__self__), _beyond_anyio(caller)
+    elif name not in (_ORDERED_TIMEOUTS if scope.timeouts.is_ordered else _TIMEOUTS):
         handle = schedule(when, callback, *arguments, **options)
         if hasattr(handle, "when"):
             scope.alarms = [*(each for each in scope.alarms[-_ALARMS_MAX:] if not each.cancelled()), handle]
         if name == _SLEEP and arguments[1] is None:
             scope.sleep = arguments[0]
         return handle
-    is_foreign = is_called_by_library(scope, sys._getframe(1))
+    is_foreign = is_called_by_library(scope, caller)
     # Frameworks poll their own tasks like this.
-    if is_foreign and scope.timeouts.is_ordered and is_in(asyncio.wait, sys._getframe(1)):
+    if is_foreign and scope.timeouts.is_ordered and is_in(asyncio.tasks.wait, caller):
         return schedule(when, callback, *arguments, **options)
     timer = Timer(scope, callback, arguments, is_foreign)
     timer.handle = schedule(when, timer.expire, **options)
     scope.timers = [*(each for each in scope.timers if each.is_active), timer]
     scope.timeouts.note_timer(timer)
     return timer.handle
+
+
+def _expiry_of(cancel_scope: Any) -> Callable[[], None]:
+    """anyio compares its deadline with the clock, so a replay has to move the deadline."""
+
+    def expire() -> None:
+        cancel_scope.deadline = min(cancel_scope.deadline, asyncio.get_running_loop().time())
+
+    return expire
+
+
+def _beyond_anyio(frame: FrameType) -> FrameType:
+    """The frame with the `with` statement."""
+    while frame.f_back and not frame.f_code.co_flags & inspect.CO_COROUTINE:
+        if not frame.f_globals.get("__name__", "").startswith(("anyio.", "contextlib")):
+            break
+        frame = frame.f_back
+    return frame
 
 
 class _OrderedSet(set[Any]):

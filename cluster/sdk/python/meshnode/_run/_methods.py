@@ -227,13 +227,14 @@ class Methods(ChildMethods, Steps):
         timeout: Seconds | None = None,
         approvers: Sequence[str] | None = None,
         exclude_owner: bool = False,
+        end_user: bool = False,
     ) -> Pending[Any]:
         """Waits for a person's answer. `schema` is a type or a JSON Schema. Raises `QuestionExpired` at the timeout.
 
         Only callers whose names match one of `approvers`, such as "ops-*", may answer. With `exclude_owner`, the caller
-        that started the run may not.
+        that started the run may not. With `end_user`, the run's user may answer too, in a web page or in Slack.
         """
-        rule = self._approvers(approvers, exclude_owner)
+        rule = self._approvers(approvers, exclude_owner, end_user)
         return self._watch("ask_human", self._ask(prompt, schema, timeout, rule, lambda answer: answer.value))
 
     def ask(
@@ -244,9 +245,10 @@ class Methods(ChildMethods, Steps):
         timeout: Seconds | None = None,
         approvers: Sequence[str] | None = None,
         exclude_owner: bool = False,
+        end_user: bool = False,
     ) -> Pending[Answer[Any]]:
         """Like `ask_human`, and also tells who answered and why."""
-        rule = self._approvers(approvers, exclude_owner)
+        rule = self._approvers(approvers, exclude_owner, end_user)
         return self._watch("ask", self._ask(prompt, schema, timeout, rule, lambda answer: answer))
 
     def history(self, count: int = 50) -> Pending[list[dict[str, Any]]]:
@@ -273,7 +275,7 @@ class Methods(ChildMethods, Steps):
         scope, adapter = self._scope(), _json.adapter_for(returns)
         return self._watch(kind, run_step(self._execution, scope, scope.key(kind), {"kind": kind}, body, adapter))
 
-    def _approvers(self, names: Sequence[str] | None, exclude_owner: bool) -> dict[str, Any]:
+    def _approvers(self, names: Sequence[str] | None, exclude_owner: bool, end_user: bool) -> dict[str, Any]:
         rule: dict[str, Any] = {"exclude_owner": True} if exclude_owner else {}
         if names is not None:
             rule["approvers"] = [] if isinstance(names, str) else list(names)
@@ -281,6 +283,9 @@ class Methods(ChildMethods, Steps):
                 raise TypeError(f'approvers are a list of names or patterns, such as ["ops-*"], not {names!r}')
         if rule:
             self._execution.require("approvers", "questions that name who may answer")
+        if end_user:
+            self._execution.require("end_user", "questions for the end user")
+            rule["end_user"] = True
         return rule
 
     def _ask(

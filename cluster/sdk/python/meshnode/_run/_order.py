@@ -16,7 +16,7 @@ from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 from .._network._connection import Frame
-from ._positions import DECISION, OUTCOME, REQUEST, Need, Position, outer_keys, recorded_positions
+from ._positions import DECISION, FORMAT, OUTCOME, REQUEST, Need, Position, outer_keys, recorded_positions
 
 Action = Callable[[], object]
 Taker = Callable[[Position], Action | None]
@@ -52,11 +52,16 @@ class Order:
         self._function = function
         self.is_stirring = False
         """One of the function's tasks or callbacks was scheduled."""
+        self.quiet_turns = 0
+        """For how many further turns of the loop the function must schedule nothing, to count as at rest."""
         self.asked: set[str] = set()
         self.unanswered: set[str] = set()
         """The recorded steps whose answers are on their way."""
         self.handed_out = 0
-        positions = recorded_positions(recorded, events)
+        self.skipped: list[str] = []
+        """The prefixes of the recorded keys that the function need not ask for."""
+        self.formats = [each for each in events if each["kind"] == FORMAT]
+        positions = recorded_positions(recorded, [each for each in events if each["kind"] != FORMAT])
         self._recorded = len(positions)
         self._numbers = itertools.count(self._recorded)
         self.is_live = not positions
@@ -95,6 +100,10 @@ class Order:
 
     def has_recorded(self, key: str) -> bool:
         return key in self._outcomes and self._outcomes[key].number < self._recorded
+
+    def encloses(self, key: str) -> bool:
+        """Whether the journal has something inside this step."""
+        return key in self._enclosing or any(each.startswith(f"{key}/") for each in self._open)
 
     def is_new(self, key: str) -> bool:
         return key not in self.asked and key not in self._open and key not in self._outcomes
@@ -196,6 +205,7 @@ class Order:
             self._function.send_note(events)
 
     def skip(self, prefix: str) -> None:
+        self.skipped.append(prefix)
         self.give_up(lambda each: each.key.startswith(prefix))
 
     def give_up(self, matches: Callable[[Position], bool]) -> None:
@@ -238,11 +248,11 @@ class Order:
         if has_work and not self._is_scheduled:
             self._check_soon(0)
 
-    def _check_soon(self, turns: int) -> None:
+    def _check_soon(self, turns: int, quiet: int = 0) -> None:
         self._is_scheduled, self.is_stirring = True, False
-        self._function.loop.call_soon(self._check, turns, context=self._context)
+        self._function.loop.call_soon(self._check, turns, quiet, context=self._context)
 
-    def _check(self, turns: int) -> None:
+    def _check(self, turns: int, quiet: int) -> None:
         """Callbacks run in order. So the function is at rest if it has scheduled none since this one."""
         self._is_scheduled = False
         if self._function.is_stopped:
@@ -251,6 +261,8 @@ class Order:
             self._start_begun()
         elif self.is_stirring and turns < _TURNS_MAX:
             self._check_soon(turns + 1)
+        elif quiet < self.quiet_turns and turns < _TURNS_MAX:
+            self._check_soon(turns + 1, quiet + 1)
         elif self._hand_out():
             self.handed_out += 1
             self.wake()

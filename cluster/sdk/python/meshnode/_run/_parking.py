@@ -69,7 +69,8 @@ class ParkingGuard:
         for request in self._execution.requests.values() if self._execution.handler.is_strict else ():
             for timer in request.scope.active_timers() if request.scope else ():
                 if not timer.is_foreign and not timer.has_fired:
-                    yield timer.handle.when()
+                    # uvloop makes a plain callback of a timer that is due at once.
+                    yield getattr(timer.handle, "when", self._execution.loop.time)()
 
     def _working_places(self) -> Iterator[str]:
         execution = self._execution

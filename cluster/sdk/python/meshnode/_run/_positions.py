@@ -14,8 +14,10 @@ from .._network._connection import Frame
 OUTCOME = "outcome"
 REQUEST = "request"
 """The function has asked for a step after an `asyncio.sleep`, so no outcome tells when."""
+FORMAT = "format"
+"""An event without a position, which names a Python that has executed the run, or a feature that its worker needs."""
 # A key that was too long no longer names the steps around it.
-_SHORTENED = re.compile(r"~[0-9a-f]{24}/")
+SHORTENED = re.compile(r"~[0-9a-f]{24}/")
 DECISION = re.compile(r"(^|/)(race|sequence|zip)#\d+$")
 
 
@@ -68,7 +70,7 @@ def recorded_positions(order: Frame, events: list[Frame]) -> list[Position]:
         return any(outer in ended and not DECISION.search(outer) for outer in outer_keys(key))
 
     def need_of(key: str, index: int) -> Need:
-        if key in optional or _SHORTENED.search(key):
+        if key in optional or SHORTENED.search(key):
             return Need.OPTIONAL
         # A step's function may differ each time, and a branch that lost may be canceled earlier.
         is_inside = any("#" in o.rpartition("/")[2] and (o in ended or not DECISION.search(o)) for o in outer_keys(key))
@@ -82,7 +84,7 @@ def recorded_positions(order: Frame, events: list[Frame]) -> list[Position]:
         for event in following.get(key, ()):
             if not is_closed(event["key"]):
                 needs = [each for each in event["needs"] if not is_closed(each)]
-                need = Need.OPTIONAL if _SHORTENED.search(event["key"]) else Need.LIKELY
+                need = Need.OPTIONAL if SHORTENED.search(event["key"]) else Need.LIKELY
                 positions.append(
                     Position(len(positions), event["kind"], event["key"], event["data"], needs, need, True, key)
                 )

@@ -8,17 +8,16 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import sys
 import threading
 import weakref
-import zlib
 from collections.abc import Callable
 from contextvars import ContextVar
 from dataclasses import dataclass
 from types import FrameType
 from typing import Any, Protocol
 
-from ._awaits import Call
+from ._wakeups import Wakeups
+from ._wrappers import module_of, wraps
 
 _PREFIX_BYTES_MAX = 256
 _NAME_BYTES_MAX = 128
@@ -45,6 +44,17 @@ _KEYED_MODULES = frozenset(
 _INTERMEDIARIES = ("asyncio.", "async_timeout", f"{__package__}._branches", f"{__package__}._steps")
 
 
+class RunFormat(Protocol):
+    """What scopes and tasks ask a `Format`."""
+
+    @property
+    def task_names(self) -> set[str]: ...
+    def is_current(self, scope: Scope) -> bool: ...
+    def is_current_for_thread(self, scope: Scope, wrapper: str | None) -> bool: ...
+    def note_departure(self, scope: Scope, wrapper: str = "") -> None: ...
+    def keeps(self, wrapper: str) -> bool: ...
+
+
 class TimeoutWatch(Protocol):
     """What scopes and their execution tell `Timeouts`."""
 
@@ -52,6 +62,10 @@ class TimeoutWatch(Protocol):
     is_ordered: bool
     has_branches: bool
 
+    @property
+    def format(self) -> RunFormat: ...
+    def wakeups_for(self, scope: Scope) -> Wakeups | None: ...
+    def note_foreign_task(self) -> None: ...
     def note_callback(self) -> None: ...
     def note_timer(self, timer: Timer) -> None: ...
     def expire(self, timer: Timer) -> None: ...
@@ -108,6 +122,10 @@ class StepScope:
     has_steps: bool = False
     callbacks: int = 0
     """How many its function has scheduled."""
+    needs_format: bool = False
+    """Its function has done something that depends on the run's `Format`."""
+    departures: tuple[str, ...] = ()
+    """What `Format.note_departure` has put off until the function takes a step."""
 
 
 class Scope:
@@ -171,13 +189,12 @@ class Scope:
 
     def below(self, key: str) -> Scope:
         """The scope inside a step or branch."""
-        return Scope(self.package, self.timeouts, _shortened(key, _PREFIX_BYTES_MAX) + "/", current_scope.get())
+        return Scope(self.package, self.timeouts, as_prefix(key) + "/", current_scope.get())
 
-    def for_task(self, coroutine: Any) -> Scope:
-        frame = getattr(coroutine, "cr_frame", None)
-        module = frame.f_globals.get("__name__", "") if frame else ""
+    def for_task(self, coroutine: Any, caller: FrameType) -> Scope:
+        module = module_of(coroutine)
         # `wait_for` creates a task before Python 3.12 and none since. A run must be able to move between the two.
-        if module in _KEYED_MODULES or is_in(asyncio.wait_for, sys._getframe(2)):
+        if module in _KEYED_MODULES or is_in(asyncio.tasks.wait_for, caller):
             return self
         # A library may create tasks in one execution and not in the next, for example to fill a connection pool.
         # Counting them by function keeps them from shifting any other task's number.
@@ -185,7 +202,7 @@ class Scope:
         origin = "" if is_own else _shortened(getattr(coroutine, "__qualname__", "task"), _NAME_BYTES_MAX) + "."
         scope = self.below(f"{self.prefix}{origin}{self.count('/' + origin)}")
         scope.created_by = (module.partition(".")[0], self)
-        scope.is_library_task = module.startswith("asyncio.") and is_called_by_library(self, sys._getframe(2))
+        scope.is_library_task = module.startswith("asyncio.") and is_called_by_library(self, caller)
         return scope
 
     def note_task(self, task: asyncio.Task[Any]) -> None:
@@ -206,65 +223,6 @@ key_observers: list[Callable[[Scope, str], None]] = []
 """Adapters that must know each key that is taken."""
 
 
-class _Task(asyncio.Task[Any]):
-    """Its hash does not come from its address, so a set of tasks has the same order in every execution."""
-
-    cancels = 0
-    """Python 3.10 has no `cancelling`."""
-
-    def __init__(self, coroutine: Any, place: str, **options: Any) -> None:
-        self._hash = zlib.crc32(place.encode())
-        super().__init__(coroutine, **options)
-
-    def __hash__(self) -> int:
-        return self._hash
-
-    def cancel(self, msg: Any = None) -> bool:
-        self.cancels += 1
-        return super().cancel(msg)
-
-
-class _TaskFactory:
-    def __init__(self, previous: Any) -> None:
-        self._previous = previous
-
-    def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
-        # A call in a `gather` counts once it starts, so a `gather` that is never awaited fails the run.
-        if isinstance(coroutine, Call) and not is_in(asyncio.gather, sys._getframe(1)):
-            coroutine.claim()
-        creator = current_scope.get()
-        if creator is None:
-            return self._create(loop, coroutine, options)
-        scope = creator.for_task(coroutine)
-        if options.get("context") is not None:
-            options["context"] = options["context"].copy()
-            options["context"].run(current_scope.set, scope)
-        token, is_own = current_scope.set(scope), scope.created_by == (scope.package, creator)
-        try:
-            if self._previous is None and scope.timeouts.is_ordered and (is_own or not scope.is_plain_step):
-                place = f"{scope.prefix}{scope.taken}.{scope.count(f'#{scope.taken}')}"
-                task = _Task(coroutine, place, loop=loop, **options)
-            else:
-                task = self._create(loop, coroutine, options)
-        finally:
-            current_scope.reset(token)
-        scope.timeouts.has_branches |= bool(scope.timeouts.tasks) and not scope.is_plain_step
-        scope.timeouts.tasks[task] = scope
-        if is_own:
-            creator.note_task(task)
-        return task
-
-    def _create(self, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:
-        if self._previous is None:
-            return asyncio.Task(coroutine, loop=loop, **options)
-        return self._previous(loop, coroutine, **options)
-
-
-def install_task_factory(loop: asyncio.AbstractEventLoop) -> None:
-    if not isinstance(previous := loop.get_task_factory(), _TaskFactory):
-        loop.set_task_factory(_TaskFactory(previous))
-
-
 def is_in(function: Any, frame: FrameType | None) -> bool:
     """Whether this function of asyncio has led to the frame."""
     while frame is not None and frame.f_globals.get("__name__", "").startswith("asyncio."):
@@ -279,12 +237,26 @@ def is_called_by_library(scope: Scope, frame: FrameType) -> bool:
     task = asyncio.current_task() if asyncio._get_running_loop() else None
     # The frames beyond it belong to the code that runs the loop.
     outermost = getattr(task.get_coro(), "cr_frame", None) if task else None
-    while (module := frame.f_globals.get("__name__", "")).startswith(_INTERMEDIARIES) and frame.f_back:
+    inner = None
+    while frame.f_back:
+        if not frame.f_globals.get("__name__", "").startswith(_INTERMEDIARIES):
+            if not (_is_library(scope, frame) and wraps(frame, inner) and scope.timeouts.format.is_current(scope)):
+                break
+            scope.timeouts.format.note_departure(scope)
         if frame is outermost:
             return scope.is_library_task
-        frame = frame.f_back
-    package = module.partition(".")[0]
+        inner, frame = frame, frame.f_back
+    return _is_library(scope, frame)
+
+
+def _is_library(scope: Scope, frame: FrameType) -> bool:
+    package = frame.f_globals.get("__name__", "").partition(".")[0]
     return package != scope.package and (package == "meshnode" or "-packages" in frame.f_code.co_filename)
+
+
+def as_prefix(key: str) -> str:
+    """A key as the start of the keys inside its step."""
+    return _shortened(key, _PREFIX_BYTES_MAX)
 
 
 def escaped(name: str) -> str:

@@ -19,7 +19,7 @@ from .._errors import InvalidOutput
 from .._state._files import View, current_view
 from .._values import _exceptions, _json, _results, _shown
 from .._values._usage import Usage
-from ._cancels import cancel_count, cancel_step, note_ignored, was_ignored
+from ._cancels import cancel_count, cancel_step, is_leaked_cancel, note_ignored, was_ignored
 from ._execution import Execution
 from ._handover import hand_over_if_signaled
 from ._options import Retry, RetryAfter, pause_after
@@ -116,8 +116,8 @@ async def run_step(
             answer = await execution.request("step", key, fields, shield=was_ignored(execution, key))
             if answer["type"] == "execute":
                 await execution.confirm_start(answer)
-        except asyncio.CancelledError:
-            if (ended := await cancel_step(execution, key, changes, has_ended=False)) is not None:
+        except asyncio.CancelledError as cancel:
+            if (ended := await cancel_step(execution, key, changes, cancel, has_ended=False)) is not None:
                 with contextlib.suppress(Exception):
                     await replay(ended)
             raise
@@ -131,8 +131,8 @@ async def run_step(
                 result = await _execute(execution, scope.below(key), step, body, retry)
             await changes.settle()
             recorded, value = _results.record(result, adapter, what, keep_types)
-        except asyncio.CancelledError:
-            await cancel_step(execution, key, changes, has_ended=False)
+        except asyncio.CancelledError as cancel:
+            await cancel_step(execution, key, changes, cancel, has_ended=False)
             raise
         except Exception as error:
             if step.has_chunks and is_retried is not None and is_retried(error):
@@ -187,13 +187,16 @@ async def _execute(
     execution.busy_scopes.add(scope)
 
     async def attempt() -> Any:
+        cancels = cancel_count(task)
         try:
             with execution.containing_exit(), execution.children.owning():
                 result = await body()
             execution.files.flush(step.changed_files)
             return result
-        except BaseException:
+        except BaseException as error:
             execution.files.discard(step.changed_files)
+            if isinstance(error, asyncio.CancelledError) and is_leaked_cancel(execution, scope, cancels):
+                raise RuntimeError(f"something that the step '{step.key}' awaited was canceled") from error
             raise
 
     try:
@@ -232,8 +235,8 @@ async def _record(execution: Execution, step: ActiveStep, changes: StepChanges, 
         note_ignored(execution, step.key)
     try:
         answer = await execution.request("end", step.key, fields | files)
-    except asyncio.CancelledError:
-        await cancel_step(execution, step.key, changes, has_ended=True)
+    except asyncio.CancelledError as cancel:
+        await cancel_step(execution, step.key, changes, cancel, has_ended=True)
         raise
     execution.files.note_recorded(step.changed_files)
     if answer.get("error"):

@@ -175,6 +175,12 @@ class ThreadKeys:
         return (missing is None or bool(found)) and not any(each.name in jobs for each in list(self.busy))
 
 
+def has_racing_threads(recorded: Iterable[str]) -> bool:
+    """Whether these keys come from more than one job. Each call gets its own result, but nothing orders the jobs."""
+    jobs = [found[1] for key in recorded if "@" in key for found in THREAD_SCOPE.finditer(key)]
+    return len(set(jobs)) > 1 or jobs.count(_STRANGER) > 1
+
+
 def _parts_of(function: Any) -> list[Any]:
     bound = [getattr(function, name, None) for name in ("args", "keywords")]
     return [*captured_by(function), data_of_call(function), *bound]

@@ -1,4 +1,4 @@
-"""Gives the timeouts of asyncio's `wait_for`, `timeout`, `wait` and `as_completed` a position.
+"""Gives a position to the timeouts of asyncio's `wait_for`, `timeout`, `wait` and `as_completed`, and to anyio's.
 
 A replay fires them there, and at no other time. A timeout is known by its scope, by the number of keys that the scope
 had given out when it fired, and by the number of the scope's timeouts inside it. I/O has no position, so a replay also
@@ -13,9 +13,11 @@ import weakref
 from typing import Any
 
 from ._execution import Execution
+from ._format import Format
 from ._order import Action, Order
 from ._positions import Position
 from ._scope import Scope, Timer
+from ._wakeups import Wakeups
 
 TIMEOUT = "timeout"
 _NEEDS_MAX = 16
@@ -31,8 +33,22 @@ class Timeouts:
         self.is_ordered = execution.is_ordered
         self.has_branches = False
         """The handler has created a task."""
+        self._wakeups: Wakeups | None = None
         self._held: dict[Timer, None] = {}
+        self.format = Format(execution)
         execution.on_stop.append(self._release)
+
+    def wakeups_for(self, scope: Scope) -> Wakeups | None:
+        """None if anyio's cancels in this scope are left as they are."""
+        if (order := self._execution.order) is None or scope.is_plain_step or not self.format.is_current(scope):
+            return None
+        self.format.note_departure(scope)
+        self._wakeups = self._wakeups or Wakeups(order)
+        return self._wakeups
+
+    def note_foreign_task(self) -> None:
+        text = "the event loop's task factory keeps or changes its tasks, so a replay may see them in another order"
+        self._execution.warn_once(text)
 
     def note_callback(self) -> None:
         if self._execution.order is not None:

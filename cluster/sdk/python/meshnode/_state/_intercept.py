@@ -5,22 +5,17 @@ The wrappers are in place from the first run until the last worker has ended. Ou
 
 from __future__ import annotations
 
-import builtins
-import concurrent.futures
 import contextlib
 import errno
 import functools
-import glob
-import io
 import os
-import pathlib
 import pkgutil
 import posixpath
-import shutil
 import threading
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from .. import _patches
 from . import _file_calls as calls
 from ._files import View, current_view, view_here
 from ._tree import failure
@@ -43,6 +38,12 @@ _OS_CALLS: dict[str, Callable[..., Any]] = {
     "utime": calls.set_attribute,
     "listxattr": calls.listxattr,
     "open": calls.open_descriptor,
+}
+_OTHER_CALLS: dict[str, Callable[..., Any]] = {
+    "builtins:open": calls.open_file,
+    "io:open": calls.open_file,
+    "shutil:rmtree": calls.rmtree,
+    "pathlib:Path.touch": calls.touch,
 }
 
 
@@ -81,83 +82,48 @@ class _Wrapper:
             return self._ours(view, *paths, *given[len(paths) :], **({} if len(paths) == 2 else rest))
 
 
-class _Patches:
-    """Several meshes of a process may need them at once."""
+class _Users:
+    """Several meshes of a process may need the wrappers at once."""
 
     def __init__(self) -> None:
-        self.lock, self.users = threading.Lock(), 0
+        self.lock, self.count = threading.Lock(), 0
         self.undo = contextlib.ExitStack()
 
-    def set(self, holder: Any, name: str, value: Any) -> None:
-        # From the holder's own attributes, since `getattr` would unwrap a static method.
-        inherits, original = name not in vars(holder), vars(holder).get(name)
 
-        def restore() -> None:
-            if vars(holder).get(name) is not value:
-                return  # Other code has patched it since, and calls the wrapper or restores it.
-            if inherits:
-                delattr(holder, name)
-            else:
-                setattr(holder, name, original)
-
-        setattr(holder, name, value)
-        self.undo.callback(restore)
-
-
-_patches = _Patches()
+_users = _Users()
 
 
 @contextlib.contextmanager
 def installed() -> Iterator[None]:
-    with _patches.lock:
-        if not _patches.users:
-            _install()
-        _patches.users += 1
+    with _users.lock:
+        if not _users.count:
+            _patches.wrap_files(_wrapper, _OS_CALLS, _users.undo)
+            _patches.wrap_threads(_submitting_with_view, _starting_with_view, _users.undo)
+        _users.count += 1
     try:
         yield
     finally:
-        with _patches.lock:
-            _patches.users -= 1
-            if not _patches.users:
-                _patches.undo.close()
+        with _users.lock:
+            _users.count -= 1
+            if not _users.count:
+                _users.undo.close()
 
 
-def _install() -> None:
-    wrappers: dict[Any, _Wrapper] = {}
-
-    def wrap(module: Any, name: str, ours: Callable[..., Any]) -> None:
-        if (real := getattr(module, name, None)) is not None:
-            _patches.set(module, name, wrappers.setdefault(real, _Wrapper(f"{module.__name__}:{name}", real, ours)))
-
-    wrap(builtins, "open", calls.open_file)
-    wrap(io, "open", calls.open_file)
-    wrap(shutil, "rmtree", calls.rmtree)
-    for name, ours in _OS_CALLS.items():
-        wrap(os, name, ours)
-    for known in (os.supports_dir_fd, os.supports_fd, os.supports_follow_symlinks, os.supports_effective_ids):
-        added = [wrapper for real, wrapper in wrappers.items() if real in known]
-        known.update(added)
-        _patches.undo.callback(known.difference_update, added)
-    # These classes of Python 3.10 and 3.13 took the functions when they were imported.
-    for holder in filter(None, (getattr(pathlib, "_NormalAccessor", None), getattr(glob, "_StringGlobber", None))):
-        for name in ("open", *_OS_CALLS):
-            if (wrapper := wrappers.get(getattr(holder, name, None))) is not None:
-                _patches.set(holder, name, wrapper)
-    touch = _Wrapper("pathlib:Path.touch", pathlib.Path.touch, calls.touch)
-    _patches.set(pathlib.Path, "touch", lambda *args, **options: touch(*args, **options))
-    _follow_threads()
+def _wrapper(name: str, real: Callable[..., Any]) -> _Wrapper:
+    return _Wrapper(name, real, _OTHER_CALLS.get(name) or _OS_CALLS[name.removeprefix("os:")])
 
 
-def _follow_threads() -> None:
-    start = threading.Thread.start
-    submit: Callable[..., Any] = concurrent.futures.ThreadPoolExecutor.submit
-
+def _starting_with_view(start: Callable[[Any], None]) -> Callable[[Any], None]:
     @functools.wraps(start)
     def start_with_view(thread: Any) -> None:
         if (view := view_here()) is not None:
             thread._meshnode_view = view
         start(thread)
 
+    return start_with_view
+
+
+def _submitting_with_view(submit: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(submit)
     def submit_with_view(pool: Any, function: Any, /, *args: Any, **options: Any) -> Any:
         if (view := view_here()) is None:
@@ -165,8 +131,7 @@ def _follow_threads() -> None:
         # The view goes with the job. A thread that the pool starts now will serve other runs too.
         return within(None, submit, pool, within, view, function, *args, **options)
 
-    _patches.set(threading.Thread, "start", start_with_view)
-    _patches.set(concurrent.futures.ThreadPoolExecutor, "submit", submit_with_view)
+    return submit_with_view
 
 
 def within(view: View | None, function: Callable[..., Any], /, *args: Any, **options: Any) -> Any:

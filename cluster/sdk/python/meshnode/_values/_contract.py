@@ -11,6 +11,8 @@ from pydantic import BaseModel, ConfigDict, Field, field_validator, model_valida
 from .._errors import InvocationMismatch
 from ._coercions import DECLARED
 
+_YEAR_SECONDS = 365 * 86_400
+
 
 class AgentSpec(BaseModel):
     """The part of a contract that a signature does not give.
@@ -39,6 +41,10 @@ class AgentSpec(BaseModel):
     """How many runs may begin in a period in the whole mesh, such as `100/m` or `5/10s`. Further runs wait."""
     hold_slot: bool = False
     """Whether a run counts against `max_concurrency` also while it waits for a person or sleeps."""
+    run_retention: float | None = Field(default=None, ge=1, le=_YEAR_SECONDS)
+    """Seconds that a run is kept after its end, up to 365 days. The default is the node's setting."""
+    session_retention: float | None = Field(default=None, ge=1, le=_YEAR_SECONDS)
+    """Seconds that a session is kept after its last run, up to 365 days. The default is the node's setting."""
     undo_on_failure: bool = False
     """Whether `undo` functions also execute when a run fails, and include those of its completed children."""
     schedule: str | None = None

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from pydantic import BaseModel, Field
 
 _RESULTS_MAX = 100
+
+Filter = Mapping[str, str | int | bool | Sequence[str | int | bool]]
+"""For each key of the metadata, or `source`, the value that a document must have, or a list of such values."""
 
 
 class Passage(BaseModel):
@@ -21,12 +25,31 @@ class Passage(BaseModel):
     metadata: dict[str, Any] = Field(default_factory=dict)
 
 
-def search_fields(pipeline: str, query: str, top_k: int | None) -> dict[str, Any]:
+def search_fields(pipeline: str, query: str, top_k: int | None, filter: Filter | None) -> dict[str, Any]:
     if not (isinstance(pipeline, str) and isinstance(query, str)):
         raise TypeError('a search takes the name of a pipeline and a text: search("docs", "refund policy")')
     if top_k is not None and not (type(top_k) is int and 1 <= top_k <= _RESULTS_MAX):
         raise ValueError(f"top_k is an integer from 1 to {_RESULTS_MAX}, not {top_k!r}")
-    return {"pipeline": pipeline, "query": query, "top_k": top_k}
+    fields: dict[str, Any] = {"pipeline": pipeline, "query": query, "top_k": top_k}
+    if not isinstance(filter, Mapping | None):
+        raise TypeError(f'filter is a mapping, as in filter={{"customer": "acme"}}, not {filter!r:.80}')
+    for key, given in (filter or {}).items():
+        values = list(given) if isinstance(given, list | tuple) else [given]
+        if not (isinstance(key, str) and all(isinstance(each, str | int) for each in values)):
+            raise TypeError(
+                f"the filter's {key!r} is a string, an integer, a bool or a list of them, not {given!r:.80}"
+            )
+        fields.setdefault("filter", {})[key] = values
+    return fields
+
+
+def is_allowed(source: str, metadata: Mapping[str, Any], allowed: Mapping[str, list[Any]]) -> bool:
+    """Whether a document passes the `filter` of `search_fields`. Unlike in Python, `True` differs from 1."""
+    own = {**metadata, "source": source}
+    return all(
+        any(each == own.get(key) and isinstance(each, bool) == isinstance(own[key], bool) for each in values)
+        for key, values in allowed.items()
+    )
 
 
 def passages(results: list[Any]) -> list[Passage]:

@@ -64,10 +64,16 @@ class Budget:
 
     tokens: int | None = None
     cost: float | None = None
+    steps: int | None = None
+    """The steps of the run and its descendants. The call of a child is a step too."""
+    descendants: int | None = None
+    """The child runs at any depth."""
 
     def __post_init__(self) -> None:
-        if self.tokens is not None and (not isinstance(self.tokens, int) or self.tokens < 0):
-            raise ValueError(f"a budget's tokens are a whole number that is not negative, not {self.tokens!r}")
+        for name in ("tokens", "steps", "descendants"):
+            limit = getattr(self, name)
+            if limit is not None and (not isinstance(limit, int) or limit < 0):
+                raise ValueError(f"a budget's {name} are a whole number that is not negative, not {limit!r}")
         if self.cost is not None and not 0 <= self.cost < float("inf"):
             raise ValueError(f"a budget's cost is a number that is not negative, not {self.cost!r}")
 

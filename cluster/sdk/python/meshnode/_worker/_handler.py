@@ -206,7 +206,8 @@ class Handler:
         return "watcher" if background else "trigger"
 
     def _contract(self) -> dict[str, Any]:
-        special = {"timeout", "mcp", "hold_slot", "undo_on_failure", "record_steps", "record_arguments"}
+        durations = ("timeout", "run_retention", "session_retention")
+        special = {*durations, "mcp", "hold_slot", "undo_on_failure", "record_steps", "record_arguments"}
         contract = self.spec.model_dump(exclude=special, exclude_none=True)
         contract.update(streaming=self.streaming, invocable=self.invocable)
         if "version" not in self.spec.model_fields_set:
@@ -219,8 +220,9 @@ class Handler:
             contract["record_steps"] = False
         if "mcp" in self.spec.model_fields_set:
             contract["mcp"] = self.spec.mcp
-        if self.spec.timeout is not None:
-            contract["timeout_ms"] = max(1, round(self.spec.timeout * 1000))
+        for name in durations:
+            if (seconds := getattr(self.spec, name)) is not None:
+                contract[f"{name}_ms"] = max(1, round(seconds * 1000))
         if self._input is not None:
             is_optional = self._input.default is not _EMPTY and self._input_adapter is not None
             adapter = _json.adapter_for(self.input_type | None) if is_optional else self._input_adapter

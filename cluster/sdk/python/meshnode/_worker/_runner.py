@@ -15,12 +15,14 @@ from .._network._connection import Connection, Frame, clock
 from .._run import _stalls
 from .._run._context import Context, current_context
 from .._run._execution import Execution
+from .._run._format import warn_of_other_python
 from .._run._handover import hand_over_if_signaled
 from .._run._order import Order
 from .._run._parking import ParkingGuard
 from .._run._scope import Scope, current_scope
 from .._run._step_changes import note_loss
-from .._run._thread_keys import ThreadKeys, current_keys
+from .._run._tasks import install_task_factory
+from .._run._thread_keys import ThreadKeys, current_keys, has_racing_threads
 from .._run._timeouts import Timeouts
 from .._run._undo import Undo
 from .._run._unordered_timeouts import UnorderedTimeouts
@@ -58,6 +60,7 @@ class Runner(Execution):
         self._ending = _stalls.Ending(self.handler.function, self.handler.package) if is_replay else None
         self._on_end, self._on_error = on_end, on_error
         self._begin_order()
+        install_task_factory(self.loop)
         token = current_scope.set(Scope(handler.package, self.timeouts))
         self._task = self.loop.create_task(self._run())
         current_scope.reset(token)
@@ -74,6 +77,7 @@ class Runner(Execution):
             self._abandon_steps()
 
     def receive(self, frame: Frame) -> None:
+        install_task_factory(self.loop)
         if frame["type"] == "note":
             self._notes.append(frame["events"])
             self._begin_order()
@@ -87,6 +91,7 @@ class Runner(Execution):
     def _begin_order(self) -> None:
         if (recorded := self.frame.get("order")) is not None and len(self._notes) == recorded["notes"]:
             self.order = Order(self, recorded, [event for events in self._notes for event in events])
+            warn_of_other_python(self, self.order)
             if self._has_notes is not None:
                 self._has_notes.set()
             if not self.order.is_live:
@@ -146,6 +151,8 @@ class Runner(Execution):
             tracker = Tracker.of_handler(handler.function, handler.package, self.warn, on_loss, lambda: self.is_stopped)
             recorded = [*self.frame["order"]["ended"], *self.frame["order"]["open"]]
             keys = ThreadKeys(self.order, recorded, handler.package, self.note_job_end) if self.is_ordered else None
+            if has_racing_threads(recorded):
+                self.warn("", "several threads have taken steps, and a replay may run their code in another order")
         current_observer.set(tracker)
         current_keys.set(keys)
 
@@ -222,6 +229,6 @@ class Runner(Execution):
     def _release(self) -> None:
         """Breaks the reference cycles. Under load, collecting them would take a quarter of a short run's time."""
         self._has_news = not self.is_replaying
-        self._task = self.order = self._watchdog = self.on_wait = None
+        self._task = self.order = self._once_guard = self._watchdog = self.on_wait = None
         self.on_stop.clear()
         del self.timeouts

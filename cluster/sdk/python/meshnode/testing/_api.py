@@ -10,6 +10,7 @@ from aiohttp import web
 from .._network._connection import Frame
 from ._actors import ActorHost
 from ._runs import FakeRun, RunHost, failure
+from ._schemas import fits
 
 
 class Served(RunHost, ActorHost, Protocol):
@@ -70,6 +71,16 @@ def _matches(view: Frame, name: str, value: str) -> bool:
     return bool(view[name] == value)
 
 
+def _preview(value: object) -> object:
+    text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+    return value if len(text) <= 200 else text[:199] + "…"
+
+
+def _brief(view: Frame) -> Frame:
+    error = view["error"] and {"code": view["error"]["code"], "message": _preview(view["error"]["message"])}
+    return {**view, "steps": [], "input": _preview(view["input"]), "output": _preview(view["output"]), "error": error}
+
+
 class _API:
     def __init__(self, node: Served) -> None:
         self._node = node
@@ -115,7 +126,10 @@ class _API:
 
     async def runs(self, request: web.Request) -> web.Response:
         views = [run.view() for run in reversed(self._node.runs.values())]
-        matching = [view for view in views if all(_matches(view, *each) for each in request.query.items())]
+        filters = [each for each in request.query.items() if each[0] != "brief"]
+        matching = [view for view in views if all(_matches(view, *each) for each in filters)]
+        if request.query.get("brief") == "true":
+            matching = [_brief(view) for view in matching]
         return web.json_response({"runs": matching, "next": None})
 
     async def run(self, request: web.Request) -> web.Response:
@@ -146,6 +160,9 @@ class _API:
             raise _refusal(web.HTTPConflict, "conflict", "the question is not open")
         if len(questions) > 1:
             raise _refusal(web.HTTPBadRequest, "invalid_argument", "several questions are open; name one")
+        if not fits(body.get("input"), schema := questions[0]["schema"]):
+            message = f"the answer is invalid; the question is still open, and expects {json.dumps(schema)[:400]}"
+            raise _refusal(web.HTTPBadRequest, "invalid_argument", message)
         answer = {name: body.get(name) for name in ("input", "by", "comment")}
         self._node.runs[questions[0]["run"]].resolve(questions[0]["step"], {"value": answer})
         return web.json_response(run.view())

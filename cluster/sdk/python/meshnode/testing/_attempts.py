@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import mimetypes
 import re
@@ -11,10 +12,11 @@ from collections.abc import Callable
 from .._network._connection import Frame, clock
 from ._model import as_step, is_tool_use
 from ._peer import Peer
-from ._replay import differs, first_unasked
+from ._replay import differs, first_unasked, version_of
 from ._runs import FakeRun, Step, failure
 
 _ANSWERED = ("step", "call", "chat", "mcp", "search", "sleep", "ask", "receive")
+_CATCH_UP_SECONDS = 2
 
 
 def _describe(file: Frame) -> Frame:
@@ -28,12 +30,15 @@ class FakeAttempt:
         self._asked: set[str] = set()
         self._skipped: list[str] = []
         self._barriers = 0
+        self._is_other_code = False
         self._dialogs: dict[str, list[Frame]] = {}
         """All messages of a chat up to each of its frames, by the frame's key."""
 
     def begin(self, peer: Peer) -> None:
         run = self.run
         run.attempts += 1
+        run.code = run.code or peer.contract(run.agent)
+        self._is_other_code = version_of(run.code) != version_of(peer.contract(run.agent))
         run.peer, run.execution, run.active_at = peer, peer.add(self), time.monotonic()
         names = ("session", "context", "labels", "user")
         given = {name: run.request[name] for name in names if run.request.get(name) is not None}
@@ -79,8 +84,7 @@ class FakeAttempt:
         elif kind in _ANSWERED:
             self._request(key, frame)
         elif kind == "patch":
-            # The code does not change in a test, so no run is older than a patch.
-            run.send("result", key=key, value=True)
+            self._patch(key, may_wait=True)
         elif kind == "file":
             run.send("result", key=key, value=run.request["files"][frame["index"]]["data"])
         elif kind == "note":
@@ -156,6 +160,18 @@ class FakeAttempt:
                 self._start_wait(key, step)
             elif step.child is not None and frame.get("stream"):
                 run.forward_all(step.child)
+
+    def _patch(self, key: str, may_wait: bool) -> None:
+        """False if older code has passed this place, so that recorded steps lie ahead."""
+        run = self.run
+        if run.peer is None or run.peer.work.get(run.execution) is not self:
+            return
+        is_open = self._is_other_code and key not in run.patches
+        ahead = first_unasked(run.steps, self._asked, self._skipped) if is_open else None
+        if may_wait and ahead and "/" in ahead:  # Another branch may only be behind.
+            asyncio.get_running_loop().call_later(_CATCH_UP_SECONDS, self._patch, key, False)
+        else:
+            run.send("result", key=key, value=run.patches.setdefault(key, ahead is None and not run.undoing))
 
     def _history(self, count: int, with_tools: bool) -> list[Frame]:
         messages = self.run.node.sessions.get((self.run.agent, self.run.request.get("session", "")), [])

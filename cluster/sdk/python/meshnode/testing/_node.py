@@ -25,6 +25,7 @@ from ._model import ChatRequest, FakeModel, MCPTools, Replies
 from ._pacing import Pacing
 from ._peer import Peer
 from ._pipelines import FakePipelines, Texts
+from ._replay import version_of
 from ._runs import Boundary, FakeRun, failure
 from ._store import FakeStore
 from ._volumes import FakeVolume
@@ -50,10 +51,11 @@ class FakeNode:
     of their paragraphs.
 
     With `skip_sleeps`, the clock jumps to the end of the next `ctx.sleep` whenever all runs wait and no question is
-    open. Other timers need `advance`. Unlike a real node, it does not check values against JSON Schemas, queue a
-    session's runs, limit concurrency or rates, or fire cron timers, and a run whose code has diverged fails instead of
-    stalling. Its sessions keep only the runs that completed, and it never shortens a conversation. It refuses what
-    operates runs: retries, bulk changes, versions, schedules, `on_busy` and the methods for sessions.
+    open. Other timers need `advance`. Unlike a real node, it does not queue a session's runs, limit concurrency or
+    rates, or fire cron timers, and a run whose code has diverged fails instead of stalling. It checks only answers
+    against their JSON Schemas, and only for types, choices and required fields. Its sessions keep only the runs that
+    completed, and it never shortens a conversation. It refuses what operates runs: retries, bulk changes, versions,
+    schedules, `on_busy`, `worker --check` and the methods for sessions.
     """
 
     def __init__(
@@ -190,7 +192,13 @@ class FakeNode:
             actor.work()
 
     def _place(self, run: FakeRun) -> None:
-        if peers := [peer for peer in self.peers if peer.serves(run.agent)]:
+        peers = [peer for peer in self.peers if peer.serves(run.agent)]
+        if run.code is not None:
+            own = [peer for peer in peers if version_of(peer.contract(run.agent)) == version_of(run.code)]
+            if peers and not own and run.code.get("on_new_version") == "wait":
+                return
+            peers = own or peers
+        if peers:
             if not run.attempts and (limit := self.contracts[run.agent].get("timeout_ms")):
                 run.due = min(run.due or float("inf"), self.now() + limit / 1000)
             FakeAttempt(run).begin(min(peers, key=lambda peer: len(peer.work)))
@@ -259,6 +267,7 @@ class FakeNode:
                     "undo_on_failure",
                     "flow_control",
                     "triggers",
+                    "end_user",
                 ],
             }
         )

@@ -35,6 +35,10 @@ class Peer:
         is_listed = any(each["name"] == name for each in self.hello.get(kind, ()))
         return is_listed and not self.is_draining and name not in self.inactive
 
+    def contract(self, agent: str) -> Frame:
+        contract: Frame = next(each for each in self.hello["agents"] if each["name"] == agent)
+        return contract
+
     def add(self, work: Work) -> int:
         self.work[id := next(self._ids)] = work
         return id

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import json
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -10,6 +11,7 @@ from collections.abc import Callable, Mapping
 from aiohttp import web
 
 from .._network._connection import Frame
+from .._values._passages import is_allowed
 
 Texts = Mapping[str, Mapping[str, str]]
 """By pipeline and source."""
@@ -39,7 +41,12 @@ class FakePipelines:
             hint = "ingest a document, or pass FakeNode(mesh, documents={PIPELINE: {SOURCE: TEXT}})"
             return {"error": {"code": "not_found", "message": f"there is no RAG pipeline '{name}'", "hint": hint}}
         wanted = _words(request["query"])
-        found = [(each, wanted & _words(each["content"])) for parts in self._stored[name].values() for each in parts]
+        found = [
+            (each, wanted & _words(each["content"]))
+            for parts in self._stored[name].values()
+            for each in parts
+            if is_allowed(each["source"], each["metadata"], request.get("filter", {}))
+        ]
         counts = Counter(word for _, shared in found for word in shared)
         # As on a node, an identifier outweighs other words, and a rare word a frequent one.
         found.sort(key=lambda pair: -sum((10 if word.isdigit() else 1) / counts[word] for word in sorted(pair[1])))
@@ -63,7 +70,10 @@ class FakePipelines:
         return web.json_response(self._store(**await request.json()))
 
     async def _upload(self, request: web.Request) -> web.Response:
-        text, source = (await request.read()).decode(errors="replace"), request.query["source"]
+        content, source = await request.read(), request.query["source"]
+        if "\ufffd" in (text := content.decode(errors="replace")):
+            text = content.decode(request.query.get("encoding", "utf-8"), errors="replace")
         if re.search("[\0\ufffd]", text) or source.lower().endswith((".pdf", ".rtf", ".eml", ".html", ".htm")):
             raise self._lacking("extractors for files other than plain text in UTF-8")
-        return web.json_response(self._store(request.match_info["name"], text, source, {}))
+        metadata = json.loads(request.query.get("metadata", "{}"))
+        return web.json_response(self._store(request.match_info["name"], text, source, metadata))

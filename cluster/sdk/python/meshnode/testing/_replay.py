@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from .._network._connection import Frame
-from .._run._positions import outer_keys
+from .._run._positions import SHORTENED, outer_keys
 
 _DECISIONS = ("race", "sequence", "zip")
 
@@ -48,10 +48,14 @@ class FakeOrder:
         }
 
 
+def version_of(contract: Frame) -> str | None:
+    return contract.get("version", contract.get("source"))
+
+
 def differs(recorded: Frame, asked: Frame) -> bool:
-    """The second part of a digest counts only after a change of code, which a test does not have."""
+    """Ignores the second part of a digest, which a real node compares only after a change of code."""
     digests = [frame.get("digest", "").partition(".")[0] for frame in (recorded, asked)]
-    names = ("type", "kind", "prompt", "agent", "pipeline", "query", "top_k")
+    names = ("type", "kind", "prompt", "agent", "pipeline", "query", "top_k", "filter")
     return (digests[0] != digests[1] and "*" not in digests) or any(
         recorded.get(name) != asked.get(name) for name in names
     )
@@ -64,6 +68,8 @@ def first_unasked(steps: Mapping[str, Step], asked: set[str], skipped: list[str]
         if step.frame.get("kind") in _DECISIONS:
             missing = None
         is_excused = key in asked or step.is_canceled or step.frame["type"] == "body" or key.startswith(tuple(skipped))
-        if missing is None and not is_excused and not any(key.startswith(f"{outer}/") for outer in steps):
+        if missing is not None or is_excused or SHORTENED.search(key):
+            continue
+        if not any(key.startswith(f"{outer}/") for outer in steps):
             missing = key
     return missing

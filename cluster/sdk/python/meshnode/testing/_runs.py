@@ -16,7 +16,7 @@ from ._model import FakeModel, as_text, is_tool_use
 from ._pacing import Pacing
 from ._peer import Peer
 from ._pipelines import FakePipelines
-from ._replay import FakeOrder
+from ._replay import FakeOrder, version_of
 from ._reports import Reports
 from ._undo import Undoing, unsettled
 
@@ -105,6 +105,9 @@ class FakeRun:
         self.outcome: Frame | None = None
         self.usage: dict[str, Any] = {"tokens_in": 0, "tokens_out": 0, "cost": 0.0}
         self.attempts = 0
+        self.code: Frame | None = None
+        """The contract of the worker that began it."""
+        self.patches: dict[str, bool] = {}
         self.progress: Frame = {}
         self.is_parked = False
         self.peer: Peer | None = None
@@ -159,14 +162,14 @@ class FakeRun:
         return [
             {"id": f"{run.id}:{key}", "run": run.id, "agent": run.agent, "step": key, "deadline": None}
             | {"prompt": step.frame["prompt"], "schema": step.frame.get("schema")}
-            | {name: step.frame[name] for name in ("approvers", "exclude_owner") if name in step.frame}
+            | {name: step.frame[name] for name in ("approvers", "exclude_owner", "end_user") if name in step.frame}
             for run in self.family()
             for key, step in run.steps.items()
             if step.frame["type"] == "ask" and step.is_open and run.outcome is None
         ]
 
     def view(self) -> Frame:
-        questions, contract = self.questions(), self.node.contracts[self.agent]
+        questions, contract = self.questions(), self.code or self.node.contracts[self.agent]
         status = "input_required" if questions else "running" if self.attempts else "pending"
         calls = [step.status for step in self.steps.values() if step.frame["type"] == "call"]
         counts = {name: calls.count(name) for name in ("open", "completed", "failed", "canceled")}
@@ -180,7 +183,8 @@ class FakeRun:
             "steps": [step.view() for step in self.steps.values()],
             **{"labels": self.request.get("labels") or {}, "priority": self.request.get("priority") or 0},
             **{"user": self.request.get("user"), "stalled": None, "forked_from": None},
-            "version": contract.get("version", contract.get("source")),
+            "version": version_of(contract),
+            "waiting_for": self._waiting_for(),
             **({"continued_from": self.request["continued_from"]} if "continued_from" in self.request else {}),
             **({"continued_as": self.successor.id} if self.successor else {}),
             **({"latest": self.latest().id} if self.successor and "continued_from" not in self.request else {}),
@@ -188,6 +192,14 @@ class FakeRun:
             **({"undoing": True} if self.undoing and not self.outcome else {}),
             **(self.outcome or {}),
         }
+
+    def _waiting_for(self) -> str | None:
+        if self.outcome is not None:
+            return None
+        if self.peer is None and not self.is_parked:
+            return f"a worker of {self.agent}"
+        steps = ", ".join(f"step {key}" for key, step in self.steps.items() if step.is_open and key != "body")
+        return (steps or f"attempt {self.attempts}") + (" (parked)" if self.is_parked else "")
 
     def interrupt(self, reason: str = "suspended") -> None:
         """Ends the execution, and ignores whatever it still sends."""

@@ -66,4 +66,4 @@ export function sequenceError(agent: string, run: string): MeshError {
 }
 
 /** A further try of a step replaces the chunks of the one before. */
-const firstTry = (step: string | null) => (step ?? "").replace(/(#\d+)~\d+$/, "$1");
+export const firstTry = (step: string | null): string => (step ?? "").replace(/(#\d+)~\d+$/, "$1");

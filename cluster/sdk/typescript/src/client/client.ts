@@ -10,8 +10,24 @@ import { chunksOf, outcome, pathOf, Run, type StreamOptions } from "./run.ts";
 import { Session } from "./session.ts";
 import { Store } from "./store.ts";
 import { type PublishOptions, publish, type SubscribeOptions, subscribe } from "./subjects.ts";
+import { RenewedToken, type TokenSource } from "./token.ts";
 import { type Request, segment, Transport, withQuery } from "./transport.ts";
-import type { AgentInfo, RunInfo, RunStatus, SessionEntry } from "./types.ts";
+import type { AgentInfo, BrowserToken, RunInfo, RunStatus, SessionEntry } from "./types.ts";
+
+export interface ClientOptions extends Omit<NodeOptions, "token"> {
+  /**
+   * An API key, a JWT, a browser's token or the admin token. The default is `MESHNODE_API_KEY`, or else
+   * `MESHNODE_ADMIN_TOKEN`. A function is called for the first request, and again when a node refuses its token.
+   */
+  token?: string | TokenSource;
+}
+
+export interface TokenOptions extends WaitOptions {
+  /** The end user whose page gets the token. */
+  user?: string;
+  /** An hour by default, and at most a day. */
+  expiresInMs?: number;
+}
 
 export interface CallOptions extends WaitOptions {
   /** Runs of one session take turns, and share its history. */
@@ -20,7 +36,7 @@ export interface CallOptions extends WaitOptions {
   onBusy?: "queue" | "interrupt" | "reject" | "steer";
   context?: Record<string, unknown>;
   /** A limit for the run and all its children. */
-  budget?: { tokens?: number; cost?: number };
+  budget?: { tokens?: number; cost?: number; steps?: number; descendants?: number };
   /** Images and documents, with 20 MiB in all. */
   files?: Iterable<Blob>;
   labels?: Record<string, string>;
@@ -95,9 +111,13 @@ export class Client {
   /** By an agent's path: the start of a key that makes the client's node lead the run, which saves round trips. */
   readonly #prefixes = new Map<string, string>();
 
-  constructor(options: NodeOptions = {}) {
-    checkOptions(options, "url token data caFile", "a client");
-    this.#transport = new Transport(options);
+  constructor(options: ClientOptions = {}) {
+    checkOptions(options, "url token data caFile namespace", "a client");
+    const { token } = options;
+    this.#transport =
+      typeof token === "function"
+        ? new Transport({ ...options, token: "" }, new RenewedToken(token))
+        : new Transport({ ...options, token });
     this.#store = new Store(this.#transport);
     this.kv = new KVStore(this.#store);
   }
@@ -165,9 +185,12 @@ export class Client {
     return new Run(this.#transport, id);
   }
 
-  /** The runs that match, the newest first. `timeoutMs` applies to each page. */
-  async *runs(filter: RunFilter & WaitOptions = {}): AsyncGenerator<RunInfo> {
-    checkOptions(filter, `${FILTERS} ${WAITING}`, "runs");
+  /**
+   * The runs that match, the newest first. `timeoutMs` applies to each page. With `brief` the node need not read their
+   * journals: the runs have no steps, and their input, output and error message are cut to 200 characters.
+   */
+  async *runs(filter: RunFilter & WaitOptions & { brief?: boolean } = {}): AsyncGenerator<RunInfo> {
+    checkOptions(filter, `${FILTERS} brief ${WAITING}`, "runs");
     const { signal, timeoutMs, labels = {}, agent, ...others } = filter;
     const query = Object.entries(labels).map(([name, value]) => `label=${encodeURIComponent(`${name}=${value}`)}`);
     for (const [name, value] of Object.entries({ ...others, agent: agent === undefined ? agent : nameOf(agent) })) {
@@ -187,6 +210,23 @@ export class Client {
   session(agent: Named, name: string, options: { owner?: string } = {}): Session {
     checkOptions(options, "owner", "session");
     return new Session(this.#transport, nameOf(agent), name, options.owner);
+  }
+
+  /**
+   * A token for a browser. It reaches only this session, and ends with this client's key.
+   *
+   * @example
+   * const { token } = await mesh.createToken("support", "s1", { user: "ann" });
+   */
+  async createToken(agent: Named, session: string, options: TokenOptions = {}): Promise<BrowserToken> {
+    checkOptions(options, `user expiresInMs ${WAITING}`, "createToken");
+    const { user, expiresInMs = 3_600_000 } = options;
+    const body = encode(
+      { agent: nameOf(agent), session, user, expires_in: Math.ceil(expiresInMs / 1000) },
+      "the token",
+    );
+    const deadline = new Deadline("the request for a token", options);
+    return this.#transport.json({ method: "POST", path: "/v1/tokens", body }, deadline);
   }
 
   /** The sessions that match, the latest first. `timeoutMs` applies to each page. */

@@ -4,8 +4,8 @@ import { checkOptions } from "../worker/options.ts";
 import { ChunkFilter, sequenceError } from "./chunks.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
 import { idempotencyKey } from "./keys.ts";
-import { segment, type Transport } from "./transport.ts";
-import type { AgentInfo, Question, RunEvent, RunInfo, StepInfo } from "./types.ts";
+import { segment, type Transport, withQuery } from "./transport.ts";
+import type { AgentInfo, Question, RunEvent, RunInfo, StepDetail } from "./types.ts";
 import { Workspace } from "./workspace.ts";
 
 export interface StreamOptions extends WaitOptions {
@@ -59,11 +59,23 @@ export class Run<Output = unknown, Chunk = unknown> {
   }
 
   /** One step with its input and output: `await run.step("chat#0/model#0")`. */
-  async step(key: string, options: WaitOptions = {}): Promise<StepInfo & { input?: unknown; output?: unknown }> {
+  async step(key: string, options: WaitOptions = {}): Promise<StepDetail> {
     return this.#transport.json(
       { path: `${this.#path}/steps/${segment(key, "a step's key")}` },
       this.#deadline(options),
     );
+  }
+
+  /** All steps with their inputs and outputs, but without the requests to models. `timeoutMs` applies to each page. */
+  async *steps(options: WaitOptions = {}): AsyncGenerator<StepDetail> {
+    let after: string | undefined;
+    do {
+      const request = { path: withQuery(`${this.#path}/steps`, { after }) };
+      type Page = { steps: StepDetail[]; next: string | null };
+      const page: Page = await this.#transport.json(request, this.#deadline(options));
+      yield* page.steps;
+      after = page.next ?? undefined;
+    } while (after);
   }
 
   /** A file of the run's input or of a tool's result, by its position in the run's `files`. */

@@ -5,6 +5,7 @@ import { connectionHint, findNodes, NO_NODE_HINT, type NodeAddress, type NodeOpt
 import { decode } from "../values.ts";
 import type { Deadline } from "./deadline.ts";
 import { fetchFrom, isStream } from "./fetch.ts";
+import type { RenewedToken } from "./token.ts";
 import type { RunEvent } from "./types.ts";
 
 export interface Request {
@@ -50,12 +51,14 @@ class Setback extends Error {
 /** Stays with a node until it fails. */
 export class Transport {
   readonly #options: NodeOptions;
+  readonly #token: RenewedToken | undefined;
   /** The preferred node first. */
   #nodes: NodeAddress[];
   #hasConnected = false;
 
-  constructor(options: NodeOptions) {
+  constructor(options: NodeOptions, token?: RenewedToken) {
     this.#options = options;
+    this.#token = token;
     this.#nodes = findNodes(options);
   }
 
@@ -134,18 +137,23 @@ export class Transport {
 
   async #send(
     node: NodeAddress | undefined,
-    { method, path, body, headers: own, onHeaders }: Request,
+    request: Request,
     deadline: Deadline,
     connection: AbortController,
     limitMs: number,
+    isRenewed = false,
   ): Promise<Response> {
+    const { method, path, body, headers: own, onHeaders } = request;
     deadline.check();
     if (!node) {
       const error = new MeshError("connection_failed", "no node is running here", { hint: NO_NODE_HINT });
       throw new Setback(error, "unreachable", true);
     }
     const headers = { ...own };
-    if (node.token) headers.Authorization = `Bearer ${node.token}`;
+    const renewed = this.#token?.current();
+    const token = renewed ? await deadline.within(renewed) : node.token;
+    if (token) headers.Authorization = `Bearer ${token}`;
+    if (node.namespace) headers["Meshnode-Namespace"] = node.namespace;
     if (body !== undefined)
       headers["Content-Type"] = `application/${typeof body === "string" ? "json" : "octet-stream"}`;
     const interrupt = () => connection.abort();
@@ -162,6 +170,10 @@ export class Transport {
       await deadline.watch(response.text(), ANSWER_MS, interrupt),
       `${node.url} answered ${status}`,
     );
+    if (status === 401 && renewed) {
+      this.#token?.discard(renewed);
+      if (!isRenewed && !isStream(body)) return this.#send(node, request, deadline, connection, limitMs, true);
+    }
     const isBusy = status === 429 && problem.accepted !== "yes" && problem.code !== "budget_exceeded";
     // A proxy answers 502 for a node that has died.
     const isDown = status === 503 || status === 504 || (status === 502 && !problem.accepted);

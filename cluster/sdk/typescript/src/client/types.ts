@@ -26,6 +26,8 @@ export interface Question {
   step: string;
   deadline: string | null;
   approvers?: string[];
+  /** The run's user may answer it, with a browser's token. */
+  end_user?: boolean;
 }
 
 export interface StepInfo {
@@ -38,6 +40,14 @@ export interface StepInfo {
   usage: Usage;
   child: string | null;
   error: RunError | null;
+  /** Of a question that has been answered. */
+  answer?: { input: unknown; by: string | null; comment: string | null };
+}
+
+/** A step with its values, as far as the caller may read them. */
+export interface StepDetail extends StepInfo {
+  input?: unknown;
+  output?: unknown;
 }
 
 /** A run at one moment. The OpenAPI document describes its further fields. */
@@ -62,7 +72,7 @@ export interface RunInfo<Output = unknown> {
   progress?: unknown;
   stalled?: { step: string | null; reason: string; hint?: string } | null;
   warnings?: { step: string | null; message: string }[];
-  files?: { name: string; media_type: string; size: number }[];
+  files?: { name: string; media_type: string; size: number; step?: string | null }[];
   continued_as?: string;
   /** The turn that has taken this run's message with `onBusy: "steer"`. Only that run has chunks and usage. */
   joined?: string;
@@ -121,6 +131,12 @@ export interface SessionInfo {
   /** The id of the run that holds the session. */
   running: string | null;
   waiting: string[];
+}
+
+/** A token with which a web page takes part in one conversation. */
+export interface BrowserToken {
+  token: string;
+  expires: string;
 }
 
 /** What a rewind has removed. */

@@ -26,7 +26,8 @@ type OutputOf<R, O, C> =
 
 const OPTIONS =
   "name input output chunk run description tags version onNewVersion namespace labels timeoutMs maxConcurrency " +
-  "concurrencyKey rate holdSlot undoOnFailure schedule timezone channels mcp recordSteps errors unwind";
+  "concurrencyKey rate holdSlot undoOnFailure schedule timezone channels mcp recordSteps errors unwind " +
+  "runRetentionMs sessionRetentionMs";
 
 /**
  * Defines an agent. Its `run` starts from the top after every interruption, and gets the recorded results of its steps.
@@ -76,6 +77,8 @@ export function agent<
   const contract = {
     ...Object.fromEntries(Object.entries(options).map(([name, value]) => [snakeCase(name), value])),
     timeout_ms: duration(options.timeoutMs, "timeoutMs"),
+    run_retention_ms: duration(options.runRetentionMs, "runRetentionMs", 1000),
+    session_retention_ms: duration(options.sessionRetentionMs, "sessionRetentionMs", 1000),
     max_concurrency: count(options.maxConcurrency, "maxConcurrency"),
     input_schema: input ? jsonSchemaOf(input, "input", `the input of ${what}`) : run.length > 0 ? {} : undefined,
     output_schema: output && jsonSchemaOf(output, "output", `the output of ${what}`),

@@ -38,6 +38,7 @@ export interface Tool<Context> {
   readonly description: string;
   readonly input: Schema | undefined;
   readonly parameters: JsonSchema;
+  readonly strict?: boolean | undefined;
   readonly run: (input: never, ctx: Context, step: Step) => unknown;
 }
 
@@ -47,6 +48,7 @@ interface NodeTool {
   name: string;
   description: string;
   parameters: JsonSchema;
+  strict?: boolean | undefined;
   ordered?: boolean;
 }
 
@@ -106,13 +108,11 @@ export class Chat<Context extends { readonly files: readonly RunFile[] }> {
     execution.require(parameters ? "chat_options" : "chat", "this ctx.chat");
     if (steer && !history) throw new TypeError("steer needs history, since a steering message belongs to the session");
     const { conversation } = execution.frame;
-    if ((steer || toolsOf !== undefined) && !conversation) {
-      const message = `the node is too old for ctx.chat with ${steer ? "steer" : "toolsOf"}`;
-      throw new MeshError("unsupported", message, { hint: "upgrade the mesh" });
-    }
+    if (steer || toolsOf !== undefined) execution.requireConversation(`ctx.chat with ${steer ? "steer" : "toolsOf"}`);
     if (!Array.isArray(tools) || !tools.every((each) => each?.parameters)) {
       throw new TypeError("tools is a list of what `tool` returns");
     }
+    if (tools.some((each) => each.strict)) execution.requireConversation("a strict tool");
     [this.#context, this.#scope, this.#options] = [context, scope, options];
     this.#tools = new Map(tools.map((each) => [each.name, each]));
     if (this.#tools.size < tools.length) throw new TypeError("two tools have the same name");
@@ -281,7 +281,12 @@ export class Chat<Context extends { readonly files: readonly RunFile[] }> {
 
 function offered(tools: readonly Omit<NodeTool, "server">[]): Fields[] | undefined {
   if (tools.length === 0) return undefined;
-  return tools.map(({ name, description, parameters }) => ({ name, description, parameters }));
+  return tools.map(({ name, description, parameters, strict }) => ({
+    name,
+    description,
+    parameters,
+    strict: strict ? true : undefined,
+  }));
 }
 
 function messagesOf(prompt: string | readonly Message[], files: readonly RunFile[], all: readonly RunFile[]): Fields[] {

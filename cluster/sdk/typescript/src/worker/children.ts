@@ -17,7 +17,7 @@ export interface CallOptions {
   context?: Record<string, unknown>;
   timeoutMs?: number;
   /** A limit for the child and all its children. */
-  budget?: { tokens?: number; cost?: number };
+  budget?: { tokens?: number; cost?: number; steps?: number; descendants?: number };
   /** Cancels the child. The call then rejects with the signal's reason. */
   signal?: AbortSignal;
 }
@@ -35,7 +35,7 @@ export interface TraverseOptions<Settle extends boolean = boolean> extends CallO
 export function childFields(agent: Agent | string, input: unknown, options: CallOptions) {
   const name = text(typeof agent === "object" ? agent?.name : agent, "the agent or its name");
   const { session, context, budget } = options;
-  if (budget) checkOptions(budget, "tokens cost", "a budget");
+  if (budget) checkOptions(budget, "tokens cost steps descendants", "a budget");
   if (!((budget?.cost ?? 0) >= 0)) throw new RangeError("a budget's cost is a number that is not negative");
   return {
     agent: name,
@@ -46,6 +46,8 @@ export function childFields(agent: Agent | string, input: unknown, options: Call
     budget: budget && {
       tokens: count(budget.tokens, "a budget's tokens", 0),
       cost: budget.cost && Number(budget.cost),
+      steps: count(budget.steps, "a budget's steps", 0),
+      descendants: count(budget.descendants, "a budget's descendants", 0),
     },
   };
 }

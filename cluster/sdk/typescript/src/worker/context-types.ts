@@ -25,6 +25,8 @@ export interface AskOptions<S extends Schema | undefined = undefined> extends Wa
   approvers?: readonly string[];
   /** The caller that started the run may not answer. */
   excludeOwner?: boolean;
+  /** The run's user may answer too, with a browser's token or in Slack. */
+  endUser?: boolean;
 }
 
 /** A part of a document that a search has found. */
@@ -45,4 +47,12 @@ export interface Answer<T> {
   comment: string | undefined;
   /** The API key or JWT subject that answered. `by` is only what that caller has said. */
   credential: string | undefined;
+}
+
+export interface SearchOptions {
+  /** The default is the pipeline's `top_k`. */
+  topK?: number;
+  /** For each key of the metadata, or `source`, the value that a document must have, or a list of such values. */
+  filter?: Record<string, string | number | boolean | readonly (string | number | boolean)[]>;
+  signal?: AbortSignal;
 }

@@ -6,10 +6,10 @@ import { fromWire, MeshError } from "../errors.ts";
 import { checkJson, encode, exact } from "../values.ts";
 import { Chat, type ChatOptions, type Message } from "./chat.ts";
 import { type CallOptions, childFields, type TraverseOptions, traverse } from "./children.ts";
-import type { Answer, AskOptions, Passage, RunFile, Typed, WaitOptions } from "./context-types.ts";
+import type { Answer, AskOptions, Passage, RunFile, SearchOptions, Typed, WaitOptions } from "./context-types.ts";
 import type { Item } from "./feeds.ts";
 import { clipped, escaped, type Fields, type Frame } from "./frames.ts";
-import { checkOptions, count, text, timeLeft } from "./options.ts";
+import { checkOptions, count, filterOf, text, timeLeft } from "./options.ts";
 import { memoOf } from "./parsed.ts";
 import type { CallKind, Pending } from "./pending.ts";
 import { isStandard, jsonSchemaOf, type Parsed, parse, type Schema } from "./schema.ts";
@@ -168,17 +168,19 @@ export class Context {
    * Has the node search a RAG pipeline as a step, and returns the passages, the best first.
    *
    * @example
-   * const passages = await ctx.search("docs", "refund policy", { topK: 5 });
+   * const passages = await ctx.search("docs", "refund policy", { topK: 5, filter: { customer: "acme" } });
    */
-  search(pipeline: string, query: string, options: { topK?: number; signal?: AbortSignal } = {}): Promise<Passage[]> {
-    checkOptions(options, "topK signal", "ctx.search");
+  search(pipeline: string, query: string, options: SearchOptions = {}): Promise<Passage[]> {
+    checkOptions(options, "topK filter signal", "ctx.search");
     this.#execution.require("search", "ctx.search");
     const { topK, signal } = options;
     const fields = {
       pipeline: text(pipeline, "a pipeline's name"),
       query: text(query, "a query"),
       top_k: count(topK, "topK"),
+      filter: filterOf(options.filter),
     };
+    if (fields.filter) this.#execution.requireConversation("ctx.search with a filter");
     const search = async (scope: Scope) => {
       const { value } = await this.#execution.wait(scope, "search", scope.key("search"), fields, signal);
       return (value as Partial<Passage>[]).map((passage) => ({ metadata: {}, ...passage }) as Passage);
@@ -256,18 +258,20 @@ export class Context {
     prompt: string,
     options: AskOptions<S> = {},
   ): Promise<Answer<Typed<S, string>>> {
-    checkOptions(options, "schema timeoutMs signal approvers excludeOwner", "ctx.ask");
-    const { schema = { type: "string" }, approvers, excludeOwner, signal } = options;
+    checkOptions(options, "schema timeoutMs signal approvers excludeOwner endUser", "ctx.ask");
+    const { schema = { type: "string" }, approvers, excludeOwner, endUser, signal } = options;
     if (approvers !== undefined && !(Array.isArray(approvers) && approvers.length > 0)) {
       throw new TypeError('approvers are a list of names or patterns, such as ["ops-*"]');
     }
     if (approvers || excludeOwner) this.#execution.require("approvers", "questions that name who may answer");
+    if (endUser) this.#execution.require("end_user", "questions for the end user");
     const fields = {
       prompt: text(prompt, "a prompt"),
       schema: jsonSchemaOf(schema, "input", "the answer"),
       timeout_ms: timeLeft(options.timeoutMs, "timeoutMs"),
       approvers: approvers?.map((name) => text(name, "an approver")),
       exclude_owner: !!excludeOwner || undefined,
+      end_user: !!endUser || undefined,
     };
     const ask = async (scope: Scope) => {
       const answer = await this.#execution.wait(scope, "ask", scope.key("ask"), fields, signal);

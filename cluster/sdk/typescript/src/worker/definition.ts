@@ -25,6 +25,10 @@ export interface AgentOptions {
   rate?: string;
   /** Whether a run counts against `maxConcurrency` also while it waits for a person or sleeps. */
   holdSlot?: boolean;
+  /** How long a run is kept after its end, from a second to 365 days. The default is the node's setting. */
+  runRetentionMs?: number;
+  /** How long a session is kept after its last run, from a second to 365 days. The default is the node's setting. */
+  sessionRetentionMs?: number;
   /** Whether `undo` functions also execute when a run fails, and include those of its completed children. */
   undoOnFailure?: boolean;
   /**

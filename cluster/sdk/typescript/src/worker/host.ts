@@ -58,6 +58,7 @@ export interface Host<S> {
   cancel(key: string): void;
   blame<T>(error: T, key: string): T;
   require(feature: string, what: string): void;
+  requireConversation(what: string): void;
   stall(scope: S, key: string, reason: string, at?: { stack?: string | undefined }): void;
   warn(message: string, key?: string): void;
   halt(): Promise<never>;

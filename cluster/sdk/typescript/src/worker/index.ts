@@ -5,7 +5,7 @@ export { type Agent, agent } from "./agent.ts";
 export type { Message, ToolCall } from "./chat.ts";
 export type { CallOptions, TraverseOptions } from "./children.ts";
 export type { Context } from "./context.ts";
-export type { Answer, AskOptions, Passage, RunFile, WaitOptions } from "./context-types.ts";
+export type { Answer, AskOptions, Passage, RunFile, SearchOptions, WaitOptions } from "./context-types.ts";
 export type { AgentOptions } from "./definition.ts";
 export type { Accepted, JsonSchema, Parsed, Schema, StandardSchema } from "./schema.ts";
 export { type CheckedRun, check, serve } from "./serve.ts";

@@ -41,3 +41,16 @@ function shown(value: unknown): string {
   if (typeof value === "string") return JSON.stringify(value.slice(0, 80));
   return Object(value) === value ? `a value of the type ${typeof value}` : String(value);
 }
+
+/** The filter of a search. JSON would drop a key whose value is undefined, and the search would find too much. */
+export function filterOf(filter: unknown): Record<string, unknown[]> | undefined {
+  if (filter === undefined) return undefined;
+  if (!isPlainObject(filter)) throw new TypeError('filter is an object, such as { customer: "acme" }');
+  const isValue = (each: unknown) => typeof each === "string" || typeof each === "boolean" || Number.isInteger(each);
+  const entries = Object.entries(filter).map(([key, given]) => {
+    const values = [given].flat();
+    if (values.every(isValue)) return [key, values] as const;
+    throw new TypeError(`the filter's '${key}' is a string, an integer, a boolean or a list of them`);
+  });
+  return entries.length > 0 ? Object.fromEntries(entries) : undefined;
+}

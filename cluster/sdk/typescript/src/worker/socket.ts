@@ -40,6 +40,7 @@ export class Socket {
     const lines = [`GET ${target.pathname} HTTP/1.1`, `Host: ${target.host}`, "Connection: Upgrade"];
     lines.push("Upgrade: websocket", "Sec-WebSocket-Version: 13", `Sec-WebSocket-Key: ${key}`);
     if (node.token) lines.push(`Authorization: Bearer ${node.token}`);
+    if (node.namespace) lines.push(`Meshnode-Namespace: ${node.namespace}`);
     const { promise, resolve, reject } = Promise.withResolvers<Socket>();
     const stream = connect(node, target);
     const fail = (problem: string, hint?: string, code = "connection_failed") => {

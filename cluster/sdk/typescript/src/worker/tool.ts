@@ -26,10 +26,12 @@ export function tool<const S extends Schema | undefined = undefined>(definition:
   description?: string;
   /** The schema of an object. Without one, the tool takes no arguments. */
   input?: S;
+  /** The provider keeps the model's arguments to the schema. */
+  strict?: boolean;
   run: (input: Parsed<S>, ctx: Context, step: Step) => unknown;
 }): Tool {
-  checkOptions(definition, "name description input run", "a tool");
-  const { name, description = "", input, run } = definition;
+  checkOptions(definition, "name description input strict run", "a tool");
+  const { name, description = "", input, strict, run } = definition;
   if (!/^[\w-]{1,64}$/.test(text(name, "a tool's name")) || typeof run !== "function") {
     throw new TypeError(
       `the tool '${name}' needs a name of up to 64 letters, digits, '_' and '-', and a function \`run\``,
@@ -38,5 +40,5 @@ export function tool<const S extends Schema | undefined = undefined>(definition:
   const what = `the input of the tool '${name}'`;
   const parameters = input ? jsonSchemaOf(input, "input", what) : { type: "object", properties: {} };
   if (parameters.type !== "object") throw new TypeError(`${what} must be an object, since models call tools with one`);
-  return { name, description, input, parameters, run };
+  return { name, description, input, parameters, strict, run };
 }

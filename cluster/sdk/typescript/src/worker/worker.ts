@@ -45,7 +45,7 @@ async function probe(node: NodeAddress): Promise<number | undefined> {
 }
 
 export function serviceOf(agents: Iterable<Agent>, options: WorkerOptions): Service {
-  checkOptions(options, "url token data caFile slots drainTimeoutMs log", "a worker");
+  checkOptions(options, "url token data caFile namespace slots drainTimeoutMs log", "a worker");
   const definitions = new Map<string, Definition>();
   for (const definition of (Symbol.iterator in Object(agents) ? agents : []) as Iterable<Definition>) {
     if (!definition?.contract) throw new TypeError("a worker serves a list of what `agent` returns");

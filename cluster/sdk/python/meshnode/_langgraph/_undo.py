@@ -7,7 +7,7 @@ from typing import Any, TypedDict
 from langgraph.checkpoint.base import BaseCheckpointSaver, CheckpointTuple
 
 from .._threads import invoke
-from ._graph_questions import RESUME
+from ._questions import RESUME
 
 
 class Route(TypedDict):

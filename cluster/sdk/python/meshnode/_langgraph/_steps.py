@@ -8,9 +8,9 @@ from typing import NamedTuple
 
 from langchain_core.runnables.config import var_child_runnable_config
 
-from ._context import Context, current_context
-from ._graph_notes import GraphNotes
-from ._scope import Scope, key_observers
+from .._run._context import Context, current_context
+from .._run._scope import Scope, key_observers
+from ._notes import GraphNotes
 
 _FRAMEWORKS = ("langgraph", "langchain")
 _PREFIXES_MAX = 1000

@@ -21,16 +21,16 @@ from langgraph.types import Command, Interrupt
 from pydantic_core import to_jsonable_python
 
 from .._errors import MeshError, TooLarge
+from .._run._context import Context
+from .._run._scope import current_scope
+from .._run._steps import run_step
 from .._threads import invoke, setting
 from .._values import _results
-from ._context import Context
-from ._graph_approvals import approval_in
-from ._graph_notes import GraphNotes
-from ._graph_questions import Breakpoint, breakpoints, has_breakpoints
-from ._graph_steps import Managed, managed_scope
-from ._graph_undo import PastSaver, Route
-from ._scope import current_scope
-from ._steps import run_step
+from ._approvals import approval_in
+from ._notes import GraphNotes
+from ._questions import Breakpoint, breakpoints, has_breakpoints
+from ._steps import Managed, managed_scope
+from ._undo import PastSaver, Route
 
 _MARKER = "meshnode_call"
 _UNDONE = "meshnode_undone"

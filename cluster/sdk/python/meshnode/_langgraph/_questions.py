@@ -17,8 +17,8 @@ from langgraph._internal._scratchpad import PregelScratchpad
 from langgraph.types import interrupt
 from langgraph.version import __version__
 
-from ._jobs import job_name
-from ._scope import Scope, current_scope
+from .._run._jobs import job_name
+from .._run._scope import Scope, current_scope
 
 RESUME = "__resume__"
 _SCRATCHPAD, _SENT = _constants.CONFIG_KEY_SCRATCHPAD, _constants.CONFIG_KEY_RESUME_MAP

@@ -20,18 +20,19 @@ from langgraph.errors import GraphInterrupt
 from langgraph.pregel import Pregel, _runner
 from langgraph.types import PregelExecutableTask
 
+from .._run._context import Context, current_context
+from .._run._execution import Execution
+from .._run._jobs import thread_call
+from .._run._scope import current_scope, escaped
+from .._run._step_options import before_undoable
 from .._threads import block, invoke, on_loop, setting
 from .._values import _json
-from ._context import Context, current_context
-from ._execution import Execution
-from ._graph_calls import GraphCall
-from ._graph_notes import GraphNotes
-from ._graph_questions import Answers, check_interrupts, limit_interrupts
-from ._graph_steps import Managed, managed_scope
-from ._graph_undo import Route
-from ._jobs import thread_call
-from ._scope import current_scope, escaped
-from ._step_options import before_undoable
+from ._calls import GraphCall
+from ._notes import GraphNotes
+from ._questions import Answers, check_interrupts, limit_interrupts
+from ._steps import Managed, managed_scope
+from ._undo import Route
+from ._usage import Meter, current_meter
 
 _PATCH = "patch:meshnode.langgraph"
 """False in a run that an earlier SDK has taken past this call. Its steps keep their keys."""
@@ -81,6 +82,9 @@ def install(saver: type) -> None:
                 if asking is not None:
                     block(asking.execution.loop, functools.partial(asking.note, interrupt))
                 raise
+            finally:
+                if (meter := current_meter.get()) and meter.unrecorded:
+                    block(meter.loop, meter.record)
 
     async def arun_managed(task: Any, *arguments: Any, **options: Any) -> Any:
         with _scope_of(task) as asking:
@@ -90,6 +94,9 @@ def install(saver: type) -> None:
                 if asking is not None:
                     await on_loop(asking.execution.loop, functools.partial(asking.note, interrupt))
                 raise
+            finally:
+                if (meter := current_meter.get()) and meter.unrecorded:
+                    await on_loop(meter.loop, meter.record)
 
     def arun_task(*arguments: Any, **options: Any) -> Any:
         # Elsewhere, keys depend on the function that an asyncio task runs.
@@ -250,6 +257,7 @@ def _scope_of(task: Any) -> Iterator[_Asking | None]:
         setting(current_scope, own),
         setting(managed_scope, managed._replace(node=name, tasks=tasks)),
         setting(before_undoable, record_route),
+        setting(current_meter, Meter(context, own, takes_steps=notes is not None)),
         # On Python 3.10, LangGraph gives the nodes of `ainvoke` no configuration, and `interrupt` needs that.
         setting(var_child_runnable_config, task.config) if sys.version_info < (3, 11) else contextlib.nullcontext(),
     ):

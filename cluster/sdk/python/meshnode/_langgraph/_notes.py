@@ -6,10 +6,10 @@ import asyncio
 import contextvars
 from typing import Any, Literal
 
+from .._run._execution import Execution
+from .._run._scope import Scope
+from .._run._steps import run_step
 from .._values import _json
-from ._execution import Execution
-from ._scope import Scope
-from ._steps import run_step
 
 Topic = Literal["asker", "undo"]
 
