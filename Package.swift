@@ -73,27 +73,31 @@ let testing = Context.environment["MESHNODE_TESTABLE"] == "1" ? ["-enable-testin
 
 /// Above the engine, inlining across modules would only lengthen the build.
 let notInlined: Set = [
-    "MeshAgents", "MeshAstromesh", "MeshDaemon", "MeshGateway", "MeshModels", "MeshProtocols", "MeshServices",
-    "MeshServing", "MeshWorkspaces",
+    "MeshAgents", "MeshAstromesh", "MeshDaemon", "MeshGateway", "MeshKnowledge", "MeshModels", "MeshProtocols",
+    "MeshServices", "MeshServing", "MeshWorkspaces",
 ]
 
 func module(
-    _ name: String, _ dependencies: [Target.Dependency] = [], exclude: [String] = [], resources: [Resource]? = nil
+    _ name: String, _ dependencies: [Target.Dependency] = [], path: String? = nil, exclude: [String] = [],
+    resources: [Resource]? = nil
 ) -> Target {
     let flags = testing + (notInlined.contains(name) ? [] : ["-cross-module-optimization"])
     // Unoptimized, the JSON coder, the core and large manifests would take most of the time of the process tests.
     let isOptimized = ["MeshAPI", "MeshCore", "MeshWorkspaces"].contains(name)
     let optimized: [SwiftSetting] = isOptimized ? [.unsafeFlags(["-O"], .when(configuration: .debug))] : []
     return .target(
-        name: name, dependencies: dependencies, exclude: exclude, resources: resources,
+        name: name, dependencies: dependencies, path: path, exclude: exclude, resources: resources,
         swiftSettings: settings + optimized + [.unsafeFlags(flags, .when(configuration: .release))],
         linkerSettings: name == "MeshGateway" ? libcrypto : [])
 }
-func program(_ name: String, _ dependencies: [Target.Dependency], linking: [LinkerSetting] = []) -> Target {
+func program(
+    _ name: String, _ dependencies: [Target.Dependency], path: String? = nil, linking: [LinkerSetting] = [],
+    resources: [Resource]? = nil
+) -> Target {
     // The daemon's program is only its command line.
     let flags = testing + (name == "meshnode" ? ["-Osize"] : [])
     return .executableTarget(
-        name: name, dependencies: dependencies,
+        name: name, dependencies: dependencies, path: path, resources: resources,
         swiftSettings: settings + [.unsafeFlags(flags, .when(configuration: .release))],
         linkerSettings: linking)
 }
@@ -109,18 +113,20 @@ let programs: [Target] = [
         "MeshDaemon",
         [
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshWorkers",
-            "MeshModels", "MeshAgents", "MeshGateway", "MeshProtocols", "MeshServing", "CNVML", signals, lifecycle,
+            "MeshModels", "MeshAgents", "MeshGateway", "MeshProtocols", "MeshServing", "CNVML", "CLZ4Frame", signals,
+            lifecycle,
             logging, metrics,
         ] + nio),
     program(
         "meshnode",
         [
-            "MeshRuns", "MeshSupport", "MeshClient", "CEditLine",
+            "MeshRuns", "MeshSupport", "MeshClient", "CEditLine", "CTemplates",
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshWorkers", "MeshGateway",
             "MeshAgents", "MeshModels", "MeshServing", "MeshDaemon", arguments, signals, http1, subprocess,
             systemPackage,
             logging, tls,
-        ] + nio, linking: daemonRuntime),
+        ] + nio, linking: daemonRuntime,
+        resources: [.embedInCode("Commands/start_worker.py"), .embedInCode("Commands/watch_input.py")]),
     program("meshlibbench", ["MeshActors", "Mesh"]),
     tests("Mesh", ["Mesh", logging, lifecycle]),
     .executableTarget(
@@ -133,7 +139,7 @@ let programs: [Target] = [
         swiftSettings: settings,
         // Swift's runtime must read the virtual clock too.
         linkerSettings: [.unsafeFlags(["-Xlinker", "--export-dynamic-symbol=clock_gettime"])]),
-    program("meshsim", ["MeshCore", "MeshSimulation", arguments], linking: staticRuntime),
+    program("meshsim", ["MeshCore", "MeshSimulation", arguments], path: "Tests/meshsim", linking: staticRuntime),
     program(
         "meshbench",
         [
@@ -208,6 +214,7 @@ let package = Package(
     targets: [
         .systemLibrary(name: "CSodium", pkgConfig: "libsodium", providers: [.apt(["libsodium-dev"])]),
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
+        .systemLibrary(name: "CLZ4Frame", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
         .systemLibrary(name: "CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(name: "CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
         .systemLibrary(name: "CLibcrypto", providers: [.apt(["libssl-dev"])]),
@@ -217,9 +224,10 @@ let package = Package(
         .systemLibrary(name: "CNVML"),
         // What of Linux Swift's Glibc module does not show: sendmmsg for batches of datagrams, adjtimex.
         .target(name: "CDatagrams"),
-        // The OpenAPI document and the dashboard's files, as C strings.
+        // The OpenAPI document, the dashboard's files and the project templates, as C strings.
         .target(name: "COpenAPI", exclude: ["openapi.yaml"]),
         .target(name: "CDashboard"),
+        .target(name: "CTemplates"),
         // Counts allocations, for meshbench.
         .target(name: "CMallocCounter"),
 
@@ -248,11 +256,16 @@ let package = Package(
         module("MeshProtocols", ["MeshGateway"] + http + nio),
         module("MeshAstromesh", ["MeshRuns", "MeshAPI", "MeshDocuments"]),
         module(
+            "MeshKnowledge", ["MeshServices", "MeshEngine", "MeshModels", httpClient, http1] + nio,
+            resources: [.embedInCode("Documents/read_document.py")]),
+        module(
             "MeshAgents",
             [
-                "MeshServices", "MeshEngine", "MeshStore", "MeshAstromesh", "MeshRuns", "MeshSupport",
+                "MeshKnowledge", "MeshServices", "MeshEngine", "MeshStore", "MeshAstromesh", "MeshRuns", "MeshSupport",
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
-            ] + nio),
+                logging, metrics,
+            ] + nio,
+            resources: [.embedInCode("Sandbox/sandbox_supervisor.py"), .embedInCode("Sandbox/list_libraries.py")]),
         module(
             "MeshGateway",
             [
@@ -264,7 +277,7 @@ let package = Package(
             [
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
                 "MeshRuns", logging, metrics, systemPackage,
-            ] + nio, resources: [.embedInCode("Replicas/onnx_server.py")]),
+            ] + nio, resources: [.embedInCode("Replicas/onnx_server.py"), .embedInCode("Replicas/onnx_chat_server.py")]),
         module("MeshActors", ["MeshSupport", logging, lifecycle] + collections),
         module(
             "Mesh",
@@ -272,7 +285,7 @@ let package = Package(
                 "MeshActors", "MeshRuns", "MeshAPI", "MeshCore", "MeshDocuments", http1, tls, logging, lifecycle,
                 "MeshSupport", "MeshClient", .product(name: "NIOWebSocket", package: "swift-nio"),
             ] + nio),
-        module("MeshSimulation", ["MeshAPI", "MeshCore", "MeshRuntime"] + collections),
+        module("MeshSimulation", ["MeshAPI", "MeshCore", "MeshRuntime"] + collections, path: "Tests/MeshSimulation"),
 
         tests("MeshCore", ["MeshCore"]),
         tests("MeshEngine", ["MeshEngine"]),

@@ -1,7 +1,7 @@
 """Checks that no type above the mesh spans more than ten files, and that the engine names no framework or provider.
 
 It also checks that the TypeScript client imports nothing that a browser lacks, that no TypeScript files import each
-other in a circle, and that no Swift code has a form that the optimizer gets wrong.
+other in a circle, and that no Swift code has a form that the compiler gets wrong.
 """
 
 import re
@@ -12,7 +12,7 @@ from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
 SOURCES = Path(__file__).resolve().parent.parent / "Sources"
-MESH = {"MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshSimulation"}
+MESH = {"MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime"}
 FILES_MAX = 10
 DECLARATION = re.compile(
     r"^(?:(?:public|package|final|indirect) )*(struct|class|enum|actor|protocol|extension) ([\w.]+)", re.M
@@ -20,6 +20,9 @@ DECLARATION = re.compile(
 TYPESCRIPT = SOURCES.parent / "cluster/sdk/typescript/src"
 IMPORT = re.compile(r'(?m)^(?:import|export) (?:[^;]*?from )?"(.*)";')
 FOREIGN = re.compile("openai|anthropic|ollama|pydantic|langgraph|langchain|asya|astromesh|a2a", re.I)
+FUNCTION_ALIAS = re.compile(r"typealias (\w+) =\s+(?:@\w+ )*\(.*->")
+MUTEX_CONTENT = re.compile(r"\bMutex<(.*)>")
+COLLECTION = re.compile(r"\[[^][]*\]")
 TUPLE_TOKEN = re.compile(r"[][(){},]|\bawait\b")
 
 
@@ -77,5 +80,18 @@ def tuples_that_await() -> Iterator[str]:
                     break
 
 
+def functions_in_mutexes() -> Iterator[str]:
+    """Each `withLock` wraps such a function in two more thunks, so its calls get slower while the node runs."""
+    texts = {path: path.read_text() for path in sorted(SOURCES.rglob("*.swift"))}
+    aliases = {name for text in texts.values() for name in FUNCTION_ALIAS.findall(text)}
+    for path, text in texts.items():
+        for found in MUTEX_CONTENT.finditer(text):
+            content = COLLECTION.sub("", found[1])
+            if "->" in content or aliases.intersection(re.findall(r"\w+", content)):
+                line = text.count("\n", 0, found.start()) + 1
+                yield f"{path.relative_to(SOURCES)}:{line} keeps a function in a Mutex; wrap it in a struct"
+
+
 if __name__ == "__main__":
-    sys.exit("\n".join([*problems(), *not_for_browsers(), *import_circles(), *tuples_that_await()]) or None)
+    checks = problems, not_for_browsers, import_circles, tuples_that_await, functions_in_mutexes
+    sys.exit("\n".join(problem for check in checks for problem in check()) or None)

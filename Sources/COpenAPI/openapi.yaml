@@ -6,6 +6,7 @@ info:
   description: >-
     The HTTP API of every node of a mesh. Each GET route also answers HEAD, and unknown query parameters are errors.
     Responses may gain fields. In a route, `{path}` is the rest of the URL, and may contain slashes.
+    A JWT that grants several namespaces chooses one with the header Meshnode-Namespace.
 security: [{bearer: []}]
 x-default-responses:
   - &error {$ref: '#/components/responses/Error'}
@@ -15,6 +16,7 @@ x-default-responses:
 tags:
   - {name: Runs, description: 'Agents, their runs and their sessions.'}
   - {name: OpenAI, description: 'The OpenAI API, for served models and for agents.'}
+  - {name: Anthropic, description: "Anthropic's Messages API, for served models. The key may also be in the header x-api-key."}
   - {name: AG-UI, description: 'Agents for web applications. A thread is a session.'}
   - {name: Workflows, description: Astromesh's routes for workflows and chains.}
   - {name: Memory, description: 'Memory, retrieval and built-in tools.'}
@@ -35,7 +37,7 @@ paths:
     get:
       operationId: listAgents
       tags: [Runs]
-      summary: List the contracts of agents.
+      summary: List the agents, with their schemas.
       parameters:
         - {name: namespace, in: query, schema: {type: string}}
         - {name: label, in: query, schema: {type: string}, description: 'KEY=VALUE, separated by commas.'}
@@ -51,7 +53,7 @@ paths:
     get:
       operationId: getAgent
       tags: [Runs]
-      summary: Read an agent's contract.
+      summary: Read an agent's description and schemas.
       responses: {'200': {description: OK, headers: &keyPrefix {Meshnode-Key-Prefix: {$ref: '#/components/headers/KeyPrefix'}}, content: {application/json: {schema: {$ref: '#/components/schemas/Agent'}}}}, default: *error}
   /v1/agents/{name}/run:
     parameters: [{$ref: '#/components/parameters/Name'}]
@@ -117,6 +119,20 @@ paths:
                         milliseconds: {type: integer}
                         error: {type: object, properties: {code: {type: string}, message: {type: string}, hint: {type: string}}}
         default: *error
+  /v1/agents/{name}/pause:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: pauseQueue
+      tags: [Runs]
+      summary: 'Pause the queue of an agent, so that its runs are accepted and do not begin.'
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Agent'}}}}, default: *error}
+  /v1/agents/{name}/resume:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: resumeQueue
+      tags: [Runs]
+      summary: Resume the queue of an agent.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Agent'}}}}, default: *error}
   /v1/sessions:
     get:
       operationId: listSessions
@@ -148,6 +164,7 @@ paths:
                         {agent: {type: string}, session: {type: string}, owner: {type: [string, 'null']}, user: {type: [string, 'null']},
                          updated: {type: string, format: date-time}, exchanges: {type: integer}, open: {type: integer},
                          title: {type: [string, 'null']},
+                         bytes: {type: integer, description: An estimate of what the session takes on disk.},
                          usage: {$ref: '#/components/schemas/Usage'}}
         default: *error
   /v1/agents/{name}/sessions/{session}:
@@ -222,6 +239,8 @@ paths:
       tags: [Runs]
       summary: 'List runs, the newest first.'
       parameters:
+        - {name: brief, in: query, schema: {type: boolean},
+           description: 'Leaves out steps, sources and files, and cuts inputs, outputs and error messages to 200 characters. Not with `steps`.'}
         - {$ref: '#/components/parameters/Steps'}
         - {$ref: '#/components/parameters/Owner'}
         - {$ref: '#/components/parameters/RunAgent'}
@@ -344,7 +363,9 @@ paths:
       operationId: readCases
       tags: [Runs]
       summary: 'Check a file of cases in JSON Lines, YAML or CSV, and return them. Nothing is stored.'
-      parameters: [{name: name, in: query, schema: {type: string}, description: The file's name.}]
+      parameters:
+        - {name: name, in: query, schema: {type: string}, description: The file's name.}
+        - {$ref: '#/components/parameters/Encoding'}
       requestBody: {required: true, content: {application/octet-stream: {}}}
       responses:
         '200':
@@ -354,7 +375,9 @@ paths:
               schema:
                 type: object
                 required: [cases]
-                properties: {cases: {type: array, items: {$ref: '#/components/schemas/Case'}}}
+                properties:
+                  cases: {type: array, items: {$ref: '#/components/schemas/Case'}}
+                  warnings: {type: array, items: {type: string}}
         default: *error
   /v1/runs/cancel:
     post:
@@ -441,7 +464,8 @@ paths:
       operationId: getRun
       tags: [Runs]
       summary: Read a run.
-      parameters: [{$ref: '#/components/parameters/Steps'}, {$ref: '#/components/parameters/Follow'}]
+      parameters: [{$ref: '#/components/parameters/Steps'}, {$ref: '#/components/parameters/Follow'},
+                   {name: page, in: query, schema: {type: string}, description: 'A number from 1, or `last`. Gives only the steps of that page, about 500.'}]
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}, default: *error}
     delete:
       operationId: deleteRun
@@ -449,6 +473,15 @@ paths:
       summary: 'Delete a run that has ended, and its children.'
       parameters: [{$ref: '#/components/parameters/Follow'}]
       responses: {'204': {description: Done}, default: *error}
+  /v1/runs/{id}/descendants:
+    parameters: [{$ref: '#/components/parameters/Id'}]
+    get:
+      operationId: countDescendants
+      tags: [Runs]
+      summary: Count the descendants of a run that are still open.
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {type: object, required: [open], properties: {open: {type: integer}}}}}}
+        default: *error
   /v1/runs/{id}/events:
     parameters: [{$ref: '#/components/parameters/Id'}]
     get:
@@ -653,6 +686,30 @@ paths:
                    budgets: {type: array, items: {$ref: '#/components/schemas/NamespaceBudget'}},
                    key_budget: {$ref: '#/components/schemas/KeyBudget'}}
         default: *error
+  /v1/disk:
+    get:
+      operationId: getDiskUse
+      tags: [Runs]
+      summary: 'Estimate what one copy of the data takes before compression, the largest part first.'
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [rows, unmeasured]
+                properties:
+                  rows:
+                    type: array
+                    items:
+                      type: object
+                      required: [kind, name, namespace, count, bytes]
+                      properties:
+                        {kind: {enum: [runs, sessions, memory, documents, state]}, namespace: {type: [string, 'null']},
+                         name: {type: [string, 'null'], description: An agent or a RAG pipeline.}, count: {type: integer}, bytes: {type: integer}}
+                  unmeasured: {type: integer, description: 'The runs and sessions that are in no row: those of 0.3.0, and small ones that are still open.'}
+        default: *error
   /v1/users/{user}:
     parameters: [{name: user, in: path, required: true, schema: {type: string}}]
     delete:
@@ -776,6 +833,7 @@ paths:
         - {$ref: '#/components/parameters/Traceparent'}
         - {$ref: '#/components/parameters/ProviderName'}
         - {$ref: '#/components/parameters/ProviderKey'}
+        - {$ref: '#/components/parameters/ModelPriority'}
         - {name: Meshnode-Session, in: header, schema: {type: string}, description: The session of an agent's run.}
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/ChatRequest'}}}}
       responses:
@@ -866,6 +924,7 @@ paths:
       operationId: createEmbeddings
       tags: [OpenAI]
       summary: Embed texts with a served model.
+      parameters: &served [{$ref: '#/components/parameters/ModelPriority'}]
       requestBody:
         required: true
         content: {application/json: {schema: {type: object, required: [model, input], properties: {model: {type: string}, input: {}}}}}
@@ -884,6 +943,77 @@ paths:
                     type: array
                     items: {type: object, required: [index, embedding], properties: {index: {type: integer}, embedding: {}}}
         default: *openai
+  /v1/completions:
+    post:
+      operationId: createCompletion
+      tags: [OpenAI]
+      summary: Continue a prompt with a served model.
+      parameters: *served
+      requestBody: &servedBody
+        required: true
+        description: It goes to the engine unchanged.
+        content: {application/json: {schema: {type: object, required: [model], properties: {model: {type: string}}}}}
+      responses:
+        '200': &servedAnswer {description: The engine's answer., content: {application/json: {}, text/event-stream: {}}}
+        default: *openai
+  /v1/rerank:
+    post:
+      operationId: rerank
+      tags: [OpenAI]
+      summary: Score documents for a query with a served model.
+      parameters: *served
+      requestBody: *servedBody
+      responses: {'200': *servedAnswer, default: *openai}
+  /v1/audio/transcriptions:
+    post:
+      operationId: createTranscription
+      tags: [OpenAI]
+      summary: Transcribe a recording with a served model.
+      parameters: *served
+      requestBody: &recording
+        required: true
+        content:
+          multipart/form-data:
+            schema: {type: object, required: [model, file], properties: {model: {type: string}, file: {type: string, format: binary}}}
+      responses: &transcript
+        '200': {description: The engine's answer., content: {application/json: {}, text/plain: {}, text/vtt: {}, text/event-stream: {}}}
+        default: *openai
+  /v1/audio/translations:
+    post:
+      operationId: createTranslation
+      tags: [OpenAI]
+      summary: Translate a recording with a served model.
+      parameters: *served
+      requestBody: *recording
+      responses: *transcript
+  /v1/audio/speech:
+    post:
+      operationId: createSpeech
+      tags: [OpenAI]
+      summary: Speak a text with a served model.
+      parameters: *served
+      requestBody: *servedBody
+      responses:
+        '200': {description: The engine's answer., content: {'audio/*': {}, application/octet-stream: {}, text/event-stream: {}}}
+        default: *openai
+  /v1/messages:
+    post:
+      operationId: createMessage
+      tags: [Anthropic]
+      summary: Complete a conversation with a served model.
+      parameters: &anthropic
+        - {$ref: '#/components/parameters/ModelPriority'}
+        - {name: beta, in: query, schema: {type: string}, description: Has no effect.}
+      requestBody: *servedBody
+      responses: &message {'200': *servedAnswer, default: {$ref: '#/components/responses/AnthropicError'}}
+  /v1/messages/count_tokens:
+    post:
+      operationId: countMessageTokens
+      tags: [Anthropic]
+      summary: Count the tokens of a conversation for a served model.
+      parameters: *anthropic
+      requestBody: *servedBody
+      responses: *message
   /v1/workflows:
     get:
       operationId: listWorkflows
@@ -1183,7 +1313,14 @@ paths:
             schema:
               type: object
               required: [pipeline, query]
-              properties: {pipeline: {type: string}, query: {type: string}, top_k: {type: [integer, 'null'], minimum: 1}}
+              properties:
+                pipeline: {type: string}
+                query: {type: string}
+                top_k: {type: [integer, 'null'], minimum: 1}
+                filter:
+                  type: [object, 'null']
+                  description: 'For each key of the metadata, or `source`, the value that a document must have, or a list of such values.'
+                  additionalProperties: {type: [string, integer, boolean, array], items: {type: [string, integer, boolean]}}
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Passages'}}}}, default: *error}
   /v1/rag/pipelines:
     get:
@@ -1266,7 +1403,8 @@ paths:
                     items:
                       type: object
                       required: [source, path, chunks]
-                      properties: {source: {type: string}, path: {type: [string, 'null']}, chunks: {type: [integer, 'null']}}
+                      properties:
+                        {source: {type: string}, path: {type: [string, 'null']}, chunks: {type: [integer, 'null']}, metadata: {type: object}}
         default: *error
     put:
       operationId: putDocument
@@ -1275,6 +1413,8 @@ paths:
       parameters:
         - {name: source, in: query, required: true, schema: {type: string}, description: Its ending gives the format.}
         - {name: path, in: query, schema: {type: string}, description: The file's absolute path on the client.}
+        - {name: metadata, in: query, schema: {type: string}, description: A JSON object.}
+        - {$ref: '#/components/parameters/Encoding'}
       requestBody: {required: true, content: {application/octet-stream: {}}}
       responses:
         '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Ingested'}}}}
@@ -1331,9 +1471,10 @@ paths:
     post:
       operationId: receiveChannel
       tags: [Channels]
-      summary: Receive messages or a signed event.
+      summary: Receive messages, a signed event, or a click on a button in Slack.
+      description: The type is webhook, slack or whatsapp. The status is `failed` for a repeated event whose run has failed.
       parameters: [{name: X-Hub-Signature-256, in: header, schema: {type: string}, description: sha256= and the HMAC of the body.}]
-      requestBody: {required: true, content: {application/json: {schema: {type: object}}}}
+      requestBody: {required: true, content: {application/json: {schema: {type: object}}, application/x-www-form-urlencoded: {schema: {type: object}}}}
       responses:
         '200':
           description: OK
@@ -1341,7 +1482,7 @@ paths:
             application/json:
               schema:
                 type: object
-                properties: {status: {type: string}, runs: {$ref: '#/components/schemas/Names'}, run: {type: string}, output: {}, challenge: {type: string}}
+                properties: {status: {type: string}, runs: {$ref: '#/components/schemas/Names'}, run: {type: string}, output: {}, challenge: {type: string}, hint: {type: string}}
         default: *error
   /v1/channels/whatsapp/webhook:
     get:
@@ -2449,6 +2590,7 @@ paths:
                    expires: {type: [string, 'null'], format: date-time}, requests_per_minute: {type: [integer, 'null']},
                    tokens_per_day: {type: [integer, 'null']}, tokens_used_today: {type: [integer, 'null']},
                    namespace: {type: string}, mesh_requests_per_minute: {type: integer}, user_tokens_per_day: {type: integer},
+                   namespaces: {type: array, items: {type: string}, description: 'Those of a JWT, if it grants several.'},
                    added_roles: {type: array, description: Where a JWT also observes or approves. A null namespace is the whole mesh.,
                      items: {type: object, required: [role, namespace],
                        properties: {role: {$ref: '#/components/schemas/Role'}, namespace: {type: [string, 'null']}}}}}
@@ -2491,11 +2633,54 @@ paths:
       responses: {'201': {description: Created, content: {application/json: {schema: {$ref: '#/components/schemas/APIKey'}}}}, default: *error}
   /v1/apikeys/{name}:
     parameters: [{name: name, in: path, required: true, schema: {type: string}}]
+    patch:
+      operationId: updateAPIKey
+      tags: [Access]
+      summary: Change the limits of an API key, and keep its secret. Null removes a limit.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              minProperties: 1
+              additionalProperties: false
+              properties:
+                requests_per_minute: {type: [integer, 'null'], minimum: 1}
+                mesh_requests_per_minute: {type: [integer, 'null'], minimum: 1}
+                tokens_per_day: {type: [integer, 'null'], minimum: 1}
+                user_tokens_per_day: {type: [integer, 'null'], minimum: 1}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/APIKey'}}}}, default: *error}
     delete:
       operationId: revokeAPIKey
       tags: [Access]
       summary: Revoke an API key.
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/APIKey'}}}}, default: *error}
+  /v1/tokens:
+    post:
+      operationId: createBrowserToken
+      tags: [Access]
+      summary: Create a short-lived token with which a web page takes part in one session.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [agent, session]
+              additionalProperties: false
+              properties:
+                agent: {type: string}
+                session: {type: string}
+                user: {type: [string, 'null'], minLength: 1, maxLength: 256}
+                expires_in: {type: [integer, 'null'], minimum: 1, maximum: 86400, description: Seconds. The default is 3600.}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema: {type: object, required: [token, expires], properties: {token: {type: string}, expires: {type: string, format: date-time}}}
+        default: *error
   /v1/secrets:
     get:
       operationId: listSecrets
@@ -2643,8 +2828,9 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [token, expires_in]
-                properties: {token: {type: string}, expires_in: {type: integer}, name: {type: string}, id_token: {type: string}, refresh_token: {type: string}, method: {type: string, enum: [basic, post, unencoded]}}
+                description: If the provider renews without an ID token, there is no `token`, and the earlier one holds until it expires.
+                required: [method]
+                properties: {token: {type: string}, expires_in: {type: integer}, namespaces: {type: array, items: {type: string}}, name: {type: string}, id_token: {type: string}, refresh_token: {type: string}, method: {type: string, enum: [basic, post, unencoded]}}
         default: *error
   /v1/login/end:
     post:
@@ -2670,7 +2856,7 @@ paths:
       operationId: getDashboardFile
       tags: [Dashboard]
       summary: Read one of its files.
-      responses: {'200': {description: OK, content: {text/html: {}, text/css: {}, text/javascript: {}, image/svg+xml: {}}}, default: *error}
+      responses: {'200': {description: OK, content: {text/html: {}, text/css: {}, text/javascript: {}, image/svg+xml: {}, application/yaml: {}}}, default: *error}
   /a2a/{name}:
     parameters: [{$ref: '#/components/parameters/Name'}]
     post:
@@ -2965,6 +3151,11 @@ components:
     OpenAIError:
       description: 'A failure, as OpenAI reports it.'
       content: {application/json: {schema: {$ref: '#/components/schemas/OpenAIError'}}}
+    AnthropicError:
+      description: 'A failure, as Anthropic reports it.'
+      content:
+        application/json:
+          schema: {type: object, required: [type, error], properties: {type: {const: error}, error: {type: object, required: [type, message]}}}
     A2AError:
       description: 'A failure, as A2A reports it.'
       content: {application/json: {schema: {$ref: '#/components/schemas/A2AError'}}}
@@ -2974,9 +3165,10 @@ components:
       schema: {type: string, maxLength: 80}
       description: >-
         A client that makes its own random Idempotency-Key for a run of this agent puts this text before it. This node then leads the run,
-        which halves its network round trips. Keep the latest value for each agent, from its contract or from a start with a key, and use
+        which halves its network round trips. Keep the latest value for each agent, from reading the agent or from a start with a key, and use
         none after such a response without one. A repeated request keeps its whole key, and a key that a user chose gets no prefix.
   parameters:
+    Encoding: {name: encoding, in: query, schema: {type: string}, description: 'The encoding of text that is not Unicode, such as gbk.'}
     Steps: {name: steps, in: query, schema: {type: integer, minimum: 0}, description: 'Keep this many steps of each kind, name and state.'}
     Follow: {name: follow, in: query, schema: {type: boolean}, description: Follow a run that has continued as a new one.}
     Owner:
@@ -3016,6 +3208,11 @@ components:
     ProviderName: {name: Meshnode-Provider-Name, in: header, schema: {type: string}, description: The provider of `Meshnode-Provider-Key`.}
     ProviderKey: {name: Meshnode-Provider-Key, in: header, schema: {type: string}, description: The caller's own key for a model provider.}
     Priority: {name: Meshnode-Priority, in: header, schema: {enum: [high, normal, low]}, description: The default is normal.}
+    ModelPriority:
+      name: Meshnode-Priority
+      in: header
+      schema: {anyOf: [{type: integer, minimum: -1000, maximum: 1000}, {enum: [high, normal, low]}]}
+      description: 'In the queue of a served model, a higher priority goes first. The words stand for 10, 0 and -10.'
     Sender:
       name: Meshnode-Sender
       in: header
@@ -3078,7 +3275,7 @@ components:
       properties:
         {id: {type: string}, prompt: {type: string}, schema: {}, run: {type: string}, agent: {type: string}, step: {type: string},
          deadline: {type: [string, 'null'], format: date-time}, approvers: {type: array, items: {type: string}},
-         exclude_owner: {type: boolean}}
+         exclude_owner: {type: boolean}, end_user: {type: boolean, description: A browser's token may answer it.}}
     Step:
       type: object
       required: [key, kind, name, node, started, ended, usage, child, error]
@@ -3125,6 +3322,8 @@ components:
         input: {description: 'Of a model step, the request as it was sent.'}
         output: {}
         request: {description: Of another step that has asked a model.}
+        preview: {type: string, description: One line that says what the step does.}
+        cursor: {type: string, description: The value of `after` for a page that begins with this step.}
         model: {type: [string, 'null'], description: The model that answered.}
         provider: {type: [string, 'null']}
         tries:
@@ -3172,6 +3371,10 @@ components:
          truncated: {type: boolean, description: The answer ended at the model's token limit.},
          unpriced: {type: boolean, description: The cost leaves out tokens whose price is unknown.},
          sources: {type: array, items: {$ref: '#/components/schemas/RunSource'}},
+         waiting_behind: {type: array, items: {type: string}, description: Some of the runs that hold the session or the places that it waits for.},
+         page: {type: object, required: [number, count, after, next], properties: {number: {type: integer}, count: {type: integer},
+           after: {type: string, description: The cursor of the run's steps at which this page begins.},
+           next: {type: [string, 'null'], description: The cursor at which the next page begins.}}},
          omitted_steps: {type: array, items: {type: object}, description: The counts and usage of the steps that `steps=N` leaves out.},
          files: {type: array, items: {$ref: '#/components/schemas/RunFile'}}}
     RunFilter:
@@ -3306,7 +3509,9 @@ components:
     Budget:
       type: [object, 'null']
       additionalProperties: false
-      properties: {tokens: {type: [integer, 'null'], minimum: 0}, cost: {type: [number, 'null'], minimum: 0}}
+      properties:
+        {tokens: {type: [integer, 'null'], minimum: 0}, cost: {type: [number, 'null'], minimum: 0},
+         steps: {type: [integer, 'null'], minimum: 0}, descendants: {type: [integer, 'null'], minimum: 0}}
     RunRequest:
       type: object
       required: [input]
@@ -3348,7 +3553,7 @@ components:
          labels: {$ref: '#/components/schemas/Labels'}, version: {type: [string, 'null']}, input_schema: {}, output_schema: {},
          chunk_schema: {}, streaming: {type: boolean}, invocable: {type: boolean}, tags: {$ref: '#/components/schemas/Names'},
          tools: {$ref: '#/components/schemas/Names'}, workers: {type: [integer, 'null']}, mcp: {type: boolean},
-         record_steps: {type: boolean}}
+         record_steps: {type: boolean}, paused: {type: boolean, description: Its queue is paused.}}
     Session:
       type: object
       required: [agent, session, title, messages, running, waiting, next]
@@ -3405,7 +3610,7 @@ components:
         {instance: {type: string}, namespace: {type: string}, worker: {type: string}, node: {type: string}, slots: {type: integer}, busy: {type: integer},
          activations: {type: integer}, agents: {$ref: '#/components/schemas/Names'}, actors: {$ref: '#/components/schemas/Names'},
          inactive: {$ref: '#/components/schemas/Names'}, draining: {type: boolean}, frozen: {type: boolean}, ordered: {type: boolean},
-         diagnostics: {type: boolean},
+         diagnostics: {type: boolean}, features: {$ref: '#/components/schemas/Names'},
          versions: {type: object, additionalProperties: {type: object, properties: {version: {type: string}, source: {type: string}}}}}
     WorkflowRun:
       type: object

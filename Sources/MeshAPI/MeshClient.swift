@@ -52,6 +52,16 @@ public protocol PartitionedMesh: MeshClient {
 
     /// Reads up to `limit` keys with a prefix, in order from `start`. Throws `unavailable` unless this node leads.
     func entries(prefix: String, from start: String, limit: Int, in partition: Partition) async throws -> [StorageEntry]
+    /// Reads what the partition has committed, under `PartitionKeys`, without loading any actor's state. Throws
+    /// `unavailable` unless this node leads.
+    func stored(_ reads: [StateRead], in partition: Partition) async throws -> [[StorageEntry]]
     /// The members that may host the work named by `path`, best first.
     func hosts(for path: ActorPath, _ placement: ActorPlacement) -> [NodeID]
+}
+
+extension PartitionedMesh {
+    /// A mesh in memory stores nothing.
+    public func stored(_ reads: [StateRead], in partition: Partition) async throws -> [[StorageEntry]] {
+        reads.map { _ in [] }
+    }
 }

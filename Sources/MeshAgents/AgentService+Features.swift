@@ -1,7 +1,6 @@
 package import MeshEngine
 
 extension AgentService {
-    package var workflows: Workflows { Workflows(service: self) }
     package var notes: Notes { Notes(service: self) }
     package var guardedSteps: GuardedSteps { GuardedSteps(service: self) }
 }

@@ -52,7 +52,8 @@ package struct Workflow: Sendable {
         for _ in 0..<limit {
             let step = self.steps[index]
             // Open runs have stored their steps under the even branches: `0/`, `2/` and so on.
-            let (branch, _) = (run.branch(), run.branch())
+            let branch = run.branch()
+            _ = run.branch()
             let outcome = try await step.outcome(given: state.json(before: step), in: branch, callTool: callTool)
             try state.add(outcome, of: step)
             guard let next = self.next(after: index, outcome, &state) else {

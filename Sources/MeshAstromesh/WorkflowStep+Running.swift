@@ -7,10 +7,10 @@ extension WorkflowStep {
     struct Outcome: Sendable {
         var output = JSONValue.null
         var error: String?
-        /// Of the error, unless that is the error of a parallel step.
+        /// The error's code, unless that is the error of a parallel step.
         var code: String?
         var isSkipped = false
-        /// Of the parallel steps, by name.
+        /// The outcomes of the parallel steps, by name.
         var parts: [String: Outcome] = [:]
 
         /// What templates see in `steps`.

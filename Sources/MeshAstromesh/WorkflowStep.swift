@@ -17,7 +17,7 @@ package struct WorkflowStep: Sendable {
         var name: String
         var input: FlowExpression
         var timeout: Duration?
-        /// Of a link: the agent that gets the same input once the tries of `retry` have failed.
+        /// The agent that gets a link's input once the tries of `retry` have failed.
         var fallback: (agent: String, retry: FlowNode.Retry?)?
     }
 
@@ -42,7 +42,7 @@ package struct WorkflowStep: Sendable {
 
     enum Condition: Sendable {
         case template(FlowExpression)
-        /// Of a chain's default link: the condition of none of these steps has held.
+        /// The condition of a chain's default link: the condition of none of these steps has held.
         case noneMatched([String])
     }
 

@@ -67,6 +67,8 @@ package final class NodeAPI: Sendable {
 
     deinit { for client in [self.requests, self.streams] { client.shutdown { _ in } } }
 
+    package static func path(ofRun id: String) -> String { "/v1/runs/" + percentEncoded(id) }
+
     /// Returns a successful response, whose head must arrive within `timeout`.
     package func send(_ request: Request, timeout: Duration) async throws -> Answer {
         let answer = try await self.answer(self.execute(request, on: self.requests, timeout: timeout))
@@ -108,6 +110,7 @@ package final class NodeAPI: Sendable {
         prepared.method = HTTPMethod(rawValue: request.method)
         prepared.headers = HTTPHeaders(request.headers)
         if let token = self.address.token { prepared.headers.add(name: "Authorization", value: "Bearer \(token)") }
+        if let name = self.address.namespace { prepared.headers.add(name: "Meshnode-Namespace", value: name) }
         if let body = request.body { prepared.body = .bytes(body) }
         if let next = request.pieces {
             prepared.body = .stream(AsyncThrowingStream { try next().map(ByteBuffer.init(bytes:)) }, length: .unknown)

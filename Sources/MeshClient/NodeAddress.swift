@@ -13,6 +13,8 @@ package struct NodeAddress: Sendable {
     /// For messages.
     package let description: String
     package let token: String?
+    /// The choice of a person whose JWT grants several.
+    package var namespace: String?
     /// Replaces the system's certificate authorities.
     private let trustRoots: [NIOSSLCertificate]?
 

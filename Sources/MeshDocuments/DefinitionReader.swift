@@ -8,9 +8,13 @@ public enum DefinitionReader {
     /// Makes the definition of a kind other than `Actor`.
     public typealias KindReader = (DocumentParser.Part) throws(DocumentError) -> ActorDefinition
 
+    /// Throws for a document of another system, so that the error can say what to do instead.
+    public typealias ForeignCheck = (Document) throws(DocumentError) -> Void
+
     /// Where and what is wrong is in the message.
-    public static func read(_ bytes: [UInt8], kinds: [String: KindReader] = [:]) throws(MeshError) -> [ActorDefinition]
-    {
+    public static func read(
+        _ bytes: [UInt8], kinds: [String: KindReader] = [:], refusing refuseForeign: ForeignCheck = { _ in }
+    ) throws(MeshError) -> [ActorDefinition] {
         do throws(DocumentError) {
             var parts: [DocumentParser.Part] = []
             for part in try DocumentParser.parse(bytes) { parts += try self.unwrapped(part) }
@@ -23,6 +27,8 @@ public enum DefinitionReader {
             var definitions: [ActorDefinition] = []
             var places: [String: Document.Place] = [:]
             for part in parts {
+                try self.refuseBareFlow(part.document)
+                try refuseForeign(part.document)
                 let definition = try self.definition(self.withoutExtensions(part), kinds: kinds)
                 // What has no single place, such as the size of it all.
                 do { try definition.validate() } catch { throw DocumentError(error.message, at: part.document.place) }
@@ -68,7 +74,6 @@ public enum DefinitionReader {
     private static func definition(
         _ part: DocumentParser.Part, kinds: [String: KindReader]
     ) throws(DocumentError) -> ActorDefinition {
-        try self.refuseForeign(part.document)
         let top = try part.document.fields(
             of: "a definition", known: ["apiVersion", "kind", "metadata", "spec"])
         if case .scalar(let kind)? = top.optional("kind")?.content, let read = kinds[kind] { return try read(part) }
@@ -86,18 +91,14 @@ public enum DefinitionReader {
             source: part.text)
     }
 
-    /// Files of other systems, for which the error about an unknown field or kind would not say what to do.
-    private static func refuseForeign(_ document: Document) throws(DocumentError) {
+    /// The error about an unknown field would not say what to do.
+    private static func refuseBareFlow(_ document: Document) throws(DocumentError) {
         func text(_ key: String) -> String? { document.descendant([key]).typedScalar?.string }
         if text("apiVersion") == nil, text("kind") == nil, text("type") ?? text("flow") != nil {
             throw DocumentError(
                 "this is a flow without a definition around it", at: document.place,
                 hint: "put it below spec.flow of a document with apiVersion: meshnode/v1, kind: Flow and metadata.name")
         }
-        guard text("apiVersion") == AstromeshFiles.apiVersion, let kind = text("kind"),
-            let instead = AstromeshFiles.kindsLeftOut[kind]
-        else { return }
-        throw DocumentError("Astromesh's kind \(kind) cannot be applied", at: document.place, hint: instead)
     }
 
     private static func check(

@@ -29,9 +29,9 @@ public struct Document: Sendable {
 
     public var content: Content
     public var place: Place
-    /// Of a scalar that stands on one line as it reads: how far from its place its text begins.
+    /// How far from its place the text of a scalar begins, if the scalar stands on one line as it reads.
     public var indent: Int?
-    /// Of a literal block scalar (`|`): the indentation of its lines, which begin below its place.
+    /// The indentation of the lines of a literal block scalar (`|`), which begin below its place.
     var margin: Int?
     /// A scalar written without quotes, which may therefore be a number or a Boolean.
     var isPlain = false

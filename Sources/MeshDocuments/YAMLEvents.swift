@@ -6,7 +6,7 @@ internal import CYAML
         case scalar(Scalar, anchor: String?)
         case sequence(anchor: String?)
         case mapping(anchor: String?)
-        /// Of a sequence or mapping.
+        /// The end of a sequence or mapping.
         case end
         case alias(String)
         case documentStart, documentEnd, streamEnd

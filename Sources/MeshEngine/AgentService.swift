@@ -49,6 +49,7 @@ public struct AgentService: Sendable {
 
     private func contract(of agent: Agent) -> AgentContract {
         var contract = agent.contract
+        if self.engine.isPaused(contract.name) { contract.paused = true }
         guard contract.kind == WorkerRegistry.kind else { return contract }
         let count = self.engine.workers?.workers.count { !$0.draining && $0.agents.contains(contract.name) }
         contract.workers = count
@@ -103,7 +104,7 @@ public struct AgentService: Sendable {
         var isSent = false
         defer { if !isSent { request.blobs.forEach(self.actors.discard) } }
         let mayRepeat = start.id ?? start.idempotencyKey != nil
-        let checksBudgets = direct == nil && !start.isKeptOverBudget
+        let checksBudgets = direct == nil && !start.isNeverResent
         do { if checksBudgets { try await self.budgets.check(Funding(request)) } } catch let error as AccessError {
             // A repeated request still finds its run.
             guard mayRepeat, try await self.record(of: id) != nil else { throw error }
@@ -200,7 +201,7 @@ public struct AgentService: Sendable {
         }
         var request = RunRequest(
             agent: name, session: session, input: input, variables: variables, definition: stored,
-            retention: self.settings.retention)
+            retention: agent.retention.runs ?? self.settings.retention)
         (request.tags, request.code) = (try RunTags.of(start), agent.deployment?.code)
         if agent.deployment?.waits == true { request.waitsForVersion = true }
         if agent.undoesOnFailure, !self.settings.isEphemeral {
@@ -226,6 +227,8 @@ public struct AgentService: Sendable {
         request.gates += try agent.gates(at: start.draft == nil ? name : name + "~draft", in: self.engine)
         if start.delay != nil { try self.engine.mesh.require(.flowControl) }
         request.setOwnTimeout(agent.timeout?.wholeMilliseconds, in: self.engine)
+        if start.budget?.counts == true { try self.engine.mesh.require(.countedBudgets) }
+        if self.settings.isEphemeral { try self.engine.refuseIfPaused(name) }
         (request.delay, request.budget) = (start.delay, start.budget)
         (request.owner, request.tokensPerDay) = (self.caller.id, self.caller.tokensPerDay)
         return request
@@ -237,7 +240,9 @@ public struct AgentService: Sendable {
     }
 
     package func find(_ id: String, detail: JournalDetail = .shown) async throws -> RunHistory? {
-        guard SystemPath.isSegment(id), let page = try await self.actors.journal(of: id, from: 0, detail: detail),
+        guard SystemPath.isSegment(id),
+            let page = try await self.actors.journal(
+                of: id, from: 0, detail: detail, within: detail == .all ? nil : .ofAnswer()),
             self.permissions.maySee(page.record)
         else { return nil }
         return page.entries.reduce(into: self.permissions.history(id, page.record)) { $0.apply($1) }
@@ -290,7 +295,8 @@ public struct AgentService: Sendable {
         guard let record = try await self.record(of: id) else { throw MeshError.noRun(id) }
         let target = record.continuation == nil ? id : try await self.latest(of: id)
         let open = target == id ? record.open : try await self.record(of: target)?.open
-        let isStuck = open?.undoing != nil && open?.stall != nil
+        // Giving up an undo is an operator's decision, and not that of a person who presses Stop twice.
+        let isStuck = open?.undoing != nil && open?.stall != nil && self.caller.browser == nil
         _ = try await self.actors.call(
             SystemPath.run(isStuck ? target : id), isStuck ? RunActor.Command.skipUndo : .cancel, as: Ignored.self)
         let (since, isPaused) = (ContinuousClock.now, self.engine.mesh.isPaused)

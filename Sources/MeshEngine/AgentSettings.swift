@@ -5,12 +5,18 @@ internal import MeshStore
 public struct AgentSettings: Sendable {
     /// How long a finished run is kept.
     public var retention = Duration.seconds(7 * 86_400)
+    /// How long a session is kept without a run. Nil keeps it until it is deleted.
+    public var sessionRetention: Duration?
+    /// How many bytes of recorded steps' values one attempt keeps in memory.
+    package var keptValueBytes = 2 << 20
     /// Attempts that execute on this node at once.
     public var activationsMax = 10_000
     /// Runs of one agent that wait for a gate, a worker or a node, in the whole mesh. Further starts are refused.
     public var backlogMax = 100_000
     /// Starts, claims and steps that this node is committing at once. Further starts and claims wait.
     var commandsMax = 64
+    /// Starts of children that this node is committing at once. Further ones wait, and their agents take turns.
+    package var childStartsMax = 32
     /// How long after an accepted command no other attempt may take the run from a silent one.
     var lease = Duration.seconds(2)
     /// How often a leader asks nodes whether they still execute the attempts that they have claimed.
@@ -55,8 +61,16 @@ public struct AgentSettings: Sendable {
 extension AgentLimits {
     /// A larger value is stored as a blob.
     static let inlineBytesMax = 64 << 10
-    /// Of a question with its schema, and of its answer, as JSON.
+    /// The size limit for the messages of one chat in one run, which stay in memory for `recall` and for the session.
+    static let conversationBytesMax = 64 << 20
+    /// The size limit for a question with its schema, and for its answer, as JSON.
     package static let answerBytesMax = 256 << 10
     /// In one lane of a `StepQueue`. A turn that ends them all stays within its limit of 256 timer changes.
     package static let openStepsMax = 250
+    /// A model's name is cut to this length before it is recorded.
+    static let modelNameLengthMax = 128
+    /// A warning, or a location in a worker's code, is cut to this length.
+    static let noteLengthMax = 512
+    /// For estimates, where no model has counted the tokens.
+    static let bytesPerToken = 4
 }

@@ -13,6 +13,7 @@ extension CallerService {
 
 extension AgentService {
     package var permissions: Permissions { Permissions(service: self) }
+    package var reader: RunReader { RunReader(service: self) }
     package var budgets: Budgets { Budgets(service: self) }
     package var sessionQueue: SessionQueue { SessionQueue(service: self) }
 }

@@ -27,6 +27,8 @@ public final class Engine: Sendable {
     let room: Permits
     /// For starts, claims and steps on their way to the log. They pile up when the CPU or the disk is the limit.
     let commands: Permits
+    let childStarts: Permits
+    package let troubles = RunTroubles()
     /// The tokens of this node's claims, each with the token of the offer that it answers.
     let tokens = Mutex<[String: String]>([:])
 
@@ -48,6 +50,7 @@ public final class Engine: Sendable {
         (self.catalog, self.workers, self.settings) = (catalog, workers, settings)
         (self.budgets, self.logger) = (budgets, logger)
         (self.room, self.commands) = (Permits(settings.activationsMax), Permits(settings.commandsMax))
+        self.childStarts = Permits(settings.isEphemeral ? .max : settings.childStartsMax)
     }
 
     func directCall(of run: String) -> DirectCall? { self.directCall?.run == run ? self.directCall : nil }
@@ -76,17 +79,21 @@ public final class Engine: Sendable {
                 name: path.rawValue, execution: .inline(actor), mailboxLimit: 1_000_000, idleTimeout: .seconds(20))
         }
         let mayUsePages: @Sendable () -> Bool = { [mesh = self.mesh] in mesh.supports(.gatePages) }
+        var sessions = GateActor.session(mayUsePages: mayUsePages)
+        sessions.keepsUse = { [mesh = self.mesh] in mesh.supports(.sessionExpiry) }
         var services: [any MeshService] = [
             self.live, self.providerKeys, self.dispatcher, self.executor, QueryService<RunIndex>(mesh: self.mesh),
             QueryService<UsageSums>(mesh: self.mesh), QueryService<RunIDs>(mesh: self.mesh),
             QueryService<RunChanges>(mesh: self.mesh),
             QueryService<OpenRuns>(mesh: self.mesh), self.holds, QueryService<UserTraces>(mesh: self.mesh),
             QueryService<SessionIndex>(mesh: self.mesh), MeshCapacity(engine: self),
+            QueryService<RunRows>(mesh: self.mesh),
+            QueryService<DiskScan>(mesh: self.mesh),
         ]
         if let telemetry = self.telemetry { services.append(telemetry.service) }
         var installed = MeshExtension(
             handlers: [
-                inline(.run, RunActor(engine: self)), inline(.session, GateActor.session(mayUsePages: mayUsePages)),
+                inline(.run, RunActor(engine: self)), inline(.session, sessions),
                 inline(.limit, GateActor.limit(mayUsePages: mayUsePages)),
                 inline(.files, GateActor.session(mayUsePages: mayUsePages)), self.settings.chunks.kind,
                 inline(.segment, SegmentActor()), inline(.usage, UsageActor()), inline(.budget, BudgetActor()),

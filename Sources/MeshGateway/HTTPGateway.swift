@@ -40,7 +40,8 @@ public struct HTTPGateway: Sendable {
 
     public struct Limits: Sendable {
         public var bodyBytesMax = 1 << 20
-        /// Of a request that starts a run. It leaves room for the white space and escapes in a value of 16 MiB.
+        /// The size limit for a request that starts a run. It leaves room for the white space and escapes in a value of
+        /// 16 MiB.
         public var largeBodyBytesMax = 32 << 20
         public var headBytesMax = 32 << 10
         public var targetBytesMax = 4 << 10
@@ -50,11 +51,11 @@ public struct HTTPGateway: Sendable {
         public var spareConnections = 256
         /// A spare connection is closed after this time.
         public var spareConnectionTimeout = Duration.seconds(2)
-        /// Of a connection on which nothing comes: between requests, and inside a head.
+        /// How long a connection may be silent between requests, and inside a head.
         public var idleTimeout = Duration.seconds(60)
         /// From the head to the end of the body.
         public var bodyTimeout = Duration.seconds(30)
-        /// Of one write: a reader that takes nothing for so long is cut off.
+        /// The time limit for one write: a reader that takes nothing for so long is cut off.
         public var writeTimeout = Duration.seconds(30)
         public var keepAlive = Duration.seconds(15)
         /// What requests in flight get when the gateway stops.

@@ -13,7 +13,7 @@ public struct ModelCheck: Codable, Sendable {
     public var milliseconds = 0
     /// Why the agent cannot work with this model.
     public var error: AgentError?
-    /// Of an embedding model: what it has searched, such as a RAG pipeline.
+    /// What an embedding model has searched, such as a RAG pipeline.
     public var searched: String?
     public var warning: String?
 

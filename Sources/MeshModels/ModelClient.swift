@@ -9,6 +9,7 @@ public final class ModelClient: Sendable {
     private let pools: ConnectionPools
     let served: (any ServedModels)?
     let credentials: ModelCredentials
+    let batchSizes = BatchSizes()
     private let windows = ContextWindows()
     private let sharing = Mutex<(any ProviderCapacity)?>(nil)
 

@@ -120,6 +120,9 @@ struct ModelCandidate: Sendable, Decodable {
             if base.directory.hasSuffix("/responses"), case .chatCompletions(let chat) = provider.api {
                 provider = ResponsesProvider(server: chat)
             }
+            if provider.api == .anthropic, AnthropicProvider.isVertex(base.directory) {
+                provider = AnthropicProvider(isVertex: true)
+            }
             self.endpoint = base.replacingPath(provider.chatPath(below: base.directory))
             self.access = try ModelAccess(fields, provider: provider, at: base)
         }
@@ -166,7 +169,8 @@ struct ModelCandidate: Sendable, Decodable {
 
     func demand(of chat: ChatRequest) -> ProviderRequest {
         var request = self.policy.request(for: self.model, at: self.endpoint, self.access, label: self.label)
-        if request.limits?.tokens != nil { request.tokens = chat.weight / RetryPolicy.bytesPerToken }
+        // Also without a limit, since its agent's definition may get one while the call waits.
+        request.tokens = chat.weight / RetryPolicy.bytesPerToken
         request.overflowCode = .modelContextLength
         request.outputTokens = (self.parameters["max_tokens"] ?? self.parameters["max_completion_tokens"])?.integer
         return request

@@ -1,27 +1,33 @@
 /// The models that the mesh serves (`kind: Model`), as any node reaches them.
 public protocol ServedModels: Sendable {
-    /// Sorted.
+    /// Sorted, with the aliases.
     var names: [String] { get }
 
     /// The model's engine is Ollama, which also takes `/api/chat`.
     func isOllama(_ model: String) -> Bool
 
-    /// Posts a request of the OpenAI API to a replica of a model, and lends the engine's response to `read`.
+    /// Posts a request to a replica of a model, and lends the engine's response to `read`.
     ///
     /// It waits for a cold start, and tries another replica if one fails before its first bytes. The generation stops
     /// when `read` returns or the task is cancelled. Errors of its own are `MeshError`s: `notFound`, `overloaded` with
     /// `retryAfter` for a full queue, and `unavailable` with the reason why no replica runs.
     ///
     /// - Parameters:
-    ///   - path: `/v1/chat/completions`, `/v1/embeddings` or `/api/chat`.
-    ///   - body: JSON whose `model` is `model`.
+    ///   - path: a route of the engine, such as `/v1/chat/completions`.
+    ///   - body: JSON or a form, whose `model` is `model`.
     func post(
-        _ path: String, body: [UInt8], to model: String, read: (ServedResponse) async throws -> Void
+        _ path: String, body: [UInt8], contentType: String, to model: String,
+        read: (ServedResponse) async throws -> Void
     ) async throws
 }
 
 extension ServedModels {
     public func isOllama(_ model: String) -> Bool { false }
+
+    func post(_ path: String, body: [UInt8], to model: String, read: (ServedResponse) async throws -> Void) async throws
+    {
+        try await self.post(path, body: body, contentType: "application/json", to: model, read: read)
+    }
 }
 
 /// An engine's HTTP response.

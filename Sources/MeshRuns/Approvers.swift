@@ -9,11 +9,14 @@ public struct Approvers: Codable, Hashable, Sendable {
     public var names: [String]?
     /// The credential that started the run may not answer, even if it is named.
     public var excludesOwner: Bool
+    /// True if the run's end user may answer too, with a browser's token or in Slack. Otherwise nil.
+    public private(set) var endUser: Bool?
 
-    private enum CodingKeys: String, CodingKey { case names, excludesOwner }
+    private enum CodingKeys: String, CodingKey { case names, excludesOwner, endUser }
 
     /// Creates the rule of a question.
-    public init(names: [String]? = nil, excludesOwner: Bool = false) {
+    public init(names: [String]? = nil, excludesOwner: Bool = false, endUser: Bool = false) {
+        self.endUser = endUser ? true : nil
         self.names = names
         self.excludesOwner = excludesOwner
     }
@@ -28,10 +31,11 @@ public struct Approvers: Codable, Hashable, Sendable {
 }
 
 extension FieldReader {
-    /// The fields `approvers` and `exclude_owner`. Nil if they restrict nothing.
+    /// The fields `approvers`, `exclude_owner` and `end_user`. Nil if they change nothing.
     package func approvers() throws -> Approvers? {
         let rule = Approvers(
-            names: try self.optional("approvers"), excludesOwner: try self.optional("exclude_owner") ?? false)
+            names: try self.optional("approvers"), excludesOwner: try self.optional("exclude_owner") ?? false,
+            endUser: try self.newer("end_user") { try self.optional("end_user") } ?? false)
         if let problem = rule.problem { throw self.error("approvers", problem) }
         return rule == Approvers() ? nil : rule
     }

@@ -17,8 +17,8 @@ package protocol NodeRun: Sendable {
     func conversation(lastExchanges count: Int) async throws -> [ChatMessage]
     func remember(_ message: ChatMessage)
     /// The session is deleted if no run enters it for `timeToLive` after this one. `shared` episodes outlast that.
-    func keepSession(for timeToLive: Duration?, withEpisodes: Bool, shared: Bool) async throws
-    /// Of this run so far, and of the earlier runs of its session if they are wanted.
+    func keepSession(for timeToLive: Duration?, withEpisodes: Bool, shared: Bool, isCopied: Bool) async throws
+    /// The usage of this run so far, and of the earlier runs of its session if they are wanted.
     func usage(withSession: Bool) async throws -> (run: Usage, session: Usage)
     /// The caller's key for a model provider, if it has sent one.
     func providerKey() async throws -> ProviderKey?

@@ -22,10 +22,13 @@ public struct Question: Codable, Sendable {
     public var approvers: [String]?
     /// Only if the run's owner may not answer.
     public var excludesOwner: Bool?
+    /// Only if the run's end user may answer.
+    public var isForEndUser: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case id, prompt, schema, run, agent, step, deadline, approvers
         case excludesOwner = "exclude_owner"
+        case isForEndUser = "end_user"
     }
 
     package init(
@@ -66,31 +69,5 @@ public struct Answer: Codable, Sendable {
         self.input = input
         self.by = by
         self.comment = comment
-    }
-}
-
-/// What a run and its descendants may use together.
-public struct Budget: Codable, Hashable, Sendable {
-    /// Tokens in and out.
-    public var tokens: Int?
-    /// The cost, in the unit of the models' prices.
-    public var cost: Double?
-
-    /// Creates a budget. Nil means no limit.
-    public init(tokens: Int? = nil, cost: Double? = nil) {
-        self.tokens = tokens
-        self.cost = cost
-    }
-
-    /// Nil while `usage` is within the budget.
-    package func error(for usage: Usage) -> AgentError? {
-        let used = usage.tokensIn &+ usage.tokensOut
-        let excess: String? =
-            if let tokens = self.tokens, used > tokens {
-                "\(used) tokens, and its budget is \(tokens)"
-            } else if let cost = self.cost, usage.cost > cost {
-                "a cost of \((usage.cost * 1e9).rounded() / 1e9), and its budget is \(cost)"
-            } else { nil }
-        return excess.map { AgentError(.budgetExceeded, "the run has used \($0)", hint: "raise the budget") }
     }
 }

@@ -67,7 +67,7 @@ package struct StepIdentity: Sendable {
     package var kind: StepKind
     package var name: String?
     package var input: JSONValue?
-    /// Of a question that asks to approve the call of this tool.
+    /// The tool whose call a question asks to approve.
     package var approvedTool: String?
 
     package init(key: String, kind: StepKind, name: String?, input: JSONValue?) {

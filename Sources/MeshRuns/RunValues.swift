@@ -4,11 +4,11 @@ internal import MeshCore
 
 /// The limits of runs.
 public enum AgentLimits {
-    /// Of a run's input with its context, of a step's result, of a step's text and of a run's output, as JSON.
+    /// The size limit for a run's input with its context, a step's result, a step's text and a run's output, as JSON.
     public static let valueBytesMax = 16 << 20
-    /// Of arrays and objects in such a value.
+    /// The deepest nesting of arrays and objects in such a value.
     public static let valueDepthMax = 64
-    /// Of runs that call runs.
+    /// The deepest nesting of runs that call runs.
     package static let callDepthMax = 16
 
     /// Refuses a request or a frame whose value is far too large, without parsing it. `checkSize` has the exact limit.

@@ -25,7 +25,7 @@ final class GossipedDefinitions: DefinitionRegistry {
     private let requests: Requests
     private let logger: Logger
     private let send: @Sendable (PeerFrame, NodeID) -> PeerSend
-    private let observer = Mutex<(@Sendable ([(String, DefinitionTable.Change)]) -> Void)?>(nil)
+    private let observer = Mutex<Observer?>(nil)
 
     init(
         storage: any Storage, directory: any MemberDirectory, requests: Requests, logger: Logger,
@@ -40,11 +40,11 @@ final class GossipedDefinitions: DefinitionRegistry {
 
     /// Calls `observer` without a lock, after the table has changed, with names and what became of them.
     func observe(_ observer: @escaping @Sendable ([(String, DefinitionTable.Change)]) -> Void) {
-        self.observer.withLock { $0 = observer }
+        self.observer.withLock { $0 = Observer(tell: observer) }
     }
 
     private func changed(_ changes: [(String, DefinitionTable.Change)]) {
-        if !changes.isEmpty { self.observer.withLock { $0 }?(changes) }
+        if !changes.isEmpty { self.observer.withLock { $0 }?.tell(changes) }
     }
 
     func recover() async throws {
@@ -72,6 +72,8 @@ final class GossipedDefinitions: DefinitionRegistry {
 
     subscript(key: String) -> AppliedDefinition? { self.table.withLock { $0[key] } }
 
+    func definitions(ofKind kind: String) -> [ActorDefinition] { self.table.withLock { $0.definitions(ofKind: kind) } }
+
     var all: [AppliedDefinition] { self.table.withLock { $0.entries.filter { $0.definition != nil } } }
 
     /// What the log of the mesh says of definitions. Returns once it is durable here and the members that answer in time know
@@ -86,7 +88,7 @@ final class GossipedDefinitions: DefinitionRegistry {
         guard log.digest != self.digest else { return [] }
         self.merge(log.entries)
         let newer = self.table.withLock { $0.entries }.filter { entry in
-            log[entry.name].map(entry.supersedes) ?? (log.entries.count < DefinitionTable.countMax)
+            log[entry.name].map(entry.supersedes) ?? (log.entries.count < log.capacity)
         }
         return Array(newer.prefix(Self.entriesPerAdoption))
     }
@@ -180,12 +182,12 @@ final class GossipedDefinitions: DefinitionRegistry {
 
     private func merge(_ entries: [AppliedDefinition]) {
         let changes = self.table.withLock { table -> [(AppliedDefinition, DefinitionTable.Change)] in
-            let old = Dictionary(uniqueKeysWithValues: table.entries.map { ($0.name, $0.definition != nil) })
+            let existing = Set(entries.map(\.name).filter { table[$0]?.definition != nil })
             let changed = table.merge(entries).compactMap { table[$0] }
             self.notePause(in: table)
             if !changed.isEmpty { self.storage.commit(Self.batch(of: changed)) {} }
             return changed.map { entry in
-                (entry, entry.definition == nil ? .deleted : old[entry.name] == true ? .updated : .created)
+                (entry, entry.definition == nil ? .deleted : existing.contains(entry.name) ? .updated : .created)
             }
         }
         for (entry, change) in changes {
@@ -205,4 +207,8 @@ final class GossipedDefinitions: DefinitionRegistry {
         }
         return batch
     }
+}
+
+private struct Observer {
+    var tell: @Sendable ([(String, DefinitionTable.Change)]) -> Void
 }

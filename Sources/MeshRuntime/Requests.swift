@@ -67,7 +67,7 @@ final class Requests: Sendable {
         abandon: @escaping @Sendable (UInt64) -> Void = { _ in }, _ start: (UInt64) -> Void
     ) async -> Answer {
         let number = self.last.wrappingAdd(1, ordering: .relaxed).newValue
-        return await withTaskCancellationHandler {
+        let answer = await withTaskCancellationHandler {
             await unsafe withUnsafeContinuation { continuation in
                 let entry = unsafe Entry(peer: peer, want: want, deadline: deadline, continuation: continuation)
                 if let refusal = self.state.withLock({ $0.add(entry, number, limit: self.limit) }) {
@@ -77,12 +77,13 @@ final class Requests: Sendable {
                 guard !Task.isCancelled else { return self.finish(number, with: .cancelled) }
                 self.alarm.ring(by: deadline)
                 start(number)
-                if Task.isCancelled { abandon(number) }
             }
         } onCancel: {
             self.finish(number, with: .cancelled)
-            abandon(number)
         }
+        // The handler runs under the task's status lock. `abandon` takes a shard's lock, whose holder may need that one.
+        if case .cancelled = answer { abandon(number) }
+        return answer
     }
 
     /// An answer from `peer`; ignored if the request went to somebody else or is over.

@@ -235,4 +235,8 @@ public struct RuntimeReading: Sendable {
     public var mailboxBytes: Int
     /// On this node, and stopped for that.
     public var damagedReplicas: Int
+    /// Partitions that have a replica here and no leader.
+    public var leaderlessPartitions = 0
+    /// Partitions that are led here, and have fewer replicas than the mesh wants.
+    public var shortPartitions = 0
 }

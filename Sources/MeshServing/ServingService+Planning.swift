@@ -76,7 +76,7 @@ extension ServingService {
             survey.demand[key, default: Demand()].add(demand)
         }
         for worker in self.catalog.all where worker.kind == .worker {
-            guard let load = self.workerLoad.withLock({ $0 })?(worker.name) else { break }
+            guard let load = self.workerLoad.withLock({ $0 })?.read(worker.name) else { break }
             survey.demand[worker.key] = Demand(depth: load.depth, needsRegistration: !load.isKnown)
         }
         return survey

@@ -3,6 +3,7 @@ public import Logging
 public import MeshAPI
 internal import MeshCore
 public import MeshModels
+internal import MeshRuns
 internal import NIOCore
 internal import Synchronization
 
@@ -12,6 +13,8 @@ internal import Synchronization
 /// disagree about which one that is, because the ledger accepts only plans that were made for its current version.
 public final class ServingService: Sendable {
     public typealias WorkerLoad = @Sendable (_ name: String) -> WorkerDemand
+
+    struct LoadReader { var read: WorkerLoad }
 
     /// The first byte of a request from another node.
     enum Question: UInt8 { case report, obstacles, ports }
@@ -25,7 +28,7 @@ public final class ServingService: Sendable {
     let router: RequestRouter
     let supervisor: Supervisor
     private let ports: EnginePorts
-    let workerLoad = Mutex<WorkerLoad?>(nil)
+    let workerLoad = Mutex<LoadReader?>(nil)
     /// Wakes the planner.
     let planningDue = Signal(period: .seconds(1))
     let rounds = Mutex(Rounds())
@@ -83,7 +86,7 @@ public final class ServingService: Sendable {
 
     /// Runs until it is cancelled, which kills this node's replicas.
     public func run(workerLoad: @escaping WorkerLoad) async {
-        self.workerLoad.withLock { $0 = workerLoad }
+        self.workerLoad.withLock { $0 = LoadReader(read: workerLoad) }
         await withDiscardingTaskGroup { group in
             group.addTask { await self.keepPlanning() }
             group.addTask { await self.ports.keepAnnouncing() }
@@ -212,14 +215,18 @@ extension ServingService: MeshService {
 
 extension ServingService: ServedModels {
     public var names: [String] {
-        self.mesh.definitions(ofKind: Deployment.Kind.model.rawValue).map { ActorDefinition.name(inKey: $0.name) }
+        let models = self.mesh.definitions(ofKind: Deployment.Kind.model.rawValue)
+        return (models.map { ActorDefinition.name(inKey: $0.name) } + self.mesh.modelAliases.keys).sorted()
     }
 
-    public func isOllama(_ model: String) -> Bool { (try? self.catalog.model(model))?.options.engine == .ollama }
+    public func isOllama(_ model: String) -> Bool {
+        (try? self.catalog.model(self.mesh.model(withAlias: model)))?.options.engine == .ollama
+    }
 
     public func post(
-        _ path: String, body: [UInt8], to model: String, read: (ServedResponse) async throws -> Void
+        _ path: String, body: [UInt8], contentType: String, to model: String,
+        read: (ServedResponse) async throws -> Void
     ) async throws {
-        try await self.router.post(path, body: body, to: model, read: read)
+        try await self.router.post(path, body: body, contentType: contentType, to: model, read: read)
     }
 }

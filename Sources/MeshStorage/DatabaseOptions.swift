@@ -137,6 +137,8 @@ internal import MeshCore
         unsafe rocksdb_options_set_level0_file_num_compaction_trigger(options, 8)
         // Every open file keeps its reader's memory; those beyond are opened again when needed.
         unsafe rocksdb_options_set_max_open_files(options, 128)
+        // The default is 64 shards of two files each. Three files in one shard would be opened again for every read.
+        unsafe rocksdb_options_set_table_cache_numshardbits(options, 0)
         // A flush and a compaction at the same time; more would take the processor from the actors.
         unsafe rocksdb_options_set_max_background_jobs(options, 2)
         unsafe rocksdb_options_set_max_file_opening_threads(options, 1)

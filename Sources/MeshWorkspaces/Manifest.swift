@@ -8,7 +8,7 @@ package struct Manifest: Sendable {
     final class Bucket: Sendable {
         let piece: Piece
         let entries: [WorkPath: FileEntry]
-        /// Of its files.
+        /// The size of its files.
         let size: Int
         let packs: Set<String>
 

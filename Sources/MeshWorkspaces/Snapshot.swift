@@ -17,10 +17,14 @@ package struct Snapshot: Codable, Hashable, Sendable {
 package struct SnapshotHold: Codable, Sendable {
     package var snapshot: Snapshot
     package var packs: [String]
+    /// The size of its files.
+    package var size: Int?
 
-    package init(_ manifest: Manifest) { (self.snapshot, self.packs) = (manifest.snapshot, manifest.packs.sorted()) }
+    package init(_ manifest: Manifest) {
+        (self.snapshot, self.packs, self.size) = (manifest.snapshot, manifest.packs.sorted(), manifest.size)
+    }
 
-    private enum CodingKeys: String, CodingKey { case snapshot, packs }
+    private enum CodingKeys: String, CodingKey { case snapshot, packs, size }
 }
 
 /// A range of a pack: a chunk of a file, or a part of a manifest. It is stored as `PACK:OFFSET:SIZE:DIGEST`.

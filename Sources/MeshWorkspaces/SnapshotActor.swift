@@ -32,7 +32,7 @@ package struct SnapshotActor: CommandActor {
 
     /// Well below what the actor's state can take.
     package static let packsMax = 100_000
-    /// Of the claims or releases in one turn.
+    /// The most claims or releases in one turn.
     fileprivate static let batchMax = 900
     private static let (totalsKey, holderPrefix, packPrefix) = ("totals", "h", "p")
 
@@ -126,7 +126,8 @@ package struct SnapshotActor: CommandActor {
                 packs[id] = nil
                 turn.release(Piece.blob(ofPack: id))
             }
-            (left, totals.packs) = (left - unheld.count, totals.packs - unheld.count)
+            left -= unheld.count
+            totals.packs -= unheld.count
             turn.state[key] = packs.isEmpty ? nil : JSON.encode(packs)
         }
         if left == 0 { turn.setTimer("sweep", after: 1, Command.sweep) }

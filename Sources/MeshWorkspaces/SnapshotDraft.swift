@@ -123,7 +123,8 @@ package final class SnapshotDraft {
         }
         if let piece = self.known[digest] { return piece }
         let piece = try await self.writer.add(bytes, digest: digest)
-        (self.known[digest], self.newBytes) = (piece, self.newBytes + bytes.count)
+        self.known[digest] = piece
+        self.newBytes += bytes.count
         return piece
     }
 

@@ -15,7 +15,7 @@ struct BenchMesh {
     private var pings: [[UInt8]] = []
     private var gossip: [[UInt8]] = []
 
-    /// Of a packet's header and messages, from docs/internals/protocol.md, section 3.
+    /// The sizes of a packet's header and messages, from docs/internals/protocol.md, section 3.
     private static let headerBytes = 41
     private static let (ping, alive, event) = (1 as UInt8, 16 as UInt8, 21 as UInt8)
 

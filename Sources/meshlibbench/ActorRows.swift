@@ -17,6 +17,12 @@ private struct Link: ActorBehavior {
     func receive(_ hops: Int, context: Context) async throws -> Int { try await self.next?.ask(hops + 1) ?? hops + 1 }
 }
 
+private struct PassThrough: ActorMiddleware {
+    func receive(_ envelope: Envelope, at path: String, next: MiddlewareChain) async throws -> any Sendable {
+        try await next(envelope.message)
+    }
+}
+
 extension Row {
     private init(
         _ name: String, operations: Int, _ round: @escaping @Sendable (ActorSystem) async throws -> Duration
@@ -44,6 +50,23 @@ extension Row {
         return try await timed(expecting: 5000) {
             for _ in 1..<5000 { _ = try await counter.ask(1) }
             return try await counter.ask(1)
+        }
+    }
+
+    /// The same as `ask`, through one middleware that does nothing.
+    static let middleware = Row("middleware", operations: 5000) { system in
+        let counter = try await system.spawn(middleware: [PassThrough()]) { Counter() }
+        return try await timed(expecting: 5000) {
+            for _ in 1..<5000 { _ = try await counter.ask(1) }
+            return try await counter.ask(1)
+        }
+    }
+
+    /// A percentile of the time that one ask takes.
+    static func askLatency(percentile: Int) -> Row {
+        Row("ask-p\(percentile)", operations: 1) { system in
+            let counter = try await system.spawn { Counter(total: 1) }
+            return try await latency(percentile: percentile) { try await counter.ask(0) }
         }
     }
 

@@ -46,6 +46,14 @@ extension Row {
     static let sequence = Row("sequence", asking: Sequencer(), 50, times: 10, operations: 500)
     static let traverse = Row("traverse", asking: Traverser(), 100, times: 5, operations: 500)
 
+    /// A percentile of the time that one call of an agent takes.
+    static func agentAskLatency(percentile: Int) -> Row {
+        Row(name: "agent-ask-p\(percentile)", operations: 1) {
+            let system = AgentSystem()
+            return try await latency(percentile: percentile) { try await system.ask(AddOne(), 0) }
+        }
+    }
+
     /// The chunks of one run, read as its events.
     static let stream = Row("stream", operations: 200) { system in
         try await system.run(Counting(), 200).reduce(0) { $0 + ($1.kind == .chunk ? 1 : 0) }

@@ -1,7 +1,7 @@
 /// One measurement. scripts/benchmarks/library_peer.py does the same work under the same name.
 struct Row: Sendable {
     let name: String
-    /// How many operations one round counts as.
+    /// How many operations one round counts as. A row of latencies has 1, so its rate is the inverse of the latency.
     let operations: Int
     /// Runs one round, checks its result, and returns the time without setup and teardown.
     let round: @Sendable () async throws -> Duration
@@ -25,4 +25,14 @@ func timed(expecting expected: Int, _ body: () async throws -> Int) async throws
     let time = ContinuousClock.now - began
     guard result == expected else { throw WrongResult(description: "expected \(expected), but got \(result)") }
     return time
+}
+
+/// The time within which this percentage of 5,000 calls return. They run one after another, and each must return 1.
+func latency(percentile: Int, of call: () async throws -> Int) async throws -> Duration {
+    var times: [Duration] = []
+    for _ in 0..<5000 {
+        let time = try await timed(expecting: 1, call)
+        times.append(time)
+    }
+    return times.sorted()[times.count * percentile / 100]
 }

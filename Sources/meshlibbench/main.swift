@@ -3,7 +3,11 @@ internal import Glibc
 // Measures the Swift library in one process. scripts/bench library runs it beside its peers.
 // usage: meshlibbench [ROW [SECONDS]]. It prints one line for each row: the name and the operations per second.
 
-let rows: [Row] = [.tell, .ask, .chain, .fanOut, .spawn, .agentAsk, .sequence, .traverse, .stream, .run]
+let rows: [Row] = [
+    .tell, .ask, .middleware, .chain, .fanOut, .spawn, .agentAsk, .sequence, .traverse, .stream, .run,
+    .askLatency(percentile: 50), .askLatency(percentile: 99),
+    .agentAskLatency(percentile: 50), .agentAskLatency(percentile: 99),
+]
 
 let arguments = CommandLine.arguments.dropFirst()
 if arguments.first == "--list" {

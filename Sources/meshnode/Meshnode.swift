@@ -19,6 +19,7 @@ struct Meshnode: AsyncParsableCommand {
                     ApplyCommand.self, GetCommand.self, DeleteCommand.self, StatusCommand.self,
                     LogsCommand.self, ModelsCommand.self, WorkerCommand.self, WorkersCommand.self,
                     NewCommand.self, FlowCommand.self, CostCommand.self, UsersCommand.self, SecretsCommand.self,
+                    QueueCommand.self,
                 ]),
             CommandGroup(
                 name: "Actor",
@@ -38,6 +39,7 @@ struct Meshnode: AsyncParsableCommand {
                 name: "Diagnostic",
                 subcommands: [
                     DoctorCommand.self, CapabilitiesCommand.self, PartitionsCommand.self, DataCommand.self,
+                    DiskCommand.self,
                     ConfigCommand.self,
                 ]),
             CommandGroup(name: "Other", subcommands: [VersionCommand.self, CompletionCommand.self]),

@@ -5,6 +5,7 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshKnowledge
 @testable import MeshStore
 
 @Suite struct AgentReaderTests {

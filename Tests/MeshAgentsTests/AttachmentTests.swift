@@ -6,6 +6,7 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshKnowledge
 @testable import MeshServices
 @testable import MeshStore
 

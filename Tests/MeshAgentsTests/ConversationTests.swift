@@ -46,6 +46,12 @@ struct ConversationTests {
         #expect(problems == [], "seed \(seed)")
     }
 
+    @Test("a call that the session has renamed is not added again by a later retry")
+    func renamedCall() async throws {
+        let problems = try await GeneratedSession.problemsOfRetries()
+        #expect(problems == [])
+    }
+
     @Test("a planted bug is caught", arguments: Bug.allCases)
     func planted(bug: Bug) async throws {
         for seed in 0..<16 as Range<UInt64> where try await !GeneratedSession.problems(seed: seed, bug: bug).isEmpty {
@@ -97,12 +103,31 @@ private struct GeneratedSession {
         return world.state.withLock { $0.problems }
     }
 
+    /// A turn is canceled inside a tool. Its retry makes a call with the same id and fails, and is retried again.
+    static func problemsOfRetries() async throws -> [String] {
+        let world = ConversationWorld(seed: 0)
+        world.state.withLock { $0.callID = "call_0" }
+        try await TestMesh.with([try world.agent(memory: [:])]) { service, mesh in
+            var session = GeneratedSession(world: world, service: service, mesh: mesh, random: RandomSource(seed: 0))
+            world.state.withLock { $0.plan = ConversationWorld.Plan(pause: .tool) }
+            try await session.turn(.cancel)
+            for plan in [ConversationWorld.Plan(rounds: 1, fails: true), ConversationWorld.Plan()] {
+                world.state.withLock { $0.plan = plan }
+                try await session.retry()
+                try await session.checkMessages()
+            }
+        }
+        return world.state.withLock { $0.problems }
+    }
+
     init(world: ConversationWorld, service: AgentService, mesh: TestMesh, random: RandomSource) {
         (self.world, self.service, self.mesh, self.random) = (world, service, mesh, random)
     }
 
     private mutating func step() async throws {
-        let action = Action.allCases.randomElement(using: &self.random) ?? .complete
+        var action = Action.allCases.randomElement(using: &self.random) ?? .complete
+        // Otherwise few sessions would retry anything, and hardly any twice in a row.
+        if self.unfinished != nil, Int.random(in: 0..<3, using: &self.random) == 0 { action = .retry }
         var plan = ConversationWorld.Plan(rounds: Int.random(in: 0...4, using: &self.random))
         if [.cancel, .crash, .interrupt, .steer].contains(action) {
             plan.pause = action != .crash && Bool.random(using: &self.random) ? .tool : .model

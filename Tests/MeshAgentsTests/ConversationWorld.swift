@@ -26,6 +26,8 @@ final class ConversationWorld: ChatModel, ExternalTool {
         var plan = Plan()
         var isPaused = false
         var callCount = 0
+        /// The id that the model gives to every call. Without it, ids are drawn.
+        var callID: String?
         /// The markers of the calls that have taken effect, and whether their tool is marked `once`.
         var effects: [String: Bool] = [:]
         /// The markers that the model looks for before it answers, and those that it has not found.
@@ -132,7 +134,7 @@ final class ConversationWorld: ChatModel, ExternalTool {
             ]
             // Providers repeat and omit ids.
             let id = ["", "call_0", "id\(state.callCount)"].randomElement(using: &state.random) ?? ""
-            return ToolCall(id: id, name: isOnce ? "pay" : "read", arguments: arguments.json)
+            return ToolCall(id: state.callID ?? id, name: isOnce ? "pay" : "read", arguments: arguments.json)
         }
     }
 

@@ -2,6 +2,7 @@ import MeshAPI
 import Testing
 
 @testable import MeshAgents
+@testable import MeshKnowledge
 
 @Suite struct DocumentTests {
     @Test(
@@ -24,18 +25,20 @@ import Testing
         let little = text.utf16.flatMap { [UInt8($0 & 0xFF), UInt8($0 >> 8)] }
         let big = text.utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] }
         for bytes in [[0xEF, 0xBB, 0xBF] + text.utf8, windows, [0xFF, 0xFE] + little, little, [0xFE, 0xFF] + big] {
-            #expect(try PlainText.decode(bytes) == text)
+            #expect(try PlainText.decode(bytes) == (text, bytes == windows))
         }
-        #expect(try PlainText.decode(Array(text.utf8) + [0x0A] + windows) == text + "\n" + text)
+        #expect(try PlainText.decode(Array(text.utf8) + [0x0A] + windows).text == text + "\n" + text)
         #expect(PlainText.withLineFeeds("a\r\n\r\nb\rc\n") == "a\n\nb\nc\n")
     }
 
-    @Test("binary data and other encodings are refused")
-    func refusals() {
+    @Test("binary data and unknown encodings are refused, and a declared one is obeyed")
+    func refusals() throws {
         #expect(throws: AgentError.self) { try PlainText.decode([0x89, 0x50, 0x4E, 0x47, 0]) }
         #expect(throws: AgentError.self) { try PlainText.decode(Array(0xE0...0xFF)) }
         let page = Array(#"<meta charset="ISO-8859-2">"#.utf8) + [0xB3]
-        #expect(throws: AgentError.self) { try PlainText.decode(page, declared: HTMLText.charset(of: page)) }
+        #expect(try PlainText.decode(page, declared: HTMLText.charset(of: page)).text.last == "ł")
+        #expect(throws: AgentError.self) { try PlainText.decode(page, declared: "no-such-encoding") }
+        #expect(throws: AgentError.self) { try PlainText.decode([0x81, 0x20], named: NamedEncoding("gbk")) }
     }
 
     @Test(

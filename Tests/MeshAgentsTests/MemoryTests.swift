@@ -3,10 +3,12 @@ import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshKnowledge
 
 extension VectorIndex {
     fileprivate func nearest(to vector: [Float], scope: String?, limit: Int) async throws -> [Passage] {
-        try await self.search("", vector: vector, among: [PassageFilter(scope: scope)], Ranking(limit: limit))
+        try await self.search(
+            SearchQuery(text: ""), vector: vector, among: [PassageFilter(scope: scope)], Ranking(limit: limit))
     }
 }
 

@@ -35,7 +35,10 @@ struct RunTests {
 
     @Test("cancel keeps the partial text in the run and in the session")
     func cancel() async throws {
-        try await TestMesh.with([Self.stuck]) { service, _ async throws in
+        // The attempt must hear of the cancel, and not find it by polling.
+        var settings = TestMesh.settings
+        settings.pollPeriod = .seconds(600)
+        try await TestMesh.with([Self.stuck], settings: settings) { service, _ async throws in
             let (id, queued) = (
                 try await service.start("stuck", session: "s"), try await service.start("stuck", session: "s")
             )

@@ -67,7 +67,8 @@ final class TestMesh: PartitionedMesh {
     private init(seed: UInt64, faults: Faults) {
         self.faults = faults
         self.memory = InMemoryMesh(node: NodeID(high: 1, low: 1), name: "alpha", seed: seed) { key in
-            guard key.hasPrefix("agent/"), key != "agent/missing", let path = try? PathPattern("/meshnode/" + key)
+            guard key.hasPrefix("agent/"), key != "agent/missing", key != AgentCatalog.key(of: RunWork.closing),
+                let path = try? PathPattern("/meshnode/" + key)
             else { return nil }
             return ActorDefinition(
                 name: key, path: path, handler: .named(kind: "Test", spec: Array(key.dropFirst(6).utf8)), source: "")

@@ -21,6 +21,16 @@ import Testing
         #expect(original.record.open?.watchers == ["w"])
     }
 
+    @Test("an optional can become nil in place, and get a value again")
+    func optionals() {
+        var record = Self.open
+        let taken = record.open.take()
+        record.open?.watchers.append("x")
+        #expect(record.open == nil)
+        record.open = taken
+        #expect(record.open?.watchers == ["w"])
+    }
+
     @Test("the stored record has no trace of the box")
     func storedFormat() throws {
         for (record, watchers) in [(Self.ended, JSONValue?.none), (Self.open, .some(["w"]))] {

@@ -25,7 +25,10 @@ import Testing
 
         var names: [String] { ["small"] }
 
-        func post(_ path: String, body: [UInt8], to model: String, read: (ServedResponse) async throws -> Void)
+        func post(
+            _ path: String, body: [UInt8], contentType: String, to model: String,
+            read: (ServedResponse) async throws -> Void
+        )
             async throws
         {
             self.calls.continuation.yield("\(path) \(String(decoding: body, as: UTF8.self))")

@@ -94,7 +94,8 @@ import Testing
     func ollama() async throws {
         try await ModelFixture.run(
             Self.yaml("ollama"), .response(200, #"{"capabilities":["completion"]}"#),
-            .response(200, #"{"capabilities":["completion","vision"]}"#), .response(200, #"{"done":true}"#)
+            .response(200, #"{"capabilities":["completion","vision"]}"#),
+            .response(200, #"{"message":{"content":"A cat."},"done":true}"#)
         ) { model in
             for file in [Self.pdf, Self.image] {
                 let error = try await model.failure(Self.request([file]))

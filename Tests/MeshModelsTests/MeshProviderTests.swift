@@ -14,7 +14,10 @@ import Testing
 
         var names: [String] { ["small"] }
 
-        func post(_ path: String, body: [UInt8], to model: String, read: (ServedResponse) async throws -> Void)
+        func post(
+            _ path: String, body: [UInt8], contentType: String, to model: String,
+            read: (ServedResponse) async throws -> Void
+        )
             async throws
         {
             let json = try JSON.decode(JSONValue.self, from: body)

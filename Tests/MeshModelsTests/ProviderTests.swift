@@ -99,7 +99,7 @@ import Testing
 
     private static let dialects: [String] = [
         chunk(["content": "Hé"], finish: "stop"),
-        chunk(["content": "Hé"]) + "data:[DONE]",
+        chunk(["content": "Hé"], finish: "stop") + "data:[DONE]",
         (": ping\n\nevent: message\n" + chunk(["content": "Hé"]) + done).replacing("\n", with: "\r\n"),
         (chunk(["content": "H"]) + chunk(["content": "é"]) + done).replacing("\n\n", with: "\n"),
         "\u{FEFF}" + chunk(["content": [["type": "text", "text": "Hé"]], "reasoning_content": "hm"]) + done,

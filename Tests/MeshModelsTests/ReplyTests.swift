@@ -86,7 +86,7 @@ import Testing
         let yaml =
             "primary: {model: m, endpoint: 'URL', price: {input: 4000000, cached_input: 1000000, output: 2000000}}"
         let usage = #"data: {"usage":{"prompt_tokens":20,"total_tokens":1020,\#(fields)}}"# + "\n\n"
-        try await ModelFixture.run(yaml, .response(200, usage + done)) { model in
+        try await ModelFixture.run(yaml, .response(200, chunk(["content": "Hi"]) + usage + done)) { model in
             var expected = Usage(tokensIn: 20, tokensOut: 1_000, cost: 2_035)
             (expected.tokensCached, expected.tokensReasoning) = (15, 900)
             let reply = try await model.chat()

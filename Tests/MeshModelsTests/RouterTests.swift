@@ -79,10 +79,20 @@ import Testing
         }
     }
 
-    @Test("after three failures in a row a model is skipped, and the error says so")
-    func opens() async throws {
+    @Test("a model without a circuit_breaker is still asked when no other one answers")
+    func lastResort() async throws {
         let down = Self.down
-        try await ModelFixture.run(Self.group("quality_first", ""), down, down, hello, down) { model in
+        try await ModelFixture.run(Self.group("quality_first", ""), down, down, down, down, hello) { model in
+            for _ in 0..<4 { _ = try await model.failure() }
+            let reply = try await model.chat()
+            #expect(reply.text == "Hello")
+        }
+    }
+
+    @Test("after three failures in a row a model with a circuit_breaker is skipped, and the error says so")
+    func opens() async throws {
+        let (down, yaml) = (Self.down, Self.group("quality_first", "circuit_breaker: {failures: 3}"))
+        try await ModelFixture.run(yaml, down, down, hello, down) { model in
             for _ in 0..<6 { _ = try? await model.chat() }
             let error = try await model.failure()
             #expect(error.code == "model_circuit_open" && error.message.contains("3 failures"))
@@ -114,12 +124,14 @@ import Testing
     func trial() async throws {
         let yaml = "primary: {model: a, endpoint: 'URL', max_retries: 1, circuit_breaker: {failures: 1, cooldown: 0}}"
         let (down, silent): (Script, Script) = (Self.down, [.head(200)])
-        try await ModelFixture.run(yaml, down, down, down, silent, hello, down, hello) { model in
+        try await ModelFixture.run(yaml, down, down, down, silent, down, hello, down, hello) { model in
             for _ in 0..<2 { _ = try await model.failure() }
             #expect(model.server.requests.count == 3)
             let trial = Task { try await model.chat() }
             try await LoopbackServer.until { model.server.requests.count == 4 }
-            #expect(try await model.failure().message.contains("a trial request is in progress"))
+            // A call beside the trial has no other model, so it gets one request too.
+            _ = try await model.failure()
+            #expect(model.server.requests.count == 5)
             trial.cancel()
             _ = await trial.result
             // The second call is retried again, so the circuit has closed.

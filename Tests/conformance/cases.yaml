@@ -1,8 +1,10 @@
-# What the worker of every SDK must do. Tests/processes/test_conformance.py runs each case against a real node.
+# What the worker of every SDK must do. Tests/processes/test_conformance.py runs each case against a real node,
+# and with the Python worker against FakeNode.
 #
 # A case has a `program`, a list of operations that the worker's interpreter executes with the SDK's public API. Its output
 # is the list of their values. `changed` is the program of version 2, `children` are further agents, named @NAME, and `model`
-# has the replies of the model `@model`. `lacks` names the SDKs that do not have the feature, and why.
+# has the replies of the model `@model`. `lacks` names the SDKs that do not have the feature, and why. `fake` stands for
+# FakeNode, which also leaves out the action `check`, and must fail a run where a node `stalls` it.
 #
 # The body of a step logs an *effect*, which is its name, or the run's input if it is named `input`. It returns that or its
 # `value`. `does` lists what it does in its first, second and further executions: return, throw, refuse (with a code), busy
@@ -100,6 +102,7 @@ an error of the language fails the run:
   expect: {status: failed, error: handler_error, effects: [a]}
 
 a retry of the run continues at the failed step:
+  lacks: &operations {fake: it refuses what operates runs and so has no retry}
   program: [{step: a}, {step: b, does: [refuse, return]}, {step: c}]
   do: [{expect: {status: failed, error: refused, effects: [a, b]}}, retry]
   expect: {output: [a, b, c], effects: [a, b, b, c]}
@@ -308,6 +311,7 @@ a result that no longer fits its type stalls the run, even if the code catches e
   expect: *unharmed
 
 a removed step stalls the run, and a retry moves it to the new code:
+  lacks: *operations
   program: *order
   changed: [{step: a}]
   do: [{waits: signal}, {check: "b#0"}, deploy, {signal: {go: 1}}, {stalls: "b#0"}, retry]

@@ -111,6 +111,13 @@ class Builder(BrowserCase):
         self.assertEqual(self.source(name), wanted)
         expect(page.get_by_role("link", name="Back to the run")).to_have_attribute("href", "#/runs/0123abcd")
 
+    def test_a_question_of_a_flow_or_a_tool_is_given_to_the_end_user(self):
+        for template, label in (FLOW, "End user may answer"), (AGENT, "End user may approve"):
+            name, _ = self.open(template)
+            self.field(label).last.select_option("true")
+            self.confirm()
+            self.assertIn("end_user: true", self.source(name))
+
     def test_errors_show_at_their_field_and_their_line(self):
         self.open()
         page = self.page

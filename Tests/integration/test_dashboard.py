@@ -341,7 +341,7 @@ class Pages(BrowserCase):
             "runs": ("runs", "tbody"),
             "completed": (f"runs/{completed}", ".graph"),
             "waiting": (f"runs/{waiting}", ".graph"),
-            "failed": (f"runs/{failed}", ".bar"),
+            "failed": (f"runs/{failed}", ".told .tries"),
             "inbox": ("inbox", ".question"),
             "deadletters": ("deadletters", ".letter"),
         }

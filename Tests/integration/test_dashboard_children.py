@@ -1,5 +1,7 @@
 """Runs with many children in Chromium."""
 
+import csv
+import json
 import re
 
 from browser_support import BrowserCase, expect
@@ -39,6 +41,12 @@ async def lookup(order: int, ctx: Context) -> str:
     return await ctx.call(classify, order)
 
 @mesh.agent
+async def price(row: dict, ctx: Context) -> dict:
+    if row["count"] < 0:
+        raise ValueError(f"=<b>{row['name']}")
+    return {"total": row["count"] * -2}
+
+@mesh.agent
 async def clerk(text: str, ctx: Context) -> str:
     return await ctx.chat("clerk_model", text, tools=[lookup])
 """
@@ -72,7 +80,7 @@ class Children(BrowserCase):
         expect(page.locator(".rest")).to_contain_text("and 151 more")
         expect(page.locator(".step .dot.bad")).to_have_count(4)
         last = self.get(f"/v1/runs/{run}")["steps"][-1]["child"]
-        self.assertEqual(set(asked) - {f"{last}?steps=100"}, {f"{run}?steps=100"})
+        self.assertEqual(set(asked) - {f"{last}?page=1&steps=100"}, {f"{run}?page=last&steps=100"})
         expect(self.names.nth(1)).to_contain_text("item 19")
         self.button("Steps of classify").nth(5).click()
         expect(self.names.nth(6)).to_contain_text("read")
@@ -114,6 +122,7 @@ class Children(BrowserCase):
         row = self.get(f"/v1/runs/{run}")["steps"][-1]["child"]
         self.request("POST", f"/v1/runs/{row}/signals/go", {"input": None}, status=202)
         self.expect_status("Failed")
+        expect(self.page.locator(".failed-rows tbody tr")).to_have_text([re.compile("^19.*document 19 is empty")])
         self.names.first.click()
         self.names.filter(has_text="row#19").click()
         expect(self.page.locator(".details")).to_contain_text("document 19 is empty")
@@ -123,3 +132,27 @@ class Children(BrowserCase):
         self.check_layout("batch-finished")
         self.button("Retry").click()
         expect(self.page.get_by_role("dialog")).to_contain_text("Only the rows")
+
+    def test_a_batch_lists_its_failed_rows_and_downloads_results_without_formulas(self):
+        rows = [{"name": "=1+1", "count": 2**53 + 1, "@x": 1}, *({"name": f"n{n}", "count": -1} for n in range(102))]
+        (file := self.mesh.folder / "prices.jsonl").write_text("\n".join(map(json.dumps, rows)))
+        run = self.succeed(self.node.command("run", "price", "--each", file, "--detach")).stdout.strip()
+        self.wait_run(run, "failed")
+        page = self.visit(f"runs/{run}")
+        failed = page.locator(".failed-rows tbody tr")
+        expect(page.get_by_role("heading", name="102 failed rows")).to_be_visible()
+        self.button("Show more of the other 2").click()
+        expect(failed).to_have_text([re.compile(f"^{n + 1}.*=<b>n{n}") for n in range(102)])
+        self.check_layout("batch-failed")
+
+        def saved(name):
+            with page.expect_download() as download:
+                self.button(name).click()
+            return download.value.path().read_text(encoding="utf-8-sig").splitlines()
+
+        self.node.command("runs", "watch", run, "--output", own := self.mesh.folder / "results.csv")
+        sheet = list(csv.DictReader(saved("Download CSV")))
+        self.assertEqual(list(sheet[0]), next(csv.reader(own.read_text(encoding="utf-8-sig").splitlines())))
+        self.assertEqual((sheet[0]["input.name"], sheet[0]["output.total"]), ("'=1+1", str(-(2**54) - 2)))
+        self.assertIn("n101", sheet[102]["error"])
+        self.assertEqual([json.loads(line)["input"] for line in saved("Download JSON Lines")], rows)

@@ -62,13 +62,13 @@ class Failover(BrowserCase):
 
         victim.kill()
         expect(card).to_contain_text("Dead")
-        expect(output).to_have_text("OutputRefunded")
+        expect(output).to_have_text("NowRefunded")
         gate.set()
         self.expect_status("Completed")
         expect(output).to_have_text("OutputRefunded.")
         run = self.wait_run(task.id, node=survivor)
         self.assertNotEqual(run["steps"][-1]["node"], host)
-        expect(page.locator("button.step").last).to_contain_text(run["steps"][-1]["node"])
+        expect(page.locator(".told").last).to_contain_text("continues on " + run["steps"][-1]["node"])
         self.assertEqual([step["answer"]["by"] for step in run["steps"] if "answer" in step], ["ann"])
         self.assertEqual((len(hook.requests), len(model.requests)), (1, 3))
 

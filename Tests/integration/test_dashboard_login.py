@@ -21,12 +21,13 @@ PEOPLE = {
     "ann": {"name": "Ann <b>Lee</b>", "email": "ann@shop.example", "groups": ["Staff", "IT"]},
     "sam": {"name": "Sam Ortiz", "email": "sam@shop.example", "groups": ["Staff", "Sales team"]},
     "cfo": {"name": "Carla Fox", "email": "cfo@shop.example", "groups": ["Finance", "IT"]},
+    "kim": {"name": "Kim Roy", "email": "kim@shop.example", "groups": ["Staff", "Sales team", "Legal team"]},
     "bob": {"name": "Bob Guest", "groups": ["Choir"]},
 }
 MAPPING = [
     *("--jwt-subject-claim", "email", "--jwt-role-claim", "groups", "--jwt-namespace-claim", "groups"),
     *("--jwt-role", "Staff=invoker", "--jwt-role", "Finance=approver"),
-    *("--jwt-namespace", "IT=*", "--jwt-namespace", "Sales team=sales"),
+    *("--jwt-namespace", "IT=*", "--jwt-namespace", "Sales team=sales", "--jwt-namespace", "Legal team=legal"),
 ]
 
 
@@ -120,11 +121,29 @@ class SigningIn(MockCase):
             self.page.evaluate("sessionStorage.clear()")
             self.page.goto("about:blank")
 
-    def test_a_group_gives_a_namespace(self):
+    def apply_helpers(self):
         for team in "legal", "sales":
             document = json.loads(self.definition(f"{team}-helper", self.model(echo)))
             document["metadata"]["namespace"] = team
             agent_client.apply(self.nodes, f"{team}-helper", json.dumps(document))
+
+    def test_a_person_in_several_namespaces_chooses_one_for_as_long_as_it_is_granted(self):
+        self.apply_helpers()
+        self.enter("kim", "#/agents")
+        agents, choice = self.page.locator("a.agent h3"), self.page.get_by_label("Namespace")
+        expect(agents).to_have_text(["legal-helper"])
+        choice.select_option("sales")
+        expect(agents).to_have_text(["sales-helper"])
+        self.check_layout("login-namespaces")
+        self.page.reload()
+        self.expect_person("Kim Roy", "invoker in sales")
+        call(self.issuer + "/users/kim", "PUT", {**PEOPLE["kim"], "groups": ["Staff", "Legal team"]})
+        self.skip(minutes=56)
+        self.expect_person("Kim Roy", "invoker in legal")
+        expect(choice).to_have_count(0)
+
+    def test_a_group_gives_a_namespace(self):
+        self.apply_helpers()
         self.enter("sam", "#/agents")
         self.expect_person("Sam Ortiz", "invoker in sales")
         expect(self.page.get_by_role("main")).to_contain_text("sales-helper")
@@ -222,6 +241,24 @@ class Renewing(MockCase):
         self.assertEqual((statuses, len(renewals)), ([200] * 3, 1))
         self.page.goto(self.origin + "/ui")
         self.expect_person("Ann <b>Lee</b>", "invoker")
+
+    def test_a_renewal_without_a_token_is_not_repeated_and_the_old_token_lasts(self):
+        self.page.clock.set_fixed_time(time.time())
+        self.enter("ann")
+        token, renewals = self.stored("token"), []
+
+        def answer(route):
+            renewals.append(route.request)
+            route.fulfill(json={"method": self.method, "refresh_token": "rotated"})
+
+        self.page.route("**/v1/login/token", answer)
+        self.skip(minutes=1)
+        self.page.wait_for_function("() => JSON.parse(sessionStorage.login).refresh_token === 'rotated'")
+        self.assertEqual(self.stored("token"), token)
+        self.wait_expired()
+        self.page.goto(self.origin + "/ui")
+        self.expect_signed_out("Your session has ended")
+        self.assertEqual(len(renewals), 1)
 
 
 class WithoutRefreshTokens(MockCase):

@@ -64,7 +64,7 @@ class NetworkFaults(MeshCase):
                 self.heal()
                 time.sleep(self.generator.uniform(0.3, 1.5))
         elif kind == "lossy":
-            cable = ["ip", "netns", "exec", nodes[0].host.wire, sys.executable, ROOT / "scripts/faults/chaos_cable.py"]
+            cable = ["ip", "netns", "exec", nodes[0].host.wire, sys.executable, ROOT / "Tests/faults/chaos_cable.py"]
             with nodes[0].host.spliced() as ends, subprocess.Popen([*cable, *ends, str(SEED)], stdin=subprocess.PIPE):
                 time.sleep(12)
         else:

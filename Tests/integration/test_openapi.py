@@ -25,6 +25,9 @@ WRITES = [
     "pinVersion",
     "createChatCompletion",
     "createEmbeddings",
+    "createCompletion",
+    "createMessage",
+    "createTranscription",
     "runWorkflow",
     "resumeWorkflowRun",
     "approveWorkflowRun",
@@ -49,6 +52,8 @@ WRITES = [
     "resubscribeToTask",
     "callMCP",
     "createAPIKey",
+    "createBrowserToken",
+    "updateAPIKey",
 ]
 # Its stream does not end.
 ENDLESS = ["subscribe"]

@@ -37,7 +37,9 @@ class OfficialTypes(AgentCase):
         """The requests of a session with files and a tool call and of a run with a schema, and the mock's events."""
         model = self.model(stream(reply(None)), stream(reply('{"order": 7}')))
         primary["max_tokens"] = 500
-        tools = [webhook_tool(self.webhook(["found"]))]
+        server = self.webhook(["found"])
+        # Gemini's declaration of a function has no `strict`.
+        tools = [webhook_tool(server), webhook_tool(server, "exact", strict=reply is not gemini)]
         agent = self.agent(model, primary=primary, tools=tools, prompts={"system": "Help."})
         self.ask(agent, session="s", files=FILES)
         self.ask(agent, session="s")

@@ -2,6 +2,7 @@
 
 import collections
 import configparser
+import datetime
 import json
 import math
 import os
@@ -203,6 +204,7 @@ class StoredBackups(RestoreCase):
             {"RCLONE_S3_SECRET_ACCESS_KEY": "wrong", **once},
             {"BACKUP_PASSWORD": ""},
             {"BACKUP_KEEP_DAYS": "a week"},
+            {"BACKUP_KEEP_ALL_DAYS": "-1"},
         ]:
             self.assertNotEqual(self.service(node, **variables).returncode, 0, variables)
             self.assertEqual((self.s3.objects(self.prefix), gauge(node, AGE)), ([], math.inf), variables)
@@ -251,6 +253,33 @@ class StoredBackups(RestoreCase):
         self.assertEqual(len(self.s3.objects(self.prefix)), 3)
         newest = self.succeed(self.service(node, PATH=path)).stdout.decode().split()[-1]
         self.assertEqual(self.s3.objects(self.prefix), [f"{newest}.bin", "notes.bin"])
+
+    def test_old_backups_are_thinned_out_only_on_request(self):
+        node = self.mesh.create("alpha", *self.http)
+        today = datetime.datetime.now(datetime.UTC).date()
+
+        def names(*ages):
+            days = (today - datetime.timedelta(age) for age in ages)
+            return [f"meshnode-{day:%Y%m%d}T{hour}1700.000Z.backup" for day in days for hour in ("08", "20")]
+
+        def store(**variables):
+            self.succeed(self.service(node, **variables))
+            return self.succeed(self.script("list")).stdout.decode().split()
+
+        # The weekly ones are of a Monday, its Sunday and the next Monday.
+        monday = today.weekday() + 28
+        weekly, daily, recent = names(monday, monday - 6, monday - 7), names(6, 5), names(1)
+        old = [*weekly, *daily, *recent]
+        seeds = self.mesh.folder / "seeds"
+        seeds.mkdir()
+        for name in [*old, "meshnode-manual.backup"]:
+            (seeds / f"{name}.bin").write_bytes(bytes(100))
+        self.s3.run("copy", seeds, f":s3:{BUCKET}/{self.prefix}")
+        self.assertEqual(store()[:-2], old)
+        self.assertEqual(store(BACKUP_KEEP_ALL_DAYS="3")[:-3], [*weekly[::2], *daily[::2], *recent])
+        kept = store(BACKUP_KEEP_ALL_DAYS="3", BACKUP_KEEP_DAILY_DAYS="10")
+        self.assertEqual(kept[:-4], [weekly[0], weekly[4], *daily[::2], *recent])
+        self.assertEqual(kept[-1], "meshnode-manual.backup")
 
     def test_systemd_accepts_the_units(self):
         for name in "meshnode-backup.service", "meshnode-backup.timer":

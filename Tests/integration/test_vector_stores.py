@@ -50,6 +50,7 @@ class RealServers(MemoryCase):
     def test_postgres(self):
         url = self.postgres()
         self.check_vector_store({"backend": "pgvector", "dsn": url, "collection": "notes"})
+        self.check_filters({"backend": "pgvector", "dsn": url, "collection": "filtered"})
         config = {"connection_string": url, "max_rows": 2}
         agent = self.agent_with({"name": "sql_query", "type": "builtin", "config": config, "timeout": 5})
         result = self.use(
@@ -85,6 +86,7 @@ class RealServers(MemoryCase):
         command = [str(program), "run", "--path", data, "--host", "127.0.0.1", "--port", str(port)]
         self.enterContext(real_model.server_process(command, port, "/api/v2/heartbeat", ANONYMIZED_TELEMETRY="False"))
         self.check_vector_store({"backend": "chroma", "host": "127.0.0.1", "port": port, "collection": "notes"})
+        self.check_filters({"backend": "chroma", "host": "127.0.0.1", "port": port, "collection": "filtered"})
 
         url = f"http://127.0.0.1:{port}"
         with httpx.Client(base_url=f"{url}/api/v2", trust_env=False) as chroma:

@@ -19,7 +19,7 @@ class WrongClock:
 
     def __init__(self, mesh: Mesh, ahead: float = 0) -> None:
         library, self.file = mesh.folder / "clock.so", mesh.folder / "clock"
-        source = ROOT / "scripts" / "faults" / "chaos_clock.c"
+        source = ROOT / "Tests" / "faults" / "chaos_clock.c"
         subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
         self.environment = {"LD_PRELOAD": str(library), "CHAOS_CLOCK": str(self.file)}
         self.file.touch()

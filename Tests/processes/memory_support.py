@@ -1,12 +1,28 @@
 """Test cases for memory and tools: scripted embeddings, pipelines, and calls of one tool."""
 
 import json
+import os
+import random
 import re
 import zlib
 from urllib.parse import quote
 
 from agent_support import NUMBERS, AgentCase
 from scripted import Call, Status, echo
+
+FILTER_VALUES = ["7", 7, 1, True, "true", False, 0, "acme", "Acme", "acme ", "", "o'x\"%\\", "é"]
+
+
+def seeds(variable, count):
+    """The first `count` seeds, unless the variable has FIRST:COUNT."""
+    first, count = map(int, os.environ.get(variable, f"0:{count}").split(":"))
+    return range(first, first + count)
+
+
+def passes(document, wanted):
+    """The meaning of a filter. As JSON, 1 differs from true."""
+    listed = {key: values if isinstance(values, list) else [values] for key, values in wanted.items()}
+    return all(key in document and json.dumps(document[key]) in map(json.dumps, listed[key]) for key in listed)
 
 
 def word_vector(text):
@@ -65,6 +81,40 @@ class MemoryCase(AgentCase):
         """What the model gets as the result of one call."""
         return self.ask(agent, json.dumps([tool, arguments]), session=session)["output"].removeprefix("re: ")
 
+    def check_filters(self, store):
+        """Compares generated filters with `passes`, while documents change. FILTER_SEEDS=FIRST:COUNT tries others."""
+        for seed in seeds("FILTER_SEEDS", 3):
+            draw, documents = random.Random(seed), {}
+            retrieval = {} if store else {"mode": ("hybrid", "words", "vectors")[seed % 3]}
+            name = self.pipeline(vector_store=store, retrieval=retrieval)
+            values = {key: draw.sample(FILTER_VALUES, 3) for key in ("customer", "year", "is-open", "tags")}
+            values["source"] = [f"d{number}" for number in range(12)]
+            for turn in range(50):
+                if turn < 12 or draw.random() < 0.2:
+                    metadata = {key: draw.choice(each) for key, each in values.items() if draw.random() < 0.8}
+                    if draw.random() < 0.3:
+                        metadata["tags"] = draw.choice([values["tags"], {"a": values["tags"][0]}, None, 7.5])
+                    source = values["source"][turn % 12]
+                    self.ingest(name, source, "contract" + " frog" * draw.randrange(4), metadata=metadata)
+                    documents[source] = {**metadata, "source": source}
+                    continue
+                wanted = {}
+                for key in draw.sample(list(values), draw.choice([0, 1, 1, 1, 2, 2, 3])):
+                    pool = values[key] if draw.random() < 0.8 else FILTER_VALUES
+                    wanted[key] = draw.choices(pool, k=draw.randrange(4)) if draw.random() < 0.5 else draw.choice(pool)
+                expected = sorted(source for source, document in documents.items() if passes(document, wanted))
+                everything, best = (
+                    sorted(each["source"] for each in self.search(name, "contract frog", filter=wanted, top_k=limit))
+                    for limit in (100, 2)
+                )
+                note = f"FILTER_SEEDS={seed}:1 {wanted} among {documents}"
+                self.assertEqual(everything, expected, note)
+                self.assertLessEqual(set(best), set(expected), note)
+                # Qdrant also matches a list that contains the value, and the node drops those after the limit.
+                if not (store.get("backend") == "qdrant" and "tags" in wanted):
+                    self.assertEqual(len(best), min(2, len(expected)), note)
+            self.request("DELETE", f"/v1/rag/pipelines/{name}/documents", status=204)
+
     def check_vector_store(self, store):
         """What every backend must do, for a pipeline and for semantic memory in one collection."""
         name = self.pipeline(vector_store=store, chunking={"chunk_size": 24, "overlap": 0})
@@ -72,7 +122,8 @@ class MemoryCase(AgentCase):
         text = "red apples grow here\n\nblue whales swim deep"
         self.assertEqual(self.ingest(name, "a.md", text, metadata={"year": 2020})["chunks"], 2)
         self.ingest(name, "b.md", "green frogs jump")
-        best = self.search(name, "blue whales swim deep")[0]
+        # An external store has the document's name in each vector.
+        best = self.search(name, ("a " if store else "") + "blue whales swim deep")[0]
         self.assertAlmostEqual(best.pop("score"), 1, places=3)
         expected = {"content": "blue whales swim deep", "source": "a.md", "chunk": 1, "metadata": {"year": 2020}}
         self.assertEqual(best, expected)

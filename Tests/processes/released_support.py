@@ -30,7 +30,7 @@ class Clock:
 
     def __init__(self, folder: Path, now: float) -> None:
         library, self.file = folder / "clock.so", folder / "clock"
-        source = ROOT / "scripts" / "faults" / "chaos_clock.c"
+        source = ROOT / "Tests" / "faults" / "chaos_clock.c"
         subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
         self.environment = {"LD_PRELOAD": str(library), "CHAOS_CLOCK": str(self.file)}
         self.set(now)

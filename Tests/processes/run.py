@@ -1,8 +1,9 @@
 """Runs the process tests, three files at a time, since most of what they do is wait.
 
-usage: MESHNODE=.build/debug/meshnode Tests/processes/run.py [--integration] [FILE...]
+usage: MESHNODE=.build/debug/meshnode Tests/processes/run.py [--integration | --main] [FILE...]
 
-With --integration the files are those of Tests/integration, and two run at a time.
+With --integration the files are those of Tests/integration, and two run at a time. With --main, the files about
+administering a mesh and about programs as actors are left out.
 
 What the tests of a file say comes in one piece when they have ended, and at the end how long each file took, and the
 failures again.
@@ -19,6 +20,7 @@ import threading
 import time
 
 IS_INTEGRATION = sys.argv[1:2] == ["--integration"]
+IS_MAIN = sys.argv[1:2] == ["--main"]
 FOLDER = pathlib.Path(__file__).resolve().parents[1] / ("integration" if IS_INTEGRATION else "processes")
 LANES = 2 if IS_INTEGRATION else 3
 REPORT_END = 1500
@@ -35,6 +37,11 @@ SLOW = ["test_large_state", "test_swift_library", "test_tutorial_real_model"]
 ALL_PARTITIONS = ALONE - {"test_run_costs"} | {f"test_{name}" for name in """
     backup_runs damage data disk doctor low_disk membership partitions readiness relay released_api
     released_conversations released_data released_features released_runs released_workspaces resources
+""".split()}
+# These test a mesh's administration and programs as actors. CI leaves them to `scripts/test processes`, to save time.
+ADMINISTRATION = {f"test_{name}" for name in """
+    clients completion connections damage data deadletters disk doctor events hardware living mistakes partitions
+    paths refusals relay resources retries service status writing
 """.split()}
 
 
@@ -99,8 +106,10 @@ class Lanes:
 
 
 def main():
-    names = sys.argv[2 if IS_INTEGRATION else 1:]
+    names = sys.argv[2 if IS_INTEGRATION or IS_MAIN else 1:]
     files = [FOLDER / pathlib.Path(name).name for name in names] or list(FOLDER.glob("test_*.py"))
+    if IS_MAIN:
+        files = [file for file in files if file.stem not in ADMINISTRATION]
     lock = tempfile.NamedTemporaryFile(prefix="meshnode-tests-")
     os.environ["MESHNODE_TEST_LOCK"] = lock.name
     lanes = Lanes(file for file in files if file.stem not in ALONE)

@@ -221,6 +221,35 @@ class Keys(AccessCase):
         self.node.wait_until("it is counted", lambda: self.fetch(key, "GET", "/v1/whoami").json["tokens_used_today"])
         self.assertRaises(openai.RateLimitError, self.chat, key, "tiny", stream=True)
 
+    def test_an_update_changes_the_limits_and_keeps_the_secret_and_open_connections(self):
+        self.avoid_midnight()
+        gate, key = self.gate(), self.key(tokens_per_day=1, requests_per_minute=1000)
+        agent, name = self.agent(self.model(echo, ["a", gate, "b"])), self.name_of(key)
+        self.run_as(key, agent)
+        self.run_as(key, agent, status=429)
+        self.succeed(self.node.command("apikey", "update", name, "--tokens-per-day", "500"))
+        with self.opened(
+            key, "POST", f"/v1/agents/{agent}/run", {"input": "a"}, {"Accept": "text/event-stream"}
+        ) as run:
+            self.succeed(self.node.command("apikey", "update", name, "--requests-per-minute", "none"))
+            me = self.fetch(key, "GET", "/v1/whoami").json
+            self.assertEqual(
+                (me["tokens_per_day"], me["requests_per_minute"], me["tokens_used_today"]), (500, None, STEP)
+            )
+            # A node closes the connections of a key that has ended within a second.
+            time.sleep(1.5)
+            gate.set()
+            self.assertIn(b"event: completed", run.read())
+        audit = "/v1/audit?action=apikey.updated"
+        self.node.wait_until("both are audited", lambda: json.dumps(self.get(audit)).count(f'"{name}"') == 2)
+
+        for body in {}, {"tokens_per_day": 0}, {"tokens_per_day": "9"}, {"role": "admin"}:
+            self.request("PATCH", f"/v1/apikeys/{name}", body, status=400)
+        self.refuse(self.node.command("apikey", "update", name), 2, "give a limit")
+        self.refuse(self.node.command("apikey", "update", "nobody", "--tokens-per-day", "1"), 4, "no API key")
+        self.request("DELETE", f"/v1/apikeys/{name}")
+        self.request("PATCH", f"/v1/apikeys/{name}", {"tokens_per_day": 9}, status=409)
+
     def test_revocation_and_expiry_end_open_connections(self):
         agent = self.agent(self.model(["a", self.gate()]))
         revoked, expiring = self.key("worker"), self.key("observer", expires_in_seconds=3)

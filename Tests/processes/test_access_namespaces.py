@@ -6,7 +6,6 @@ import json
 import os
 import pathlib
 import re
-import shlex
 import subprocess
 
 from access_support import AccessCase
@@ -15,7 +14,7 @@ from scripted import echo
 from sdk_support import eventually, spawn_python
 from serving_support import ENGINE
 from support import PATIENCE, ROOT
-from typed_support import BLOCK
+from typed_support import fails, prints, script_of
 
 # isort: split
 from meshnode import ActorContext, AgentMesh, Context, MeshError
@@ -338,7 +337,7 @@ class Namespaces(AccessCase):
 
     def test_a_team_cannot_use_up_the_names_of_the_mesh(self):
         key, folder = self.key("admin", namespace="busy"), self.mesh.folder / "busy"
-        self.fetch(key, "DELETE", f"/v1/definitions/{self.flow(key, [])}?kind=flow", status=204)
+        self.flow(key, [])
         folder.mkdir()
         document = "apiVersion: meshnode/v1\nkind: Flow\nmetadata: {name: NAME}\nspec: {flow: []}\n"
         for part in "ab":
@@ -491,12 +490,13 @@ class Namespaces(AccessCase):
 
     def test_the_example_of_the_security_guide(self):
         section = re.search(r"^## Two teams.*?(?=^## )", (ROOT / "docs/guides/security.md").read_text(), re.M | re.S)
-        script, promises = re.subn(
-            r"(?m)^((?:.*\\\n)*.*?) +# prints (.*)$",
-            lambda match: f'output=$({match[1]})\ntest "$output" = {shlex.quote(match[2])}',
-            "".join(BLOCK.findall(section[0])),
-        )
-        self.assertGreater(promises, 0, "the guide promises no output")
+        expected = [
+            prints('legal run review "an offer"', "Reviewed: an offer"),
+            fails('sales run review "an offer"'),
+            fails("sales kv get plan"),
+            prints('sales run review "an offer"', "Reviewed: an offer"),
+        ]
+        script = script_of(section[0], expected)
         folder = self.mesh.folder / "guide"
         folder.mkdir()
         (folder / "meshnode").symlink_to(self.mesh.binary)

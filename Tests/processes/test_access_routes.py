@@ -62,6 +62,7 @@ TABLE = {
         GET /v1/runs/{id}/workspace/diff
         GET /v1/runs/{id}/events
         GET /v1/runs/{id}/rows
+        GET /v1/runs/{id}/descendants
         GET /v1/runs/{id}/files/{index}
         GET /v1/runs/{id}/steps
         GET /v1/runs/{id}/steps/**
@@ -103,9 +104,11 @@ TABLE = {
         GET /v1/workers/check
         GET /v1/versions
         GET /v1/audit
+        GET /v1/disk
         GET /v1/rag/pipelines
     """,
     INVOKE: """
+        POST /v1/tokens
         POST /v1/agents/{name}/run
         POST /v1/agents/{name}/evaluate
         POST /v1/agents/{name}/batch
@@ -124,6 +127,13 @@ TABLE = {
         DELETE /v1/memory/{name}/episodic
         POST /v1/chat/completions
         POST /v1/embeddings
+        POST /v1/completions
+        POST /v1/rerank
+        POST /v1/audio/transcriptions
+        POST /v1/audio/translations
+        POST /v1/audio/speech
+        POST /v1/messages
+        POST /v1/messages/count_tokens
         POST /v1/workflows/{name}/run
         POST /v1/workflows/runs/{id}/resume
         POST /v1/workflows/runs/{id}/approve
@@ -161,7 +171,7 @@ TABLE = {
     ADMIN: """
         GET /v1/routes
         GET,POST /v1/apikeys
-        DELETE /v1/apikeys/{name}
+        PATCH,DELETE /v1/apikeys/{name}
         GET /v1/secrets
         PUT,DELETE /v1/secrets/{name}
         GET /v1/schedules
@@ -179,6 +189,8 @@ TABLE = {
         POST /v1/tools/execute
         POST /v1/agents/{name}/check
         PUT /v1/agents/{name}/version
+        POST /v1/agents/{name}/pause
+        POST /v1/agents/{name}/resume
         POST /v1/rag/ingest
         POST /v1/rag/pipelines
         GET /v1/rag/pipelines/{name}
@@ -217,6 +229,7 @@ TABLE = {
 WHOLE_MESH = """
     GET /metrics
     GET /v1/status
+    GET /v1/disk
     GET /v1/members
     GET /v1/members/{node}/why
     GET,POST,DELETE /v1/members/{node}/drain
@@ -230,7 +243,7 @@ WHOLE_MESH = """
     GET /v1/serving/{name}
     GET /v1/routes
     GET,POST /v1/apikeys
-    DELETE /v1/apikeys/{name}
+    PATCH,DELETE /v1/apikeys/{name}
     PUT,DELETE /v1/schedules/{name}
     POST /v1/definitions/{name}/restart
     POST /v1/workflows/register
@@ -255,6 +268,27 @@ WHOLE_MESH = """
     POST /v1/backup
     POST /v1/backup/record
     POST /v1/resume
+"""
+# A browser's token gets 403 at all others that need credentials.
+BROWSERS = """
+    POST /v1/agents/{name}/run
+    GET /v1/agents/{name}/sessions/{session}
+    POST /v1/agents/{name}/sessions/{session}/rewind
+    GET /v1/agents/{name}/sessions/{session}/workspace
+    GET /v1/agents/{name}/sessions/{session}/workspace/file
+    GET /v1/agents/{name}/sessions/{session}/workspace/archive
+    GET /v1/agents/{name}/sessions/{session}/workspace/diff
+    GET /v1/runs/{id}
+    POST /v1/runs/{id}/cancel
+    POST /v1/runs/{id}/resume
+    GET /v1/runs/{id}/events
+    GET /v1/runs/{id}/files/{index}
+    GET /v1/runs/{id}/steps
+    GET /v1/runs/{id}/steps/**
+    GET /v1/runs/{id}/workspace
+    GET /v1/runs/{id}/workspace/file
+    GET /v1/runs/{id}/workspace/archive
+    GET /v1/runs/{id}/workspace/diff
 """
 
 
@@ -302,6 +336,15 @@ class RouteTable(AccessCase):
         for route, roles in ROUTES.items():
             self.assertEqual(served[route]["roles"], roles and list(roles), route)
         self.assertEqual({route for route, each in served.items() if not each["namespaces"]}, CLOSED)
+        self.assertEqual({route for route, each in served.items() if each["browsers"]}, set(routes_in(BROWSERS)))
+
+    def test_every_route_with_a_browsers_token_of_an_admin(self):
+        self.apply_as(None, "Flow", "chat", {"flow": []})
+        token = self.fetch(self.key("admin"), "POST", "/v1/tokens", {"agent": "chat", "session": "x"}).json["token"]
+        for (method, path), roles in ROUTES.items():
+            if roles is not ANYONE:
+                status = 400 if (method, path) in routes_in(BROWSERS) else 403
+                self.fetch(token, method, filled(path, name="chat") + "?unknown=1", status=status)
 
     def test_every_route_with_every_role(self):
         keys = {"no key": None, "a wrong key": "mnk_nobody_" + "0" * 64, **{role: self.key(role) for role in ROLES}}
@@ -385,9 +428,11 @@ class RouteTable(AccessCase):
                 for verb in ("query", "ingest")
             },
             "/v1/chat/completions": {"model": agent, "messages": [{"role": "user", "content": "hi"}]},
-            "/v1/responses": {"model": agent, "input": "hi"},
+            **{path: {"model": agent, "input": "hi"} for path in ("/v1/responses", "/v1/messages", "/v1/completions")},
             "/v1/agents/{name}/run": {"input": "hi"},
+            "/v1/tokens": {"agent": agent, "session": "ann"},
             "/v1/agents/{name}/version": {"version": None},
+            **{f"/v1/agents/{{name}}/{action}": {} for action in ("pause", "resume")},
             "/agui/{name}": {"threadId": "t", "runId": "r", "messages": [{"id": "1", "role": "user", "content": "hi"}]},
             "/a2a/{name}": {"jsonrpc": "2.0", "id": 1, "method": "GetTask", "params": {"id": run["id"]}},
         }

@@ -9,6 +9,8 @@ from memory_support import MemoryCase, embed
 from scripted import Handler, Request, Status, echo
 from support import wait_until
 
+INDEX_TYPES = {str: "keyword", int: "integer", bool: "bool"}
+
 
 class QdrantHandler(Handler):
     """The routes of Qdrant's documented REST API that the mesh uses, for one collection in strict mode."""
@@ -18,17 +20,17 @@ class QdrantHandler(Handler):
         self.server.requests.append(Request(self.path, self.headers, body))
         route = (self.command, self.path.removeprefix("/collections/notes"))
         if route == ("PUT", "") and body["vectors"] == {"size": 64, "distance": "Cosine"}:
-            self.server.points, self.server.indexed = {}, set()
+            self.server.points, self.server.indexed = {}, {}
         elif not hasattr(self.server, "points"):
             return self.send_status(Status(404, {"status": {"error": "Collection `notes` doesn't exist!"}}))
         points, result = self.server.points, True
-        keys = {each["key"] for conditions in body.get("filter", {}).values() for each in conditions}
-        if missing := keys - self.server.indexed:
-            error = f'Bad request: Index required but not found for "{min(missing)}"'
+        conditions = [each for listed in body.get("filter", {}).values() for each in listed]
+        needed = {(each["key"], INDEX_TYPES[type(each["match"]["value"])]) for each in conditions}
+        if missing := needed - self.server.indexed.items():
+            error = f'Bad request: Index required but not found for "{min(missing)[0]}"'
             return self.send_status(Status(400, {"status": {"error": error}}))
-        schema = "integer" if body.get("field_name") == "chunk" else "keyword"
-        if route == ("PUT", "/index?wait=true") and body["field_schema"] == schema:
-            self.server.indexed.add(body["field_name"])
+        if route == ("PUT", "/index?wait=true"):
+            self.server.indexed[body["field_name"]] = body["field_schema"]
         elif route == ("PUT", "/points?wait=true"):
             points.update({point["id"]: point for point in body["points"]})
         elif route == ("POST", "/points/delete?wait=true"):
@@ -45,8 +47,11 @@ class QdrantHandler(Handler):
         return self.send_status(Status(200, {"status": "ok", "result": result}))
 
     def matching(self, conditions):
+        def has(stored, wanted):
+            return json.dumps(wanted) in map(json.dumps, stored if isinstance(stored, list) else [stored])
+
         def holds(point, kind):
-            return [point["payload"].get(each["key"]) == each["match"]["value"] for each in conditions.get(kind, [])]
+            return [has(point["payload"].get(each["key"]), each["match"]["value"]) for each in conditions.get(kind, [])]
 
         return [
             each
@@ -71,6 +76,9 @@ class Memory(MemoryCase):
         store = {"backend": "qdrant", "url": server.url, "collection": "notes", "api_key": "${secret:store}"}
         self.ingest(self.pipeline(vector_store=store), "a", "words")
         self.assertEqual(server.requests[-1].headers["api-key"], "zk-store-41d7c09e")
+
+    def test_filters_in_qdrant(self):
+        self.check_filters({"backend": "qdrant", "url": self.serve(QdrantHandler, []).url, "collection": "notes"})
 
     def test_a_repeated_erasure_finishes_what_a_failing_store_has_left(self):
         server = self.serve(QdrantHandler, [])

@@ -1,9 +1,9 @@
 """Runs on three nodes: any node serves them, and they survive a drain or the death of their node."""
 
-import time
 import unittest
 
 from agent_support import AgentCase, agent_tool, is_chunk, read_until, webhook_tool
+from support import PATIENCE
 
 # isort: split
 from agent_client import EventStream, follow, streamed_text
@@ -85,20 +85,17 @@ class ThreeNodes(AgentCase):
                 self.assertEqual(streamed_text(whole, run["steps"][1]["child"]), {"model#0": "a b"})
                 self.assertTrue(tail[-1].ends(run["id"]))
 
-    def test_cancel_at_another_node_closes_the_request_within_a_second(self):
-        def is_prompt():
-            model = self.model(["partial", self.gate()])
-            run = self.start(self.agent(model))
-            _, other = self.host_and_other(run, "model#0")
-            read_until(self.events(run, node=other), is_chunk("partial"))
-            began = time.monotonic()
-            self.cancel(run, node=other)
-            seconds = self.wait_hang_up(model.requests[0]) - began
-            self.assertEqual(self.wait_run(run, "canceled", node=other)["output"], "partial")
-            return seconds < 1
+    def test_cancel_at_another_node_closes_the_request_while_the_model_holds_its_reply(self):
+        model = self.model(["partial", self.gate(), " and the rest"])
+        run = self.start(self.agent(model))
+        _, other = self.host_and_other(run, "model#0")
+        read_until(self.events(run, node=other), is_chunk("partial"))
 
-        # A busy machine delays some cancels. A node that finds them only by its poll every 5 s delays all.
-        self.assertTrue(any(is_prompt() for _ in range(3)))
+        # Only the attempt has the text, so it has stopped before the cancel answers.
+        answer = self.cancel(run, node=other)
+        self.assertEqual((answer["status"], answer["output"]), ("canceled", "partial"))
+        # The model also sets `hung_up` when it gives up waiting at its gate.
+        self.assertLess(self.wait_hang_up(model.requests[0]), model.requests[0].received + PATIENCE)
 
     def test_a_drain_lets_the_current_step_finish(self):
         gate = self.gate()

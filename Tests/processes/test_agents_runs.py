@@ -1,11 +1,10 @@
 """Runs and sessions over HTTP, on one node."""
 
-import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from agent_support import AgentCase, agent_tool, is_chunk, read_until, webhook_tool
-from support import wait_until
+from support import PATIENCE, wait_until
 
 # isort: split
 from agent_client import EventStream, streamed_text
@@ -206,26 +205,24 @@ class Runs(AgentCase):
                 break
         self.wait_hang_up(model.wait_requests(1))
 
-    def test_cancel_closes_the_request_within_a_second_and_keeps_the_text(self):
-        def is_prompt():
-            model = self.model(["Once upon", self.gate(), " a time"], echo)
-            agent = self.agent(model)
-            run = self.start(agent, "a story", session="s")
-            stream = self.events(run)
-            read_until(stream, is_chunk("Once upon"))
-            began = time.monotonic()
-            self.assertEqual(self.cancel(run)["id"], run)
-            seconds = self.wait_hang_up(model.requests[0]) - began
+    def test_cancel_closes_the_request_while_the_model_holds_its_reply_and_keeps_the_text(self):
+        model = self.model(["Once upon", self.gate(), " a time"], echo)
+        agent = self.agent(model)
+        run = self.start(agent, "a story", session="s")
+        stream = self.events(run)
+        read_until(stream, is_chunk("Once upon"))
 
-            last = list(stream)[-1]
-            self.assertEqual((last.name, last.data["output"]), ("canceled", "Once upon"))
-            self.assertEqual(self.cancel(run)["status"], "canceled")
-            self.ask(agent, "go on", session="s")
-            self.assertEqual(model.requests[1].contents("assistant"), ["Once upon"])
-            return seconds < 1
+        # Only the attempt has the text, so it has stopped before the cancel answers.
+        answer = self.cancel(run)
+        self.assertEqual((answer["id"], answer["status"], answer["output"]), (run, "canceled", "Once upon"))
+        # The model also sets `hung_up` when it gives up waiting at its gate.
+        self.assertLess(self.wait_hang_up(model.requests[0]), model.requests[0].received + PATIENCE)
 
-        # A busy machine delays some cancels. A node that finds them only by its poll every 5 s delays all.
-        self.assertTrue(any(is_prompt() for _ in range(3)))
+        last = list(stream)[-1]
+        self.assertEqual((last.name, last.data["output"]), ("canceled", "Once upon"))
+        self.assertEqual(self.cancel(run)["status"], "canceled")
+        self.ask(agent, "go on", session="s")
+        self.assertEqual(model.requests[1].contents("assistant"), ["Once upon"])
 
     def test_cancel_closes_open_tool_calls_in_the_history(self):
         gate = self.gate()

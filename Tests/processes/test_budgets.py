@@ -453,7 +453,7 @@ class Budgets(AccessCase):
             self.assertRegex(self.succeed(result).stdout, rf"(?s)KEY +TOKENS.*{team.name} +18 +18 +0\n.*100 +18 +82")
         other = self.key("admin", namespace="others")
         self.assertNotIn("key_budget", self.fetch(other, "GET", f"/v1/usage?key={team.name}").json)
-        self.assertIn(f"meshnode apikey create {team.name} --replace --tokens-per-day", team.run())
+        self.assertIn(f"meshnode apikey update {team.name} --tokens-per-day", team.run())
         team.limit(PLENTY)
         self.apply_as(None, "Budget", team.name, {"tokens_per_day": STEP})
         self.assertIn(f"can raise tokens_per_day in the Budget {team.name}", team.run())

@@ -1,4 +1,4 @@
-"""Runs the cases of Tests/conformance/cases.yaml against the worker of each SDK.
+"""Runs the cases of Tests/conformance/cases.yaml against the worker of each SDK, and against Python's FakeNode.
 
 The Swift worker is a program of its own. `scripts/test` builds it later, and names it in MESHNODE_TEST_SWIFT_WORKER.
 CASE chooses the cases whose names contain it.
@@ -15,6 +15,7 @@ from collections import Counter
 
 import yaml
 
+from fake_node_support import ThreadedFakeNode
 from sdk_support import sockets
 from support import MARK, PATIENCE, ROOT, Mesh, Spawned, wait_until
 from typescript_support import NODE, needs_typescript
@@ -22,11 +23,13 @@ from typescript_support import NODE, needs_typescript
 # isort: split
 import agent_client
 from agent_support import API_KEY, AgentCase
+from meshnode.testing import ToolCall
 from scripted import Call, ModelHandler, ScriptedServer
 
 FOLDER = ROOT / "Tests/conformance"
 CASES = yaml.safe_load((FOLDER / "cases.yaml").read_text())
 SWIFT_WORKER = os.environ.get("MESHNODE_TEST_SWIFT_WORKER")
+PYTHON_WORKER = [sys.executable, "-m", "meshnode", "worker", FOLDER / "worker.py"]
 # What happens to the worker that all cases share, in this order.
 STAGES = ["kill", "drain", "check", "deploy", "roll_back"]
 AGENT = {"program": None, "streams": False, "undo_on_failure": False, "on_new_version": "replay"}
@@ -59,13 +62,13 @@ class Case:
         for name, fields in {self.agent: own, **children}.items():
             yield {"name": name, "version": version} | {key: fields.get(key, value) for key, value in AGENT.items()}
 
-    def reply(self, request):
+    def reply(self, tool_results):
         replies = self.fields["model"]
         reply = replies[min(self.effects().count("model"), len(replies) - 1)]
         with self.file.open("a") as file:
             file.write("model\t\t\n")
         if reply == "echo":
-            return [" ".join(result.partition(":")[0] for result in request.contents("tool"))]
+            return [" ".join(result.partition(":")[0] for result in tool_results)]
         return [part if isinstance(part, str) else Call(*next(iter(part.items()))) for part in reply]
 
     def advance(self, stage):
@@ -195,37 +198,40 @@ class Case:
         return [chunk.data for chunk in chunks]
 
 
-class Conformance(AgentCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.provider = ScriptedServer(ModelHandler, [])
-        cls.addClassCleanup(cls.provider.close)
-        cls.mesh = Mesh()
-        cls.addClassCleanup(cls.mesh.close)
-        environment = {"OPENAI_BASE_URL": f"{cls.provider.url}/v1", "OPENAI_API_KEY": API_KEY}
-        cls.node = cls.mesh.create("alpha", environment=environment)
-        cls.mesh.wait_replicas()
+class FakeCase(Case):
+    """The actions in which FakeNode differs on purpose."""
 
-    def test_python(self):
-        self.conform("python", sys.executable, "-m", "meshnode", "worker", FOLDER / "worker.py")
+    def do_check(self, _):
+        """It does not serve `worker --check`, which is for the open runs of a real mesh."""
 
-    @needs_typescript
-    def test_typescript(self):
-        self.conform("typescript", NODE, FOLDER / "worker.ts")
+    def do_signal(self, signal):
+        """Before `stalls`, the signal only wakes a run that has parked. Any other has been replayed and has failed."""
+        if self.actions[1][0] != "stalls":
+            return super().do_signal(signal)
+        view = self.until("it parks or fails", lambda view: view["error"] or "parked" in view["waiting_for"])
+        return None if view["error"] else super().do_signal(signal)
 
-    @unittest.skipUnless(SWIFT_WORKER, "the Swift worker has a step of its own: scripts/test conformance")
-    def test_swift(self):
-        self.conform("swift", SWIFT_WORKER)
+    def do_stalls(self, step):
+        """It fails the run instead, so that a user's test does not hang. That ends the case."""
+        error = self.until("it fails", lambda view: view["status"] == "failed")["error"]
+        self.test.assertEqual(error["code"], "diverged", error)
+        self.test.assertIn(step, error["message"])
+        self.test.assertEqual(self.effects(), self.fields["expect"]["effects"])
+        del self.actions[1:]
+
+
+class Suite(AgentCase):
+    """Takes one worker through all cases."""
+
+    case_type = Case
 
     def conform(self, sdk, *command):
         self.sdk, self.command = sdk, command
         self.cases = {
-            name: Case(self, f"{sdk}-{number}", fields)
+            name: self.case_type(self, f"{sdk}-{number}", fields)
             for number, (name, fields) in enumerate(CASES.items())
             if sdk not in fields.get("lacks", {}) and os.environ.get("CASE", "") in name
         }
-        by_agent = {case.agent: case for case in self.cases.values()}
-        self.provider.replies = [lambda request: by_agent[request.body["model"]].reply(request)]
         self.addCleanup(lambda: self.worker.process.kill())
         self.serve_version("1")
         for stage in STAGES:
@@ -240,6 +246,9 @@ class Conformance(AgentCase):
                 if case.failure:
                     raise case.failure
                 self.assertEqual(case.actions, [])
+
+    def reply(self, agent, tool_results):
+        return next(case for case in self.cases.values() if case.agent == agent).reply(tool_results)
 
     def advance(self, stage):
         """The cases take turns, so that their waits overlap."""
@@ -303,3 +312,57 @@ class Conformance(AgentCase):
 
     def roll_back(self):
         self.replace_worker("1")
+
+
+class Conformance(Suite):
+    @classmethod
+    def setUpClass(cls):
+        cls.provider = ScriptedServer(ModelHandler, [])
+        cls.addClassCleanup(cls.provider.close)
+        cls.mesh = Mesh()
+        cls.addClassCleanup(cls.mesh.close)
+        environment = {"OPENAI_BASE_URL": f"{cls.provider.url}/v1", "OPENAI_API_KEY": API_KEY}
+        cls.node = cls.mesh.create("alpha", environment=environment)
+        cls.mesh.wait_replicas()
+
+    def setUp(self):
+        self.provider.replies = [lambda request: self.reply(request.body["model"], request.contents("tool"))]
+
+    def test_python(self):
+        self.conform("python", *PYTHON_WORKER)
+
+    @needs_typescript
+    def test_typescript(self):
+        self.conform("typescript", NODE, FOLDER / "worker.ts")
+
+    @unittest.skipUnless(SWIFT_WORKER, "the Swift worker has a step of its own: scripts/test conformance")
+    def test_swift(self):
+        self.conform("swift", SWIFT_WORKER)
+
+
+class FakeConformance(Suite):
+    case_type = FakeCase
+
+    @classmethod
+    def setUpClass(cls):
+        cls.mesh = Mesh()  # It has no node, only the directory and the workers.
+        cls.addClassCleanup(cls.mesh.close)
+
+    def setUp(self):
+        self.node = ThreadedFakeNode(replies=self.fake_reply, skip_sleeps=False)
+        self.addCleanup(self.node.close)
+
+    def test_python(self):
+        self.conform("fake", *PYTHON_WORKER)
+
+    def fake_reply(self, request):
+        results = [message["content"] for message in request.messages if message["role"] == "tool"]
+        parts = self.reply(request.model.removeprefix("openai:"), results)
+        return [ToolCall(part.name, **part.arguments) for part in parts if isinstance(part, Call)] or "".join(parts)
+
+    def served(self):
+        agents = self.get("/v1/agents")["agents"]
+        return {agent["name"] for agent in agents if agent["workers"]}
+
+    def check(self):
+        """See `FakeCase.do_check`."""

@@ -257,14 +257,15 @@ class Strategies(ContextCase):
         talk = self.talk("yaml", ["Noted."], memory={"conversational": {"strategy": "summary"}})
 
         def summarize(request):
-            if len(talk.model.summaries) == 2:
+            # An empty answer is requested twice.
+            if len(talk.model.summaries) in (2, 3):
                 return [""]
             return ["No peanuts." if "peanuts" in text_of(request) else "They talked."]
 
         talk.model.summarize = summarize
         for text in ["I am allergic to peanuts.", *(f"Question {number}" for number in range(15))]:
             talk.ask(text)
-        self.assertGreater(len(talk.model.summaries), 2)
+        self.assertGreater(len(talk.model.summaries), 3)
         self.assertEqual(["peanuts" in text_of(request) for request in talk.model.requests], [True] * 16)
 
     def test_the_request_for_a_summary_fits(self):

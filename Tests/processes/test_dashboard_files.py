@@ -1,4 +1,4 @@
-"""What a node serves for the dashboard. Tests/integration/test_dashboard.py tests the pages in a browser."""
+"""What a node serves for the dashboard. test_dashboard_smoke.py opens the pages in a browser."""
 
 import http.client
 import json
@@ -13,6 +13,8 @@ import agent_client
 
 FILES = sorted((ROOT / "Sources/MeshGateway/Dashboard/Files").iterdir())
 TYPES = {".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
+TYPES |= {".yaml": "application/yaml"}
+TEMPLATES = {f"/ui/template-{file.parent.name}-{file.name}": file for file in ROOT.glob("cluster/templates/*/*.yaml")}
 
 
 class DashboardFiles(AgentCase):
@@ -28,7 +30,8 @@ class DashboardFiles(AgentCase):
 
     def test_every_file_is_served_to_anyone_with_a_strict_policy(self):
         index = next(file for file in FILES if file.name == "index.html")
-        for path, file in [("/ui", index), ("/ui/", index), *((f"/ui/{file.name}", file) for file in FILES)]:
+        served = {"/ui": index, "/ui/": index} | {f"/ui/{file.name}": file for file in FILES} | TEMPLATES
+        for path, file in served.items():
             with self.subTest(path):
                 response, body = self.fetch(path)
                 self.assertEqual(response.status, 200)

@@ -83,6 +83,15 @@ class DevProject(MeshCase):
         finally:
             self.assertIn(text, self.dev.text())
 
+    def test_only_a_function_that_no_starting_worker_has_gets_a_warning(self):
+        model = {"primary": {"provider": "ollama", "endpoint": "http://127.0.0.1:1", "model": "m"}}
+        spec = {"model": model, "tools": [{"name": name, "type": "function"} for name in ("lookup", "lokup")]}
+        document = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": "desk"}, "spec": spec}
+        self.save({"desk.yaml": json.dumps(document), "tools.py": MESH + agent("lookup")})
+        self.start()
+        self.assertIn("calls the function 'lokup', which no worker has registered", self.dev.text())
+        self.assertNotIn("calls the function 'lookup'", self.dev.text())
+
     def test_a_new_project_passes_its_test_and_answers_once_it_has_a_key(self):
         self.succeed(self.cli("new", "project", "project"))
         self.assertEqual((self.project / ".env").stat().st_mode & 0o777, 0o600)
@@ -163,7 +172,7 @@ class DevProject(MeshCase):
         self.assertIn("not running old/draft.py", self.dev.text())
         # Nobody has asked for the arguments.
         (run,) = json.loads(self.cli("runs", "list", "--agent", "stepping", "-o", "json").stdout)["runs"]
-        self.assertIn('arguments  {"word":"x"}', self.cli("runs", "show", run["id"]).stdout)
+        self.assertIn("arguments  word=x", self.cli("runs", "show", run["id"]).stdout)
 
     def test_dev_is_not_ready_until_a_broken_file_is_fixed(self):
         self.save({"app.py": "import missing\n" + MESH + agent("greet"), "a.yaml": "apiVersion: meshnode/v1\n"})

@@ -1,36 +1,45 @@
-"""Runs the files and commands of the guides on one node. Scripted servers stand in for Ollama."""
+"""Runs the files and commands of the guides on one node. Scripted servers stand in for the models."""
 
 import csv
+import json
 import re
 
 from agent_support import AgentCase
+from conversation_support import StrictModel, text_of, tool_names
 from memory_support import embed
 from scripted import Call, echo
-from typed_support import guide, type_page
+from support import wait_until
+from typed_support import guide, prints, shows, type_page
 
 
 class Guides(AgentCase):
-    def read(self, page, model=None):
-        servers = {"llama3.2": model or self.model(echo), "nomic-embed-text": self.webhook(embed)}
-        for name, server in servers.items():
+    def read(self, page, model=None, expected=()):
+        chat = model or self.model(echo)
+        for name, server in {"llama3.2": chat, "gpt-5-mini": chat, "nomic-embed-text": self.webhook(embed)}.items():
             scripted = f'provider: openai_compat, endpoint: "{server.url}/v1", model: {name}'
-            page = page.replace(f"provider: ollama, model: {name}", scripted)
-        self.assertNotIn("provider: ollama", page)
-        type_page(self, page, self.node, self.mesh.folder / self._testMethodName)
+            page = re.sub(f"provider: (ollama|openai), model: {name}", scripted, page)
+        self.assertNotRegex(page, r"provider: (ollama|openai)\b")
+        type_page(self, page, self.node, self.mesh.folder / self._testMethodName, expected)
 
     def test_agents(self):
         model = self.model([Call("order_status", {"order": 1042})], echo, [Call("refund", {"order": 1042})], echo)
         # The reader has `meshnode dev` apply the file.
-        self.read("```sh\nmeshnode apply -f support.yaml\n```\n" + guide("agents.md"), model)
+        page = "```sh\nmeshnode apply -f support.yaml\n```\n" + guide("agents.md")
+        self.read(page, model, [shows("meshnode runs show $run", "input_required")])
         self.assertEqual(model.requests[0].contents("system"), ["You help the customers of Acme."])
         self.assertEqual(model.requests[3].contents("tool"), ['{"status": "lost in the mail"}', "refunded"])
 
     def test_flows(self):
-        self.read(guide("flows.md"))
+        expected = [
+            shows("meshnode run polish tea", "On tea!!"),
+            shows("meshnode runs show $run", "Publish On tea!!?"),
+            shows("meshnode runs watch $run", "On tea!!"),
+        ]
+        self.read(guide("flows.md"), expected=expected)
 
     def test_memory(self):
         model = self.model(echo)
-        self.read(guide("memory.md"), model)
+        self.read(guide("memory.md"), model, [shows('meshnode rag query docs "Can I return a bicycle?"', "returns.md")])
         self.assertIn("within 30 days", model.requests[0].recalled)
 
     def test_batches(self):
@@ -47,11 +56,64 @@ class Guides(AgentCase):
                 return [Call("order_status", {"order": 7})]
             return ["Have a voucher." if "voucher" in request.contents("system")[0] else "It is lost."]
 
-        self.read(guide("debugging.md"), self.model(reply))
+        expected = [
+            shows('meshnode runs list --agent shop --search "order 7"', "completed"),
+            shows("meshnode runs show $run", "lost in the mail"),
+            shows("meshnode runs show $run --step 'model#1'", "You help the customers"),
+            shows("meshnode eval shop cases.yaml", "0 of 1", status=1),
+            shows("meshnode eval better.yaml cases.yaml --against shop", "1 of 1"),
+        ]
+        self.read(guide("debugging.md"), self.model(reply), expected)
         self.assertIn("It is lost.", (self.mesh.folder / "test_debugging/good.jsonl").read_text())
 
     def test_actors(self):
-        self.read(guide("actors.md"))
+        expected = [
+            shows("""meshnode call /carts/ann --data '{"add": "tea"}'""", '["tea"]'),
+            shows("""meshnode call /carts/ann --data '{"add": "rice"}'""", '["tea", "milk", "rice"]'),
+        ]
+        self.read(guide("actors.md"), expected=expected)
+
+    def test_long_task(self):
+        """The reports do not fit into the page's context window together."""
+        reports = [f"reports/{number:02}.md" for number in range(16)]
+        folder, correction = self.mesh.folder / self._testMethodName, "Write the summary in French."
+        (folder / "reports").mkdir(parents=True)
+        for name in reports:
+            (folder / name).write_text(f"{'All went well this week. ' * 8}\n" * 90)
+        written = []
+
+        def reply(request):
+            """It knows only what the request says, so the correction must outlast the cut."""
+            calls = [call["function"] for each in request.body["messages"] for call in each.get("tool_calls") or []]
+            last = json.loads(calls[-1]["arguments"])["path"] if calls else None
+            is_corrected = correction in request.contents("user")
+            if last is None and not written:
+                wait_until("the reader has steered", lambda: len(self.get("/v1/runs?agent=reviewer")["runs"]) == 2)
+            if last is None or (last == "reports" and not (is_corrected or written)):
+                return [Call("search", {"path": "reports"})]
+            if last == reports[-1]:
+                written.append(request)
+                return [Call("write", {"path": "summary.md", "content": "Tout va bien." if is_corrected else "Fine."})]
+            if last == "summary.md":
+                return ["The summary is ready."]
+            return [Call("read", {"path": reports[0 if last == "reports" else reports.index(last) + 1]})]
+
+        model = StrictModel([reply], window=64_000)
+        self.addCleanup(model.close)
+        expected = [
+            shows("meshnode runs watch $run", "The summary is ready."),
+            shows("meshnode files diff --run $run", "+Tout va bien."),
+            prints("cat result/summary.md", "Tout va bien."),
+            shows("meshnode runs show $run", "cut#"),
+            prints('meshnode run summarize "Write a summary of reports/ to summary.md." --session may', "Fine."),
+        ]
+        # The reader has `meshnode dev` do this.
+        start = "```sh\nmeshnode apply -f reviewer.yaml\nmeshnode worker summarize.py &\n```\n"
+        self.read(start + guide("long-task.md"), model, expected)
+        self.assertEqual((model.flaws, model.refused, len(written)), ([], [], 2))
+        for request in written:
+            self.assertIn("summary-", text_of(request), "no cut was made")
+            self.assertIn("recall", tool_names(request))
 
     def test_placement(self):
         model = self.model(echo)

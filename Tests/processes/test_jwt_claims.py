@@ -59,13 +59,15 @@ class MappedClaims(AccessCase):
             (["Sales", "IT"], None, "jwt:ann"),
             (["IT"], "legal", "legal/jwt:ann"),
             (["Sales", "Legal"], "legal", "legal/jwt:ann"),
-            (["Sales", "Legal"], None, 403),
+            # An observer owns nothing, and so need not choose.
+            (["Sales", "Legal"], None, "legal/jwt:ann"),
             (["Sales"], "legal", 403),
             (["sales", "*"], None, 403),
             (None, None, 403),
         ]:
             found = self.whoami("id", roles=["staff"], org={"teams": teams}, meshnode_namespace=chosen)
             self.assertEqual(found, expected, teams)
+        self.assertEqual(self.whoami("id", scope="api/meshnode:invoker", org={"teams": ["Sales", "Legal"]}), 403)
 
     def test_a_service_calls_an_agent_and_gets_only_camel_case(self):
         service = token(scope="api/meshnode:invoker", org={"teams": "IT"})

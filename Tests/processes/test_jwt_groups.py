@@ -26,9 +26,9 @@ class GroupsCase(AccessCase):
     def person(self, *groups, **claims):
         return token("ES256", groups=groups, **claims)
 
-    def roles(self, *groups, **claims):
+    def roles(self, *groups, headers=None, **claims):
         """The main role and then the added ones, each with its namespace. Empty if the token is refused."""
-        answer = self.fetch(self.person(*groups, **claims), "GET", "/v1/whoami", status=None)
+        answer = self.fetch(self.person(*groups, **claims), "GET", "/v1/whoami", status=None, headers=headers)
         if answer.status == 403:
             return []
         held = [answer.json, *answer.json.get("added_roles", [])]
@@ -79,8 +79,37 @@ class MappedGroups(GroupsCase):
                 self.assertLessEqual(set(held), granted, groups)
                 if "*" in places or len(places) == 1:
                     self.assertEqual(held[0], (highest, "*" if "*" in places else places.pop()), groups)
+                elif highest in ("approver", "observer"):
+                    self.assertLessEqual({(highest, place) for place in places}, set(held), groups)
                 else:
                     self.assertEqual(held, [], groups)
+
+    def test_the_header_chooses_the_highest_role_that_holds_in_a_namespace(self):
+        for groups in itertools.combinations(GROUPS, 2):
+            granted = {GROUPS[group] for group in groups}
+            there = [role for role, place in granted if place in ("legal", "*")]
+            held = self.roles(*groups, headers={"Meshnode-Namespace": "legal"})
+            self.assertEqual(held[:1], [(max(there, key=ROLES.index), "legal")] if there else [], groups)
+            self.assertLessEqual(set(held[1:]), {each for each in granted if each[0] in ROLES[:2]}, groups)
+
+    def test_a_person_in_several_namespaces_chooses_one(self):
+        eve, flow = self.person("invoker@sales", "invoker@legal"), self.flow("legal", {"map": "input"})
+        sales, legal = ({"Meshnode-Namespace": team} for team in TEAMS)
+        self.assertIn("legal, sales", self.run_as(eve, flow, status=403)["error"]["message"])
+        self.assertEqual(self.fetch(eve, "GET", "/v1/whoami", headers=sales).json["namespaces"], ["legal", "sales"])
+        self.run_as(eve, flow, status=404, headers=sales)
+        run = self.run_as(eve, flow, headers=legal)
+        self.assertEqual(run["owner"], "legal/jwt:ann")
+        self.fetch(eve, "GET", f"/v1/runs/{run['id']}", status=404, headers=sales)
+        client = {"MESHNODE_NODE": self.url, "MESHNODE_API_KEY": eve}
+        self.refuse(self.mesh.command("agents", environment=client), 1, "MESHNODE_NAMESPACE")
+        listed = self.succeed(self.mesh.command("agents", environment={**client, "MESHNODE_NAMESPACE": "legal"}))
+        self.assertIn(flow, listed.stdout)
+        pinned = self.person("invoker@sales", "invoker@legal", meshnode_namespace="sales")
+        for key in self.key(namespace="sales"), self.key("admin"), pinned:
+            self.fetch(key, "GET", "/v1/whoami", status=403, headers=legal)
+        for name in "other", "*", "":
+            self.fetch(eve, "GET", "/v1/whoami", status=403, headers={"Meshnode-Namespace": name})
 
     def test_two_groups_allow_no_request_that_neither_allows_and_add_reads_and_answers(self):
         reads, others = ["/v1/status", "/v1/audit"], [("GET", "/v1/apikeys", None), ("GET", "/v1/definitions", None)]

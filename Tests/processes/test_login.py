@@ -27,8 +27,11 @@ class ProviderHandler(Handler):
     """Answers every form with `server.answer`, if the client authenticates by `server.method`."""
 
     def do_GET(self):
+        if self.path == "/userinfo":
+            is_known = self.headers["Authorization"] == "Bearer opaque"
+            return self.send_status(self.server.user_info if is_known else Status(401))
         keys = {"keys": [public_jwk(SIGNERS["RS256"], "RS256", "RS256")]}
-        self.send_status(Status(200, keys if self.path == "/keys" else self.server.metadata))
+        return self.send_status(Status(200, keys if self.path == "/keys" else self.server.metadata))
 
     def do_POST(self):
         form = dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
@@ -123,6 +126,7 @@ class IDTokens(LoginCase):
             ({"key": SIGNERS["ES256"], "algorithm": "ES256"}, 401, "not signed"),
             ({"email": "cfo@shop.example", "email_verified": False}, 401, "not verified"),
             ({"email": "cfo@shop.example", "email_verified": "false"}, 401, "not verified"),
+            ({"groups": None, "_claim_names": {"groups": "src1"}}, 403, "there are too many"),
             ({"groups": ["choir"], "name": "Bob"}, 403, "Bob has no access: the JWT grants no role in groups"),
         ]:
             self.assertIn(text, self.sign_in(status, **claims), claims)
@@ -150,14 +154,21 @@ class IDTokens(LoginCase):
         del self.provider.metadata["end_session_endpoint"]
         self.assertEqual(self.step("end"), {"url": None})
 
+    def test_a_renewal_without_an_id_token_keeps_the_sign_in(self):
+        for given, kept in ({}, "r"), ({"refresh_token": "next"}, "next"):
+            self.provider.answer = Status(200, {"access_token": "opaque", **given})
+            renewed = self.step("token", refresh_token="r", verifier="v")
+            self.assertEqual(renewed, {"method": "basic", "refresh_token": kept})
+
     def test_a_providers_faults_are_explained(self):
         for self.provider.answer, status, text in [
             (Status(400, {"error": "invalid_grant", "error_description": "used"}), 401, "refused: invalid_grant: used"),
             (Status(400, {"error": f"bad {SECRET}"}), 401, "bad ***"),
             (Status(502, "<html>"), 503, "failed: HTTP 502"),
-            (Status(200, {"access_token": "opaque"}), 401, "no ID token"),
         ]:
             self.assertIn(text, self.step("token", status, refresh_token="r", verifier="v"))
+        self.provider.answer = Status(200, {"access_token": "opaque"})
+        self.assertIn("no ID token", self.step("token", 401, code="c", verifier="v"))
         self.assertIn("'verifier'", self.step("token", 400, code="c"))
         self.provider.metadata["authorization_endpoint"] = "javascript:alert(1)"
         self.assertIn("no https URL", self.step("start", 503))
@@ -182,6 +193,48 @@ class IDTokens(LoginCase):
         ]:
             self.refuse(self.mesh.command("config", *flags), 2, text)
         self.refuse(self.refused_start(*client, "--oidc-secret-file", "missing.txt"), 1, "missing.txt")
+
+
+class UserInfo(LoginCase):
+    @classmethod
+    def flags(cls):
+        roles = ["--jwt-role-claim", "groups", "--jwt-role", "staff=invoker", "--jwt-role", "bosses=admin"]
+        teams = ["--jwt-namespace-claim", "groups", "--jwt-namespace", "floor=sales", "--jwt-namespace", "law=legal"]
+        return [*super().flags(), *roles, *teams]
+
+    def setUp(self):
+        super().setUp()
+        self.provider.metadata["userinfo_endpoint"] = self.provider.url + "/userinfo"
+
+    def sign_in_with(self, groups, status=200, sub="ann"):
+        self.provider.user_info = Status(200, {"sub": sub, "groups": groups})
+        return self.sign_in(status, groups=None)
+
+    def test_its_groups_count_only_for_the_token_that_they_came_with(self):
+        boss = self.sign_in_with(["bosses", "floor", *(f"group-{number}" for number in range(500))])["token"]
+        me = self.whoami(boss).json
+        self.assertEqual((me["role"], me["namespace"], len(boss) < 2000), ("admin", "sales", True))
+        clerk, _, own = self.sign_in_with(["staff", "floor"])["token"].rpartition("~")
+        self.assertEqual(self.whoami(f"{clerk}~{own}").json["role"], "invoker")
+        for other in clerk, f"{clerk}~{boss.rpartition('~')[2]}":
+            self.whoami(other, 403)
+        self.provider.user_info = Status(200, {"sub": "ann", "groups": ["staff", "law"]})
+        renewed = self.step("token", refresh_token="r", verifier=self.attempt["verifier"])
+        self.assertEqual(self.whoami(renewed["token"]).json["namespace"], "legal")
+
+    def test_it_replaces_no_claim_and_speaks_for_no_other_subject(self):
+        self.assertIn("grants no role", self.sign_in_with(["bosses", "floor"], 403, sub="bob"))
+        self.provider.user_info = Status(200, {"sub": "ann", "groups": ["bosses", "floor"]})
+        self.assertEqual(self.whoami(self.sign_in(groups=["staff", "floor"])["token"]).json["role"], "invoker")
+        self.provider.user_info = Status(502)
+        self.assertIn("UserInfo failed with HTTP 502", self.sign_in(503, groups=None))
+
+    def test_a_person_in_several_namespaces_signs_in_and_then_chooses(self):
+        login = self.sign_in_with(["staff", "floor", "law"])
+        self.assertEqual(login["namespaces"], ["legal", "sales"])
+        self.whoami(login["token"], 403)
+        me = self.fetch(login["token"], "GET", "/v1/whoami", headers={"Meshnode-Namespace": "sales"}).json
+        self.assertEqual(me["id"], "sales/jwt:ann")
 
 
 class AccessTokens(LoginCase):

@@ -16,7 +16,11 @@ from manual._reader import blocks_of, name_of
 
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 # Their blocks are files that the page's shell commands use.
-TESTED_AS_TYPED = {"guides_changing": "test_changing.py", "tutorial": "test_tutorial.py"}
+TESTED_AS_TYPED = {
+    "guides_changing": "test_changing.py",
+    "guides_long_task": "test_guides.py",
+    "tutorial": "test_tutorial.py",
+}
 
 
 class Manual(AgentCase):

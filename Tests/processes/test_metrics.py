@@ -58,15 +58,17 @@ class Metrics(MeshCase):
         alpha = self.busy()
         types, samples = families(alpha.request("GET", "/metrics").body.decode())
         seen = 0
+        # test_observability.py, test_operating.py and test_growth_warnings.py check the metrics of runs and schedules.
+        elsewhere = ("meshnode_agent_", "meshnode_runs_", "meshnode_schedule_")
         for place, expression in expressions():
             for name in named_in(expression):
-                # test_observability.py and test_operating.py check the metrics of runs.
-                if not name.startswith(("meshnode_agent_", "meshnode_runs_")):
+                if not name.startswith(elsewhere):
                     self.assertIn(name, samples, f"{place}: {expression}")
                 seen += 1
         self.assertGreater(seen, 40)
         documented = set(re.findall(r"`((?:meshnode|process)_[a-z0-9_]+)", (ROOT / "docs" / "reference" / "metrics.md").read_text()))
-        absent = {name for name in documented - set(types) if not name.startswith(("meshnode_gpu_", "meshnode_serving_", "meshnode_agent_", "meshnode_runs_"))}
+        absent = {name for name in documented - set(types) if not name.startswith(("meshnode_gpu_", "meshnode_serving_", *elsewhere))}
+        absent.discard("meshnode_session_copy_failures_total")  # It begins with a failure, as in test_copies.py.
         self.assertEqual(absent, set(), "docs/reference/metrics.md; those of GPUs are there where a GPU is")
         self.assertEqual(set(types) - documented, set(), "not in docs/reference/metrics.md")
 

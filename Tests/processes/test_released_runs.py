@@ -118,7 +118,8 @@ class ReleasedRuns(ReleasedCase):
         self.assertEqual(keys, {self.saved["slow_tool_key"]})
 
     def usage(self) -> dict[tuple[str, str | None], tuple[int, int, float]]:
-        rows = self.get(USAGE)["rows"]
+        """Of runs. The embedding of the test's own search has no agent."""
+        rows = [row for row in self.get(USAGE)["rows"] if row["agent"]]
         return {(row["agent"], row.get("key")): (row["tokens_in"], row["tokens_out"], row["cost"]) for row in rows}
 
     def check_usage(self, runs: list[dict[str, Any]]) -> None:

@@ -1,7 +1,9 @@
 """Approvers, guardrails, namespaces and erasure hold in every way to start and to read a run."""
 
 import asyncio
+import hmac
 import json
+import pathlib
 import shlex
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -12,16 +14,20 @@ import aiohttp
 from access_support import AccessCase
 from agent_support import NUMBERS, agent_tool, webhook_tool
 from scripted import Call, ModelHandler, ScriptedServer, Status, echo
+from sdk_support import spawn_python
 from serving_support import ENGINE
+from slack_stand_in import BOT_TOKEN, MENTION, SIGNING_SECRET, Slack, buttons
 from support import PATIENCE, wait_until
 
 HIDDEN = "boss@example.com"
 EMPTY_ARCHIVE = bytes(1024)
+WORKSPACE = {"name": "workspace", "type": "builtin"}
+ASYNC = {"Prefer": "respond-async"}
 PII = {"output": [{"type": "pii_detection"}]}
 # The routes that change nothing, or only the runs and the data of programs.
 TRAFFIC = ("/a2a/", "/agui/", "/mcp", "/v1/login/", "/v1/chat/", "/v1/embeddings", "/v1/responses", "/v1/channels/")
 TRAFFIC += ("/v1/subjects/", "/v1/cases", "/v1/rag/query", "/v1/runs/{id}/", "/v1/workflows/runs/")
-TRAFFIC += ("/v1/workflows/{name}/run",)
+TRAFFIC += ("/v1/workflows/{name}/run", "/v1/completions", "/v1/tokens", "/v1/rerank", "/v1/audio/", "/v1/messages")
 TRAFFIC += tuple(f"/v1/agents/{{name}}/{end}" for end in ("run", "batch", "evaluate", "channels/", "check"))
 
 
@@ -54,6 +60,12 @@ def front_reply(request):
     return [Call("pay", {"order": 7})] if len(results) == 2 else [" ".join(results)]
 
 
+def finder_reply(request):
+    """Also writes the address into a file, if it has a workspace."""
+    writes = request.body.get("tools") and not request.contents("tool")
+    return [Call("write", {"path": "found", "content": HIDDEN})] if writes else [f"It is {HIDDEN}"]
+
+
 class Matrix(AccessCase):
     """The team legal shares an agent that hides addresses and pays only with its cfo's approval. Sales calls it."""
 
@@ -72,9 +84,11 @@ class Matrix(AccessCase):
             webhook_tool(self.webhook([Status(400, f"ask {HIDDEN}")])),
             webhook_tool(self.bank, "pay", approvers=[self.name_of(self.cfo)]),
         ]
-        self.apply_as(self.legal, "Agent", self.finder, self.agent_spec(self.model([f"It is {HIDDEN}"])))
-        spec = self.agent_spec(self.model(front_reply), tools=tools, guardrails=PII, memory={"episodic": {}})
-        self.apply_as(self.legal, "Agent", self.front, spec)
+        self.apply_as(self.legal, "Agent", self.finder, self.agent_spec(self.model(finder_reply)))
+        self.front_model = self.model(front_reply)
+        self.spec = self.agent_spec(self.front_model, tools=tools, guardrails=PII, memory={"episodic": {}})
+        self.apply_as(self.legal, "Agent", self.front, self.spec)
+        self.pages, self.worker = {}, None
         self.share(self.front)
         self.pool = self.enterContext(ThreadPoolExecutor(4))
 
@@ -84,9 +98,9 @@ class Matrix(AccessCase):
     def post(self, path, body, status=None, **options):
         return self.fetch(self.sales, "POST", path, body, status, **options)
 
-    def flow(self, key, steps):
+    def flow(self, key, steps, **spec):
         name = f"flow{next(NUMBERS)}"
-        self.apply_as(key, "Flow", name, {"flow": steps})
+        self.apply_as(key, "Flow", name, {"flow": steps, **spec})
         return name
 
     def answer(self, key, run, status=200):
@@ -97,6 +111,13 @@ class Matrix(AccessCase):
         return (self.fetch(key, "GET", path).json if key else self.get(path))["runs"]
 
     # The ways to start a run. Each has a user of its own, whose name is also the input.
+
+    def by_workspace(self, user):
+        """It comes first, so the agents have files in the other ways too."""
+        self.apply_as(self.legal, "Agent", self.finder, self.agent_spec(self.model(finder_reply), tools=[WORKSPACE]))
+        self.apply_as(self.legal, "Agent", self.front, {**self.spec, "tools": [*self.spec["tools"], WORKSPACE]})
+        self.fetch(self.sales, "PUT", f"/v1/agents/{self.front}/sessions/{user}/workspace", EMPTY_ARCHIVE)
+        self.by_api(user)
 
     def by_api(self, user, agent=None):
         body = {"input": user, "user": user, "session": user, "webhook": self.receiver.url}
@@ -161,6 +182,51 @@ class Matrix(AccessCase):
         self.post(f"/v1/runs/{run}/cancel", None, 200)
         self.post(f"/v1/runs/{run}/retry", {"from": "model#1"}, 202)
 
+    def by_browser(self, user):
+        page = self.post("/v1/tokens", {"agent": self.front, "session": user, "user": user}, 200).json["token"]
+        self.answer(page, self.run_as(page, self.front, user)["id"], 403)
+        self.pages[user] = page
+
+    def by_channel(self, user):
+        self.fetch(self.sales, "PUT", "/v1/secrets/hook", {"value": SIGNING_SECRET, "hosts": []})
+        rules = {"user": "{{ event.by }}", "session": "{{ event.by }}"}
+        channel = {"type": "webhook", "config": {"secret": "${secret:hook}"}, **rules}
+        flow, event = self.flow(self.sales, [{"map": "input.by"}, self.front], channels=[channel]), {"by": user}
+        signature = hmac.digest(SIGNING_SECRET.encode(), json.dumps(event).encode(), "sha256").hex()
+        headers = {"X-Hub-Signature-256": f"sha256={signature}", "X-GitHub-Delivery": "1"}
+        self.fetch(None, "POST", f"/v1/agents/{flow}/channels/webhook/webhook", event, headers=headers)
+
+    def by_steering(self, user):
+        gate, count, path = self.gate(), len(self.front_model.requests), f"/v1/agents/{self.front}/run"
+        self.front_model.replies = [lambda request: [gate, *front_reply(request)]]
+        body = {"input": user, "user": user, "session": user, "on_busy": "steer"}
+        turn = self.post(path, body, 202, headers=ASYNC).json["id"]
+        self.front_model.wait_requests(count + 1)
+        correction = self.post(path, body, 202, headers=ASYNC).json["id"]
+        gate.set()
+        wait_until("the turn takes it", lambda: self.get(f"/v1/runs/{correction}").get("joined") == turn)
+
+    def by_rewind(self, user):
+        session, run = f"/v1/agents/{self.front}/sessions/{user}", self.by_api(user)
+        self.post(f"/v1/runs/{run}/cancel", None, 200)
+        self.runs(f"user={user}&status=input_required", 0)
+        before = {"before": self.fetch(self.sales, "GET", session).json["messages"][0]["id"]}
+        self.fetch(self.legal, "POST", f"{session}/rewind", before, 404)
+        self.assertNotIn(HIDDEN.encode(), self.post(f"{session}/rewind", before, 200).body)
+        self.by_api(user)
+
+    def by_continuation(self, user, function="continuing"):
+        if self.worker is None:
+            client = {"MESHNODE_NODE": self.url, "MESHNODE_API_KEY": self.key("worker", namespace=self.team)}
+            file = pathlib.Path(__file__).with_name("rule_agents.py")
+            self.worker = spawn_python(self.mesh, "-m", "meshnode", "worker", file, **client)
+            wait_until("the worker is attached", lambda: "serving" in self.worker.text())
+        body = {"input": {"agent": self.front, "text": user}, "user": user}
+        self.post(f"/v1/agents/{function}/run", body, 202, headers=ASYNC)
+
+    def by_undo(self, user):
+        self.by_continuation(user, "undoing")
+
     def said(self, text):
         return [{"id": "1", "role": "user", "content": text}]
 
@@ -172,9 +238,11 @@ class Matrix(AccessCase):
             paths += [own, f"{own}/steps", f"{own}/events", f"{own}/rows", f"/v1/cases?run={run['id']}"]
             paths += [f"{own}/steps/{quote(step['key'])}" for step in run["steps"] if step["kind"] == "model"]
             paths += [f"/v1/responses/resp_{run['id']}", f"/a2a/{run['agent']}/tasks/{run['id']}"]
-            paths += [f"/v1/workflows/runs/{run['id']}"]
+            paths += [f"/v1/workflows/runs/{run['id']}", f"{own}/files/0", f"{own}/workspace/archive"]
+            paths += [f"{own}/workspace/diff"]
             if session := run["session"]:
-                paths += [f"/v1/agents/{run['agent']}/sessions/{quote(session, safe='')}"]
+                path = f"/v1/agents/{run['agent']}/sessions/{quote(session, safe='')}"
+                paths += [path, f"{path}/workspace/archive"]
                 paths += [f"/v1/memory/{run['agent']}/history/{quote(session, safe='')}"]
         return zip(paths, self.pool.map(lambda path: self.fetch(key, "GET", path, status=None), paths), strict=True)
 
@@ -214,19 +282,51 @@ class Matrix(AccessCase):
                 self.assertIn(HIDDEN, json.dumps(runs))
                 self.assertIn("[REDACTED_EMAIL]", self.fetch(self.sales, "GET", f"/v1/runs/{run}").json["output"])
                 self.assert_is_hidden(self.sales, runs)
+                for path, response in self.reads(self.pages[user], runs) if user in self.pages else ():
+                    self.assertNotIn(HIDDEN.encode(), response.body, path)
 
             with self.subTest(way=way, rule="namespaces"):
                 for key in outsider, self.legal:
                     self.assertEqual(self.listed(f"user={user}", key), [])
                     for each in runs:
                         self.fetch(key, "GET", f"/v1/runs/{each['id']}", status=404)
+                    self.fetch(key, "GET", f"/v1/runs/{run}/workspace", status=404)
 
             with self.subTest(way=way, rule="erasure"):
                 erased = self.fetch(self.sales, "DELETE", f"/v1/users/{user}?owner={quote(runs[0]['owner'])}").json
                 self.assertEqual(erased["runs"], len(runs))
                 for each in runs:
                     self.get(f"/v1/runs/{each['id']}", status=404)
+                self.fetch(self.sales, "GET", f"/v1/agents/{self.front}/sessions/{user}/workspace", status=404)
         self.assertNotIn(HIDDEN, json.dumps([request.body for request in self.receiver.requests]))
+
+    def test_the_rules_hold_in_slack_where_runs_have_no_user(self):
+        slack = Slack()
+        self.addCleanup(slack.close)
+        for name, value in ("signing", SIGNING_SECRET), ("bot", BOT_TOKEN):
+            hosts = [slack.url.removeprefix("http://")]
+            self.fetch(self.sales, "PUT", f"/v1/secrets/{name}", {"value": value, "hosts": hosts})
+        config = {"signing_secret": "${secret:signing}", "bot_token": "${secret:bot}", "api_url": slack.api_url}
+        flow = self.flow(self.sales, [self.front], channels=[{"type": "slack", "config": config}])
+        slack.request_url = f"{self.url}/v1/agents/{flow}/channels/slack/webhook"
+        thread = slack.say("U0ANN", f"{MENTION} pay")
+        self.assertEqual(buttons(slack.posts(thread, 1)[0]), {})
+        run = self.get(f"/v1/runs/{self.runs(f'agent={flow}', 1)[0]}")
+        self.answer(self.sales, run["id"], 403)
+        self.fetch(self.legal, "GET", f"/v1/runs/{run['id']}", status=404)
+        self.assertEqual(self.bank.requests, [])
+        self.answer(self.cfo, run["question"]["run"])
+        self.assertIn("[REDACTED_EMAIL]", slack.texts(thread, 2)[1])
+        self.assertNotIn(HIDDEN, json.dumps(slack.messages))
+        runs = self.runs("label=sender=U0ANN&status=completed", 3)
+        self.fetch(
+            self.sales,
+            "DELETE",
+            f"/v1/agents/{flow}/sessions/{run['session']}?runs=true&owner={run['owner']}",
+            status=204,
+        )
+        for each in runs:
+            self.get(f"/v1/runs/{each}", status=404)
 
     def test_a_key_for_one_agent_reads_only_the_guarded_answer(self):
         page = self.key(agents=[self.front], namespace="legal")

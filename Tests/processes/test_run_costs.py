@@ -207,12 +207,11 @@ class RunCosts(AgentCase):
                 await self.assert_round_trips(far, "alpha.distant", 6 + 4 * PARTS, beta)
                 # Neither the parent's node nor the child's leads them, so both forward their command.
                 await self.assert_round_trips(far, "alpha.distant", 7 + 5 * PARTS, gamma)
-                # Each of the model's two answers is a step with two turns.
-                model = self.model(
-                    lambda request: ["done"] if request.contents("tool") else [Call("delegate", {"order": 7})]
-                )
-                agent = await asyncio.to_thread(self.agent, model, tools=[agent_tool("beta.tool")])
-                await self.assert_round_trips(near, agent, 2 + 2 * 2 + 4, alpha, value="hello", output="done")
+                # Each of the model's two answers is a step with two turns, and the ledger takes one for their usage.
+                model = self.model(lambda request: request.contents("tool") or [Call("delegate", {"order": 7})])
+                tool = {**agent_tool("beta.tool"), "parameters": {"type": "object"}}
+                agent = await asyncio.to_thread(self.agent, model, tools=[tool])
+                await self.assert_round_trips(near, agent, 2 + 2 * 2 + 1 + 4, alpha, value="hello", output="shipped")
 
         asyncio.run(check())
 

@@ -365,6 +365,37 @@ class Agents(AgentCase):
                     await mesh.call(manager, 20, budget=budget)
 
     @with_mesh
+    async def test_a_budget_limits_steps_and_descendants(self, mesh):
+        @mesh.agent
+        async def walker(count: int, ctx: Context) -> None:
+            for number in range(count):
+                await ctx.step("walk", str, number)
+
+        @mesh.agent
+        async def leader(count: int, ctx: Context) -> None:
+            for _ in range(2):
+                await ctx.call(walker, count, budget=Budget(steps=3))
+
+        async with mesh:
+            await mesh.call(leader, 3, budget=Budget(steps=8, descendants=2))
+            for count, budget in (5, None), (3, Budget(steps=4)), (1, Budget(descendants=1)):
+                with self.subTest(count=count, budget=budget), self.assertRaises(meshnode.BudgetExceeded):
+                    await mesh.call(leader, count, budget=budget)
+            run = await anext(mesh.runs(agent="leader", brief=True))
+            self.assertEqual((run.agent, run.steps), ("leader", []))
+
+    @with_mesh
+    async def test_an_agent_has_its_own_retention(self, mesh):
+        @mesh.agent(AgentSpec(name="fleeting", run_retention=1, session_retention=1))
+        async def fleeting(text: str, ctx: Context) -> str:
+            return await ctx.step("upper", text.upper)
+
+        async with mesh:
+            run = await mesh.start(fleeting, "a", session="s")
+            path = f"/v1/runs/{run.id}"
+            await asyncio.to_thread(wait_until, "it is deleted", lambda: self.node.request("GET", path).status == 404)
+
+    @with_mesh
     async def test_text_arrives_before_the_question_that_follows_it(self, mesh):
         @mesh.agent
         async def checker(ctx: Context) -> AsyncIterator[str]:

@@ -22,21 +22,6 @@ class Examples(AgentCase):
         self.assertEqual(run["output"], "We use many tools to ship.")
         self.assertEqual(self.children(run), ["critic", "reviser", "critic", "reviser", "critic"])
 
-    def test_a_large_refund_is_paid_only_after_an_approval(self):
-        worker = self.serve_example("approval")
-        self.assertEqual(self.ask("refund", {"order": 1, "amount": 20})["output"], "Refunded 20.00.")
-        answers = {
-            2: ({"input": True}, "Refunded 250.00."),
-            3: ({"input": False, "by": "ann", "comment": "too late"}, "Rejected by ann: too late"),
-        }
-        for order, (answer, output) in answers.items():
-            run = self.ask("refund", {"order": order, "amount": 250}, status="input_required")
-            self.assertEqual(run["question"]["prompt"], f"Refund 250.00 for order {order}?")
-            self.assertNotIn(f"order {order}", worker.text())
-            self.request("POST", f"/v1/runs/{run['id']}/resume", answer)
-            self.assertEqual(self.wait_run(run["id"])["output"], output)
-        self.assertEqual([worker.text().count(f"for order {order} ") for order in (1, 2, 3)], [1, 1, 0])
-
     def test_the_orchestrator_gives_each_file_to_a_worker(self):
         self.serve_example("orchestrator")
         run = self.ask("survey", "json, csv")

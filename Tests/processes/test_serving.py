@@ -27,7 +27,7 @@ class Hub(BaseHTTPRequestHandler):
 
     def do_HEAD(self):
         name = self.path.rpartition("/")[2]
-        if name == "absent":
+        if name in ("absent", "cut-00002-of-00002.gguf"):
             return self.respond(404, 0)
         if "/resolve/main/" in self.path:
             digest = hashlib.sha256(b"other" if name == "corrupt" else WEIGHTS).hexdigest()
@@ -162,14 +162,28 @@ class OneNode(ServingCase):
         self.deployed.clear()
         self.assertEqual(self.programs(), [])
 
-    def test_downloads_resume_and_are_verified_and_cached(self):
+    def hub(self):
         hub = ThreadingHTTPServer(("127.0.0.1", 0), Hub)
         hub.starts = []
         threading.Thread(target=hub.serve_forever, daemon=True).start()
         self.addCleanup(hub.server_close)
         self.addCleanup(hub.shutdown)
-        env = {"HF_ENDPOINT": f"http://127.0.0.1:{hub.server_port}"}
+        return hub, {"HF_ENDPOINT": f"http://127.0.0.1:{hub.server_port}"}
 
+    def test_a_split_file_is_downloaded_whole(self):
+        _, env = self.hub()
+        names = [f"big-q4-0000{number}-of-00003.gguf" for number in (1, 2, 3)]
+        # The engine must get the first part, whichever is named.
+        command = ["sh", "-c", f'case $0 in */{names[0]}) exec "$@"; esac', "{source}", *ENGINE]
+        self.deploy("split", command=command, source=f"hf://o/split/{names[1]}", env=env)
+        self.assertIn("pid", self.engine("split"))
+        for name in names:
+            self.assertEqual((self.node.data / "models/hub/o/split/main" / name).read_bytes(), WEIGHTS)
+        self.deploy("partial", source="hf://o/split/cut-00001-of-00002.gguf", env=env)
+        self.assert_unavailable("partial", "cut-00002-of-00002.gguf failed", "no such file")
+
+    def test_downloads_resume_and_are_verified_and_cached(self):
+        hub, env = self.hub()
         transfers = []
         for revision in ("1", "2"):
             self.deploy("fetched", command=[*ENGINE, "{source}"], source="hf://o/r/good", env={**env, "N": revision})

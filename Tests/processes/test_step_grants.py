@@ -102,7 +102,8 @@ async def rendering(turns: int, ctx: Context) -> None:
             await asyncio.sleep(0)
         block(f"rendering{turns}")
 
-    await ctx.step("first", effect, f"rendering{turns}", "first")
+    # The step after a run's first task has to ask, and the charge must be granted.
+    await asyncio.create_task(ctx.step("first", effect, f"rendering{turns}", "first"))
     charge = asyncio.create_task(ctx.step("charge", effect, f"rendering{turns}", "charge"))
     await asyncio.wait([charge, asyncio.create_task(render())])
 

@@ -114,7 +114,7 @@ class Declared(StepCase, MemoryCase):
         self.get(f"/v1/runs/{run['id']}/steps?after=x", status=400)
 
         short, whole = self.show(run["id"][:8]), self.show(run["id"], "--step", "model#0/0")
-        self.assertIn('arguments  {"order":7}\n  result     shipped ?[2J[redacted]xxx', short)
+        self.assertIn("arguments  order=7\n  result     shipped ?[2J[redacted]xxx", short)
         self.assertEqual(("x" * 500 in short, "x" * 500 in whole, "\x1b" in short + whole), (False, True, False))
         self.assertIn("models     scripted", short)
         self.assertEqual(self.show(run["id"], "--step", "lookup"), whole)

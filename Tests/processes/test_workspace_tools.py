@@ -67,6 +67,8 @@ class Tools(ToolCase):
     def test_read(self):
         files = {"src/a.py": "one\ntwo\nthree", "dos": "a\r\nb\r\n", "empty": "", "none": None, "src/l": Link("a.py")}
         files |= {"blob": bytes(range(256)), "old.txt": "Zoë\n".encode("latin-1")}
+        guess = "\n2\t\n3\t[it is not UTF-8, and was read as Windows-1252; "
+        guess += "if letters are wrong, save it as UTF-8 or name its encoding]"
         self.check(
             files,
             (read("src/a.py"), "1\tone\n2\ttwo\n3\tthree"),
@@ -81,7 +83,7 @@ class Tools(ToolCase):
             (read("A.txt"), "Error: has no A.txt.*src/a.py"),
             (read("dos/a"), "Error: dos is a file"),
             (read("blob"), "Error: blob is binary"),
-            (read("old.txt"), "[the text that old.txt contains, which edit cannot change]\n1\tZoë"),
+            (read("old.txt"), "[the text that old.txt contains, which edit cannot change]\n1\tZoë" + guess),
             (["read", {"file_path": "dos"}], "Error: path"),
         )
 

@@ -4,7 +4,7 @@ usage: tutorial_reader.py [MODEL]
 
     a block that begins with `# FILE`   is saved as that file
     diff                                is applied to support.py
-    sh                                  is executed; each command must exit with 0, or as `# exits with N` says
+    sh                                  is executed; each command must exit with 0, except a `--check` that fails
     text                                has lines that the commands before it must print, in this order
     bash                                installs meshnode, and is left to the caller
 
@@ -35,6 +35,8 @@ REPLIES = {
 VARYING = re.compile(r"(…|\b[0-9a-f]{12}\b|\b\d{4,}\b|\b[\d.]+m?s\b|\b(?:alpha|beta|gamma)\b)")
 # These only look, so a reader repeats them until the mesh has got there.
 LOOKING = ("meshnode runs show", "meshnode status")
+# A command that prints this exits with 1.
+FAILED_CHECK = "; 1 would stall"
 
 
 def pattern(shown):
@@ -80,7 +82,7 @@ class Reader:
         assert source.count(old) == 1, f"support.py does not have this once:\n{old}"
         self.save("support.py", source.replace(old, new))
 
-    def execute(self, command):
+    def execute(self, command, status=0):
         """The output of a command, and whether its exit status is the promised one."""
         assignment = re.fullmatch(r"(\w+)=\$\((.*)\)", command)
         result = subprocess.run(
@@ -94,7 +96,7 @@ class Reader:
         )
         if assignment:
             self.variables[assignment[1]] = result.stdout.strip()
-        return result.stdout, str(result.returncode) == (command.partition("# exits with ")[2] or "0")
+        return result.stdout, result.returncode == status
 
     def kill_alpha(self, shown):
         os.kill(int(re.search(r"alpha .* pid (\d+)", self.log.read_text())[1]), signal.SIGKILL)
@@ -110,7 +112,7 @@ class Reader:
             printed += output
         deadline = time.monotonic() + (PATIENCE if last.startswith(LOOKING) else 0)
         while True:
-            output, is_right = self.execute(last)
+            output, is_right = self.execute(last, 1 if FAILED_CHECK in shown else 0)
             is_right = is_right and shows(printed + output, shown)
             if is_right or time.monotonic() > deadline:
                 break

@@ -2,6 +2,7 @@ import MeshAPI
 import MeshCore
 import MeshRuns
 import MeshStore
+import MeshWorkers
 import Synchronization
 
 @testable import MeshEngine
@@ -17,6 +18,9 @@ enum Promise: String, CaseIterable {
     case dueTimes = "each due time starts one run"
     case sleeps = "no sleep ends early"
     case gates = "gates keep their limits"
+    case cancel = "no step begins after a cancel has answered"
+    case undo = "a stopped run undoes or names each effect"
+    case idempotencyKeys = "all tries of a step have one idempotency key"
 }
 
 struct Violation {
@@ -26,6 +30,16 @@ struct Violation {
 
 /// Compares what the functions do with what the journals say.
 final class Checks: @unchecked Sendable {
+    /// Counted, to show what the seeds have reached.
+    enum Event: String, CaseIterable {
+        case asked = "asked steps"
+        case granted = "granted steps"
+        case retried = "further tries"
+        case canceled = "cancels"
+        case undone = "undone effects"
+        case named = "named effects"
+    }
+
     struct Run {
         var program = 0
         var entries = 0
@@ -37,13 +51,19 @@ final class Checks: @unchecked Sendable {
         var sleeps: [String: UInt64] = [:]
         var signals = 0
         var end: RunEnd?
+        var hasCancelAnswered = false
+        /// The idempotency keys of a worker's steps, by the keys of their first tries.
+        var idempotencyKeys: [String: String] = [:]
+        var effects: Set<String> = []
+        var undone: Set<String> = []
     }
 
-    /// Of two nodes' agreed times, in milliseconds.
+    /// The largest difference between two nodes' agreed times, in milliseconds.
     private static let skewMax: UInt64 = 400
 
     var runs: [String: Run] = [:]
     var hasClockJumped = false
+    var counts: [Event: Int] = [:]
     private(set) var dueTimes: [String] = []
     private(set) var executions = 0
     private(set) var violation: Violation?
@@ -63,22 +83,47 @@ final class Checks: @unchecked Sendable {
     private var hasCrashed: Bool { Scheduler.shared.current?.engine == nil }
 
     func entered(_ attempt: Attempt) {
-        guard !self.hasCrashed else { return }
-        let isFirst = self.runs[attempt.id, default: Run()].entered.insert(attempt.number).inserted
-        self.require(isFirst, .oneExecutor, "attempt \(attempt.number) of \(attempt.id)")
+        if !self.hasCrashed { self.entered(attempt.number, of: attempt.id) }
+    }
+
+    func entered(_ attempt: Int, of id: String) {
+        let isFirst = self.runs[id, default: Run()].entered.insert(attempt).inserted
+        self.require(isFirst, .oneExecutor, "attempt \(attempt) of \(id)")
+    }
+
+    /// The promises that a step would break if it began now. An undo may follow the answer to a cancel.
+    func objections(to key: String, inAttempt attempt: Int, of id: String) -> [Promise] {
+        guard let run = self.runs[id] else { return [] }
+        let broken: [(Promise, Bool)] = [
+            (.cancel, run.hasCancelAnswered && !key.hasPrefix(WorkerFrame.undoPrefix)),
+            (.fencing, run.attempts > attempt || run.end != nil), (.recordedOnce, run.ends[key] != nil),
+        ]
+        return broken.filter(\.1).map(\.0)
     }
 
     /// Returns a number that no other execution has.
     func executing(_ key: String, isOnce: Bool, in attempt: Attempt) -> Int {
-        guard !self.hasCrashed, let run = self.runs[attempt.id] else { return 0 }
-        var step: String { "\(key) in attempt \(attempt.number) of \(attempt.id)" }
-        self.world.note("n\(Scheduler.shared.current?.index ?? 0) executes \(step)")
-        self.require(run.attempts <= attempt.number && run.end == nil, .fencing, step)
-        self.require(run.ends[key] == nil, .recordedOnce, step)
-        self.require(!isOnce || !run.executed.contains(key), .once, step)
-        self.runs[attempt.id]?.executed.insert(key)
+        guard !self.hasCrashed else { return 0 }
+        return self.executing(
+            key, isOnce: isOnce, inAttempt: attempt.number, of: attempt.id,
+            despite: self.objections(to: key, inAttempt: attempt.number, of: attempt.id))
+    }
+
+    func executing(_ key: String, isOnce: Bool, inAttempt attempt: Int, of id: String, despite objections: [Promise])
+        -> Int
+    {
+        var step: String { "\(key) in attempt \(attempt) of \(id)" }
+        self.world.note("executes \(step)")
+        for promise in objections { self.require(false, promise, step) }
+        let isFirst = self.runs[id, default: Run()].executed.insert(key).inserted
+        self.require(isFirst || !isOnce, .once, step)
         self.executions += 1
         return self.executions
+    }
+
+    func used(_ idempotencyKey: String, for step: String, of id: String) {
+        let earlier = self.runs[id]?.idempotencyKeys.updateValue(idempotencyKey, forKey: step)
+        self.require(earlier ?? idempotencyKey == idempotencyKey, .idempotencyKeys, "\(step) of \(id)")
     }
 
     // MARK: Journals
@@ -104,7 +149,7 @@ final class Checks: @unchecked Sendable {
         }
     }
 
-    private func record(of id: String) -> RunRecord? {
+    func record(of id: String) -> RunRecord? {
         self.world.partitions.actors[SystemPath.run(id)]?[RunActor.recordKey].flatMap {
             try? JSON.decode(RunRecord.self, from: $0)
         }
@@ -156,7 +201,11 @@ final class Checks: @unchecked Sendable {
             let gate = state[GateActor.key].flatMap { try? JSON.decode(GateActor.Record.self, from: $0) }
             if let run = gate?.running.first { return "run \(run) still holds \(path)" }
         }
-        let busy = self.world.nodes.first { $0.engine?.tokens.withLock { $0.isEmpty } == false }
+        if let worker = self.world.workers.first(where: \.isBusy) { return "\(worker.name) still executes a run" }
+        let busy = self.world.nodes.first { node in
+            node.engine?.tokens.withLock { $0.isEmpty } == false
+                || node.engine?.workers?.workers.contains { $0.node == "n\(node.index)" && $0.busy > 0 } == true
+        }
         return busy.map { "n\($0.index) still holds a slot" }
     }
 
@@ -165,6 +214,9 @@ final class Checks: @unchecked Sendable {
         // This limit is the documented end of a run whose attempts are all interrupted, and it cancels the run's relatives.
         let isExhausted = self.runs.values.contains { $0.end?.error?.has(.attemptsExhausted) == true }
         for (id, run) in self.runs {
+            // Such a run has a copy of the journal of the child that it undoes.
+            guard self.world.cast == .nodes || self.record(of: id)?.undo != .only else { continue }
+            self.judgeEffects(of: id, run)
             let program = self.world.workload.programs[run.program]
             self.require(
                 run.program == 0 || started.insert(run.program).inserted, .recordedOnce, "\(id) is a second run")

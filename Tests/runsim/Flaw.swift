@@ -1,11 +1,13 @@
+import ArgumentParser
 import MeshAPI
 import MeshCore
+import MeshRuns
 import MeshStore
 
 @testable import MeshEngine
 
-/// A planted bug. Each changes what an actor's turn sees or does, so the engine needs no switch for it.
-enum Flaw: String, CaseIterable {
+/// A planted bug. Each changes an actor's turn or a worker's frames, so the engine needs no switch for it.
+enum Flaw: String, CaseIterable, ExpressibleByArgument {
     /// As in 0.2.0, the claim of a second node passes for a repeat of the first.
     case sharedClaim
     case ignoredLease
@@ -17,6 +19,23 @@ enum Flaw: String, CaseIterable {
     case repeatedDueTime
     case shortSleep
     case wideGate
+    /// As in 0.3.0, the node reads nothing more of an execution once it has sent `stop`.
+    case unreadFrames
+    /// As in 0.3.0, a step with an undo executes before its start is recorded.
+    case grantedUndo
+    /// A cancel ends the run at once, as if it had no attempt.
+    case hastyCancel
+    case forgottenOnce
+    case forgottenFirstTry
+
+    /// That of the seeds in which the bug can show.
+    var cast: World.Cast {
+        switch self {
+        case .unreadFrames: .oldWorkers
+        case .grantedUndo, .hastyCancel, .forgottenOnce, .forgottenFirstTry: .workers
+        default: .nodes
+        }
+    }
 
     var promise: Promise {
         switch self {
@@ -30,6 +49,10 @@ enum Flaw: String, CaseIterable {
         case .repeatedDueTime: .dueTimes
         case .shortSleep: .sleeps
         case .wideGate: .gates
+        case .unreadFrames, .grantedUndo: .undo
+        case .hastyCancel: .cancel
+        case .forgottenOnce: .once
+        case .forgottenFirstTry: .idempotencyKeys
         }
     }
 
@@ -41,6 +64,13 @@ enum Flaw: String, CaseIterable {
                 record.open?.dispatch == dispatch
             else { return }
             record.open?.changeClaim { ($0.token, $0.host) = (token, host) }
+            state[RunActor.recordKey] = JSON.encode(record)
+        case (.hastyCancel, .cancel):
+            guard var record = try? JSON.decode(RunRecord.self, from: state[RunActor.recordKey] ?? []),
+                record.open?.claim != nil, record.open?.hasUndo == false, record.open?.ending == nil
+            else { return }
+            record.open?.phase = .queued(due: nil, wasParked: false)
+            record.attempts = 0
             state[RunActor.recordKey] = JSON.encode(record)
         case (.ignoredLease, .release(let token, .silent)):
             body = JSON.encode(Command.release(token: token, .interrupted))
@@ -73,6 +103,11 @@ enum Flaw: String, CaseIterable {
             }
         }
         answer.reply = Array(lines.joined(separator: [0x0A]))
+    }
+
+    func change(_ step: inout WorkerFrame.Step) {
+        if self == .forgottenOnce { step.once = nil }
+        if self == .forgottenFirstTry { step.of = nil }
     }
 
     /// Each try of the schedule's starter gives its run another id.

@@ -1,14 +1,25 @@
 import Logging
 import MeshAPI
 import MeshCore
+import Synchronization
 
 @testable import MeshEngine
 @testable import MeshServices
+@testable import MeshWorkers
 
 /// One life of a daemon: the real engine, on a mesh whose network and partitions are simulated.
 final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
     private final class Answer<Value: Sendable>: @unchecked Sendable {
-        var continuation: CheckedContinuation<Value, any Error>?
+        private var continuation: CheckedContinuation<Value, any Error>?
+
+        func value() async throws -> Value {
+            try Task.checkCancellation()
+            return try await withTaskCancellationHandler {
+                try await withCheckedThrowingContinuation { self.continuation = $0 }
+            } onCancel: {
+                self.give(.failure(CancellationError()))
+            }
+        }
 
         func give(_ result: Result<Value, any Error>) { self.continuation.take()?.resume(with: result) }
     }
@@ -34,13 +45,17 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
         (self.index, self.localNode, self.world) = (index, NodeID(high: 1, low: UInt64(index)), world)
         self.bootTime = Int64(life) * 1_000_000_000
         let logger = Logger(label: "simulation")
-        let engine = Engine(mesh: self, catalog: world.workload.catalog, settings: world.settings, logger: logger)
+        let hub = world.cast == .nodes ? nil : WorkerHub(mesh: self, logger: logger)
+        hub?.state.withLock { $0.table.random = RandomSource(seed: UInt64(Scheduler.shared.draw(0...1 << 32))) }
+        let engine = Engine(
+            mesh: self, catalog: world.workload.catalog, workers: hub, settings: world.settings, logger: logger)
         self.engine = engine
-        for installed in [engine.meshExtension, ScheduleService.starters(of: engine)] {
+        for case let installed? in [engine.meshExtension, ScheduleService.starters(of: engine), hub?.meshExtension] {
             for kind in installed.handlers { self.kinds[kind.name[...]] = kind }
             for service in installed.services { self.services[service.name] = service }
         }
         self.spawn { await $0.run() }
+        self.spawn { await $0.workers?.run() }
     }
 
     var isFrozen: Bool { self.thaw > self.scheduler.now }
@@ -55,6 +70,7 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
         let engine = self.engine.take()
         (self.kinds, self.services) = ([:], [:])
         self.scheduler.after(0, on: self) { engine?.tasks.close() }
+        self.world.longRequests.reset { $0.contains(self.index) }
     }
 
     var members: [NodeID] {
@@ -96,9 +112,20 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
     func request(_ body: [UInt8], of service: String, on node: NodeID, timeout: Duration) async throws -> [UInt8] {
         let peer = self.world.nodes[Int(node.low)]
         guard peer === self || !peer.refusesRequests else { throw MeshError(.unavailable, "the connection broke") }
+        if timeout > .seconds(60) { return try await self.askWithoutTimeout(peer, body, of: service) }
         return try await self.ask(peer, within: timeout) { answer in
             peer.spawn { _ in answer(.success(await peer.services[service]?.answer(body) ?? [])) }
         }
+    }
+
+    private func askWithoutTimeout(_ peer: SimulatedNode, _ body: [UInt8], of service: String) async throws -> [UInt8] {
+        guard self.engine != nil, !Task.isCancelled else { throw CancellationError() }
+        guard let service = peer.services[service], self.world.areLinked(self, peer) else {
+            throw MeshError(.unavailable, "the connection was refused")
+        }
+        let answer = Answer<[UInt8]>()
+        self.world.longRequests.request(body, of: service, from: self, to: peer, then: answer.give)
+        return try await answer.value()
     }
 
     /// A request that has timed out may still arrive.
@@ -116,10 +143,6 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
         self.world.send(from: self, to: peer) {
             serve { result in self.world.send(from: peer, to: self) { answer.give(result) } }
         }
-        return try await withTaskCancellationHandler {
-            try await withCheckedThrowingContinuation { answer.continuation = $0 }
-        } onCancel: {
-            answer.give(.failure(CancellationError()))
-        }
+        return try await answer.value()
     }
 }

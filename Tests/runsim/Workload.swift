@@ -7,43 +7,38 @@ import MeshStore
 
 /// Generated agents, and the clients that start, signal, cancel and schedule them. A run's input is its program's number.
 final class Workload: @unchecked Sendable {
-    enum Operation {
-        case step(Attempt.StepMode, milliseconds: Int)
-        case sleep(milliseconds: Int)
-        case receive
-        case child(agent: String, program: Int)
-        case parallel([[Operation]])
-        case race([Operation])
-    }
-
-    struct Program {
-        var operations: [Operation]
-        var signals = 0
-        /// Neither it nor an ancestor is canceled or has a timeout.
-        var mustComplete = true
-    }
-
     static let period = 2_000
-    static let definitions = ["plain", "limited", "timed"].reduce(into: [String: ActorDefinition]()) { all, name in
-        guard case let key = AgentCatalog.key(of: name), let path = try? PathPattern("/meshnode/" + key) else { return }
-        all[key] = ActorDefinition(
-            name: key, path: path, handler: .named(kind: "Test", spec: Array(name.utf8)), source: "")
-    }
+    /// The contracts of the agents that workers execute.
+    static let contracts: [JSONValue] = [
+        ["name": "worker", "source": "s"], ["name": "worker-timed", "source": "s", "timeout_ms": 1_500],
+        ["name": "worker-undoing", "source": "s", "undo_on_failure": true],
+    ]
+    static let definitions = {
+        let ofNodes = ["plain", "limited", "timed"].map { (name: $0, kind: "Test", spec: Array($0.utf8)) }
+        let ofWorkers = Workload.contracts.map { ($0["name"]?.text ?? "", WorkerRegistry.kind, JSON.encode($0)) }
+        var all: [String: ActorDefinition] = [:]
+        for (name, kind, spec) in ofNodes + ofWorkers {
+            let key = AgentCatalog.key(of: name)
+            guard let path = try? PathPattern("/meshnode/" + key) else { continue }
+            all[key] = ActorDefinition(name: key, path: path, handler: .named(kind: kind, spec: spec), source: "")
+        }
+        return all
+    }()
 
-    /// The first is that of scheduled runs.
-    private(set) var programs = [Program(operations: [])]
+    private(set) var programs: Programs
     /// The requests that have not succeeded yet.
     private(set) var pending: Set<Int> = []
     private var lastNumber = 0
-    /// Some seeds have only the lazy steps of workers, which rely on the lease alone.
-    private let modes: [Attempt.StepMode] = Scheduler.shared.chance(30) ? [.lazy] : [.plain, .once, .lazy]
+    /// The programs whose runs are canceled, until one of their steps has brought that forward.
+    private var canceled: Set<Int> = []
     private unowned let world: World
     private let scheduler = Scheduler.shared
 
-    init(in world: World) { self.world = world }
+    init(in world: World) { (self.world, self.programs) = (world, Programs(hasWorkers: world.cast != .nodes)) }
 
     var catalog: AgentCatalog {
         AgentCatalog([
+            WorkerRegistry.kind: { try WorkerRegistry.agent(from: $0) },
             "Test": { spec in
                 let name = String(decoding: spec, as: UTF8.self)
                 return Agent(
@@ -56,12 +51,13 @@ final class Workload: @unchecked Sendable {
                     self.world.checks.entered(attempt)
                     return .array(try await self.perform(self.programs[index].operations, in: run, attempt))
                 }
-            }
+            },
         ])
     }
 
     /// Returns the key and the value of each step, as the function saw them.
-    private func perform(_ operations: [Operation], in run: RunContext, _ attempt: Attempt) async throws -> [JSONValue]
+    private func perform(_ operations: [Program.Operation], in run: RunContext, _ attempt: Attempt) async throws
+        -> [JSONValue]
     {
         var seen: [JSONValue] = []
         for operation in operations {
@@ -70,14 +66,12 @@ final class Workload: @unchecked Sendable {
             switch operation {
             case .race(let branches):
                 seen += try await run.race(branches) { try await self.perform([$0], in: $1, attempt) }
-            case .step(let mode, let milliseconds):
+            case .step(let planned):
                 // Code between steps takes time too, in which the lease runs down.
-                if self.scheduler.chance(self.modes.count == 1 ? 90 : 20) {
-                    try await Task.sleep(for: .milliseconds(self.scheduler.draw(500...1_800)))
-                }
-                let end = try await attempt.execute(StepStart(step), mode: mode) { _ in
-                    let execution = self.world.checks.executing(step.key, isOnce: mode == .once, in: attempt)
-                    try await Task.sleep(for: .milliseconds(milliseconds))
+                if planned.delay > 0 { try await Task.sleep(for: .milliseconds(planned.delay)) }
+                let end = try await attempt.execute(StepStart(step), mode: planned.mode) { _ in
+                    let execution = self.world.checks.executing(step.key, isOnce: planned.mode == .once, in: attempt)
+                    try await Task.sleep(for: .milliseconds(planned.milliseconds))
                     return .integer(execution)
                 }
                 if let error = end.error, !error.has(.outcomeUnknown) { throw error }
@@ -96,52 +90,13 @@ final class Workload: @unchecked Sendable {
         return seen
     }
 
-    /// A run under the limit calls no limited agent, which would be a deadlock.
-    private func generate(depth: Int, isLimited: Bool, mustComplete: Bool) -> Int {
-        var signals = 0
-        func operations(_ level: Int) -> [Operation] {
-            (0..<self.scheduler.draw(1...(level == 0 ? 4 : 2))).map { _ in
-                switch self.scheduler.draw(0...(self.modes.count == 1 ? 30 : 10)) {
-                case 0: return .sleep(milliseconds: self.scheduler.pick([300, 1_500, 2_200, 3_000, 13_000]))
-                case 1 where depth == 0, 2 where depth == 0:
-                    signals += 1
-                    return .receive
-                case 3 where level < 2:
-                    let isLimiting = !isLimited && self.scheduler.chance(40)
-                    return .child(
-                        agent: isLimiting ? "limited" : "plain",
-                        program: self.generate(
-                            depth: level + 1, isLimited: isLimited || isLimiting, mustComplete: mustComplete))
-                case 4 where level == 0: return .parallel([operations(1), operations(1)])
-                case 5 where level == 0:
-                    let child = self.generate(depth: 2, isLimited: isLimited, mustComplete: false)
-                    let step = Operation.step(.once, milliseconds: self.scheduler.draw(0...2_500))
-                    return .race([
-                        .sleep(milliseconds: self.scheduler.draw(0...3_000)), .child(agent: "plain", program: child),
-                        step,
-                    ])
-                default:
-                    return .step(
-                        self.scheduler.pick(self.modes),
-                        milliseconds: self.scheduler.draw(0...self.scheduler.pick([60, 2_500])))
-                }
-            }
-        }
-        let program = Program(operations: operations(depth), signals: signals, mustComplete: mustComplete)
-        self.programs.append(program)
-        return self.programs.count - 1
-    }
-
     // MARK: Clients
 
     func begin() {
         let scheduler = self.scheduler
         for _ in 0..<scheduler.draw(2...4) {
-            let (agent, isCanceled) = (
-                scheduler.pick(["plain", "plain", "plain", "limited", "limited", "timed"]), scheduler.chance(15)
-            )
-            let index = self.generate(
-                depth: 0, isLimited: agent == "limited", mustComplete: !isCanceled && agent != "timed")
+            let (agent, index, isCanceled) = self.programs.addRoot()
+            if isCanceled { self.canceled.insert(index) }
             // Every other key names its partitions.
             let prefix = index.isMultiple(of: 2) ? "near-7c41e9b05d2a-1.3-" : ""
             let start = RunStart(
@@ -152,7 +107,7 @@ final class Workload: @unchecked Sendable {
             } then: { id in
                 self.world.checks.runs[id, default: .init()].program = index
                 self.signal(id, 0..<self.programs[index].signals)
-                if isCanceled { self.request { try await $0.cancel(id) } }
+                if isCanceled { self.cancel(id, within: 3_000) }
             }
         }
         guard scheduler.chance(20) else { return }
@@ -162,6 +117,23 @@ final class Workload: @unchecked Sendable {
             while self.world.checks.dueTimes.count < 3 { try await Task.sleep(for: .seconds(1)) }
         } then: {
             self.command(#"{"cancel":true}"#)
+        }
+    }
+
+    /// A cancel at a random time seldom crosses the frames of a step. Returns true if the run's cancel comes now instead.
+    func cancelsEarly(_ id: String, program: Int) -> Bool {
+        guard self.scheduler.chance(40), self.canceled.remove(program) != nil else { return false }
+        self.cancel(id, within: self.scheduler.pick([0, 60, 300]))
+        return true
+    }
+
+    private func cancel(_ id: String, within milliseconds: Int) {
+        self.request(within: milliseconds) {
+            try await $0.cancel(id)
+        } then: { _ in
+            self.world.note("the cancel of \(id) has answered")
+            self.world.checks.runs[id]?.hasCancelAnswered = true
+            self.world.checks.counts[.canceled, default: 0] += 1
         }
     }
 
@@ -182,8 +154,9 @@ final class Workload: @unchecked Sendable {
         }
     }
 
-    /// Begins within a few seconds, and is repeated at other nodes until one try has succeeded.
+    /// It is repeated at other nodes until one try has succeeded.
     private func request<Value: Sendable>(
+        within milliseconds: Int = 3_000,
         _ body: @escaping @Sendable (AgentService) async throws -> Value,
         then next: @escaping @Sendable (Value) -> Void = { _ in }
     ) {
@@ -199,6 +172,6 @@ final class Workload: @unchecked Sendable {
                 next(value)
             }
         }
-        self.scheduler.after(self.scheduler.draw(0...3_000), attempt)
+        self.scheduler.after(self.scheduler.draw(0...milliseconds), attempt)
     }
 }

@@ -4,8 +4,16 @@ import Synchronization
 
 @testable import MeshEngine
 
-/// The nodes of one seed, the network between them, and the faults that befall both.
+/// The nodes and workers of one seed, the network between them, and the faults that befall them.
 final class World: @unchecked Sendable {
+    /// Who takes part in a seed.
+    enum Cast {
+        case nodes
+        case workers
+        /// Those of 0.3.0 begin a step with an undo under a grant, where a fault may lose it. So these seeds have none.
+        case oldWorkers
+    }
+
     private enum Fault: CaseIterable {
         case freeze, crash, election, brokenLink, refusal, falseSuspicion, drain, slowDisk, clockJump
     }
@@ -14,14 +22,17 @@ final class World: @unchecked Sendable {
     private static let (faultsEnd, deadline) = (12_000, 400_000)
 
     let flaw: Flaw?
+    let cast: Cast
     private(set) var settings = AgentSettings()
     private(set) var nodes: [SimulatedNode] = []
+    private(set) var workers: [SimulatedWorker] = []
     /// The nodes that gossip takes for dead.
     private(set) var suspects: [Int] = []
     private(set) var isOver = false
     private(set) lazy var partitions = Partitions(in: self)
     private(set) lazy var workload = Workload(in: self)
     private(set) lazy var checks = Checks(in: self)
+    private(set) lazy var longRequests = LongRequests(in: self)
     private var brokenLinks: [[Int]] = []
     private var percent = (lost: 0, doubled: 0, late: 0)
     private var slowDisks = 0
@@ -35,13 +46,24 @@ final class World: @unchecked Sendable {
         (self.flaw, self.narrates) = (flaw, narrates)
         let scheduler = self.scheduler
         scheduler.reset(seed: seed)
+        let cast = scheduler.pick([Cast.nodes, .nodes, .nodes, .nodes, .workers, .workers, .workers, .oldWorkers])
+        self.cast = flaw?.cast ?? cast
         Chance.seeded.withLock { $0 = RandomSource(seed: ~seed) }
         self.settings.activationsMax = scheduler.pick([1, 2, 100])
         self.settings.commandsMax = scheduler.pick([2, 64])
         self.settings.parkAfter = .milliseconds(scheduler.pick([200, 2_000]))
-        self.percent = (scheduler.pick([0, 0, 3, 15]), scheduler.pick([0, 10]), scheduler.pick([0, 0, 3, 15]))
+        // Replays then read every value again, and children wait for their turns.
+        if self.settings.commandsMax == 2 { (self.settings.keptValueBytes, self.settings.childStartsMax) = (0, 1) }
         self.nodes = (0..<3).map(self.start)
         for partition in self.partitions.all { self.partitions.elect(scheduler.pick(self.nodes), in: partition) }
+        if self.cast != .nodes { self.workers = (0..<scheduler.draw(1...2)).map { SimulatedWorker($0, in: self) } }
+        if self.cast != .oldWorkers { self.planFaults() }
+        self.workload.begin()
+    }
+
+    private func planFaults() {
+        let scheduler = self.scheduler
+        self.percent = (scheduler.pick([0, 0, 3, 15]), scheduler.pick([0, 10]), scheduler.pick([0, 0, 3, 15]))
         // Half of the kinds are left out of each seed, since some faults hide the effects of others.
         self.kinds = Fault.allCases.filter { _ in scheduler.chance(50) } + [.freeze]
         self.ambushes = scheduler.draw(0...6)
@@ -50,8 +72,8 @@ final class World: @unchecked Sendable {
                 self.inflict(on: scheduler.pick(self.nodes))
             }
         }
+        for worker in self.workers { worker.planFaults(within: Self.faultsEnd) }
         scheduler.after(Self.faultsEnd) { self.percent = (0, 0, 0) }
-        self.workload.begin()
     }
 
     func run() -> Violation? {
@@ -80,6 +102,10 @@ final class World: @unchecked Sendable {
 
     var latency: Int { self.scheduler.draw(self.scheduler.chance(self.percent.late) ? 0...6_000 : 0...3) }
     var commitTime: Int { self.scheduler.draw(self.slowDisks > 0 ? 0...3_000 : 0...10) }
+
+    func areLinked(_ one: SimulatedNode, _ other: SimulatedNode) -> Bool {
+        !self.brokenLinks.contains { $0.contains(one.index) && $0.contains(other.index) }
+    }
 
     func send(from sender: SimulatedNode, to receiver: SimulatedNode, _ arrive: @escaping () -> Void) {
         guard sender.engine != nil else { return }
@@ -127,10 +153,12 @@ final class World: @unchecked Sendable {
             let link = [node.index, (node.index + scheduler.draw(1...2)) % 3]
             let directions = scheduler.chance(50) ? [link] : [link, link.reversed()]
             self.brokenLinks += directions
+            self.longRequests.reset { $0.allSatisfy(link.contains) }
             scheduler.after(length) { self.brokenLinks.removeAll(where: directions.contains) }
             if scheduler.chance(50) { self.suspect(node, for: length) }
         case .refusal:
             node.refusesRequests = true
+            self.longRequests.reset { $0.contains(node.index) }
             scheduler.after(length) { node.refusesRequests = false }
             self.suspect(node, for: length)
         case .falseSuspicion: self.suspect(node, for: length)

@@ -188,3 +188,105 @@ tests:
               summary: "the mesh is still paused after a restore"
               description: "No timer fires and no run executes until `meshnode resume`."
       - {eval_time: 75m, alertname: MeshnodePaused}
+
+  - name: runs that wait long for a worker, but no queue that moves or waits for a limit
+    interval: 1m
+    input_series:
+      - {series: 'meshnode_runs_waiting{instance="a",agent="refund",reason="capacity"}', values: '2x10'}
+      - {series: 'meshnode_runs_waiting_oldest_seconds{instance="a",agent="refund",reason="capacity"}', values: '0+60x10'}
+      - {series: 'meshnode_runs_waiting{instance="b",agent="refund",reason="capacity"}', values: '1x10'}
+      - {series: 'meshnode_runs_waiting_oldest_seconds{instance="b",agent="refund",reason="capacity"}', values: '9x10'}
+      - {series: 'meshnode_runs_waiting{instance="a",agent="busy",reason="capacity"}', values: '900x10'}
+      - {series: 'meshnode_runs_waiting_oldest_seconds{instance="a",agent="busy",reason="capacity"}', values: '20x10'}
+      - {series: 'meshnode_runs_waiting{instance="a",agent="paced",reason="limit"}', values: '50x10'}
+      - {series: 'meshnode_runs_waiting_oldest_seconds{instance="a",agent="paced",reason="limit"}', values: '900x10'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: MeshnodeRunsWaiting}
+      - eval_time: 8m
+        alertname: MeshnodeRunsWaiting
+        exp_alerts:
+          - exp_labels: {severity: warning, agent: refund}
+            exp_annotations:
+              summary: "3 runs of refund wait for a worker or a node, the oldest for over 5 minutes"
+              description: "`meshnode workers` shows the workers and their load. Start one, or add more."
+
+  - name: an agent that mostly fails, but not a few failures or a small share
+    interval: 1m
+    input_series:
+      - {series: 'meshnode_agent_runs_total{agent="refund",status="failed"}', values: '0+2x20'}
+      - {series: 'meshnode_agent_runs_total{agent="refund",status="completed"}', values: '0+1x20'}
+      - {series: 'meshnode_agent_runs_total{agent="busy",status="failed"}', values: '0+2x20'}
+      - {series: 'meshnode_agent_runs_total{agent="busy",status="completed"}', values: '0+50x20'}
+      - {series: 'meshnode_agent_runs_total{agent="rare",status="failed"}', values: '0x10 2x10'}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: MeshnodeRunsFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, agent: refund}
+            exp_annotations:
+              summary: "at least half of the recent runs of refund have failed"
+              description: "`meshnode runs list --status failed` lists them."
+
+  - name: an hourly schedule that keeps skipping, but not a single skip
+    interval: 1m
+    input_series:
+      - {series: 'meshnode_schedule_skips_total{schedule="report"}', values: '0x59 1x59 2x59 3x59'}
+      - {series: 'meshnode_schedule_skips_total{schedule="once"}', values: '0x59 1x179'}
+    alert_rule_test:
+      - {eval_time: 130m, alertname: MeshnodeScheduleSkipping}
+      - eval_time: 190m
+        alertname: MeshnodeScheduleSkipping
+        exp_alerts:
+          - exp_labels: {severity: warning, schedule: report}
+            exp_annotations:
+              summary: "the schedule report keeps skipping due times, because its last run is still open"
+              description: "`meshnode status` names that run while it is open. Cancel it, or change the schedule's interval or overlap."
+
+  - name: partitions without a leader or a replica, but no election or restart
+    interval: 1m
+    input_series:
+      - {series: 'meshnode_partitions_leaderless{instance="a"}', values: '0 9 0 0 4x20'}
+      - {series: 'meshnode_partitions_leaderless{instance="b"}', values: '0 9 0 0 3x20'}
+      - {series: 'meshnode_partitions_underreplicated{instance="a"}', values: '5x30'}
+      - {series: 'meshnode_partitions_underreplicated{instance="b"}', values: '7x30'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MeshnodePartitionsLeaderless}
+      - eval_time: 6m
+        alertname: MeshnodePartitionsLeaderless
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "at least 4 partitions have no leader, so their data is unavailable"
+              description: "Start the nodes that `meshnode partitions --lacking` names."
+      - {eval_time: 10m, alertname: MeshnodePartitionsUnderreplicated}
+      - eval_time: 16m
+        alertname: MeshnodePartitionsUnderreplicated
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "12 partitions lack a replica"
+              description: "`meshnode partitions --lacking` lists them. Start or replace the missing node."
+
+  - name: low memory and a certificate near its end, but no node without TLS
+    interval: 1m
+    input_series:
+      - {series: 'meshnode_memory_spare_bytes{instance="a"}', values: '50000000x15'}
+      - {series: 'meshnode_memory_spare_bytes{instance="b"}', values: '900000000x15'}
+      - {series: 'meshnode_certificate_expiry_seconds{instance="a"}', values: '600000-60x15'}
+      - {series: 'meshnode_certificate_expiry_seconds{instance="b"}', values: 'Inf+0x15'}
+      - {series: 'meshnode_certificate_expiry_seconds{instance="c"}', values: '5000000-60x15'}
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: MeshnodeMemoryShort
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "a is low on memory"
+              description: "The node refuses new work once `meshnode_memory_spare_bytes` is negative. Add memory, or lower --max-runs."
+      - eval_time: 12m
+        alertname: MeshnodeCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "the TLS certificate of a expires within 14 days, or has expired"
+              description: "Replace the files of --tls-cert and --tls-key. The node loads them without a restart."

@@ -81,6 +81,67 @@ groups:
           summary: "{{ $value }} runs of {{ $labels.agent }} do not fit its code"
           description: "`meshnode runs list --stalled` shows what differs. Attach the earlier code, or retry them."
 
+      - alert: MeshnodeRunsWaiting
+        expr: >-
+          sum by (job, namespace, agent) (meshnode_runs_waiting{reason="capacity"}) > 0
+          and max by (job, namespace, agent) (meshnode_runs_waiting_oldest_seconds{reason="capacity"}) > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} runs of {{ $labels.agent }} wait for a worker or a node, the oldest for over 5 minutes"
+          description: "`meshnode workers` shows the workers and their load. Start one, or add more."
+
+      - alert: MeshnodeRunsFailing
+        expr: >-
+          sum by (job, namespace, agent) (increase(meshnode_agent_runs_total{status="failed"}[10m])) >= 5
+          and sum by (job, namespace, agent) (increase(meshnode_agent_runs_total{status="failed"}[10m]))
+          >= sum by (job, namespace, agent) (increase(meshnode_agent_runs_total[10m])) / 2
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "at least half of the recent runs of {{ $labels.agent }} have failed"
+          description: "`meshnode runs list --status failed` lists them."
+
+      # Three skips. increase() extrapolates, so two can come out as a little more than 2.
+      - alert: MeshnodeScheduleSkipping
+        expr: sum by (job, namespace, schedule) (increase(meshnode_schedule_skips_total[3h])) > 2.5
+        labels: {severity: warning}
+        annotations:
+          summary: "the schedule {{ $labels.schedule }} keeps skipping due times, because its last run is still open"
+          description: "`meshnode status` names that run while it is open. Cancel it, or change the schedule's interval or overlap."
+
+      - alert: MeshnodePartitionsLeaderless
+        expr: max by (job, namespace) (meshnode_partitions_leaderless) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "at least {{ $value }} partitions have no leader, so their data is unavailable"
+          description: "Start the nodes that `meshnode partitions --lacking` names."
+
+      - alert: MeshnodePartitionsUnderreplicated
+        expr: sum by (job, namespace) (meshnode_partitions_underreplicated) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions lack a replica"
+          description: "`meshnode partitions --lacking` lists them. Start or replace the missing node."
+
+      - alert: MeshnodeMemoryShort
+        expr: meshnode_memory_spare_bytes < 128 * 1024 * 1024
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is low on memory"
+          description: "The node refuses new work once `meshnode_memory_spare_bytes` is negative. Add memory, or lower --max-runs."
+
+      - alert: MeshnodeCertificateExpiring
+        expr: meshnode_certificate_expiry_seconds < 14 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "the TLS certificate of {{ $labels.instance }} expires within 14 days, or has expired"
+          description: "Replace the files of --tls-cert and --tls-key. The node loads them without a restart."
+
       - alert: MeshnodeWorkersFrozen
         expr: meshnode_workers_frozen > 0
         for: 2m

@@ -10,7 +10,7 @@ from agents import Host
 from meshlocal import Failure
 from namespaces import Wire, unavailable
 
-CABLE = Path(__file__).resolve().parents[1] / "faults/chaos_cable.py"
+CABLE = Path(__file__).resolve().parents[2] / "Tests/faults/chaos_cable.py"
 # The median milliseconds of a TCP handshake that a host refuses, which takes one round trip.
 PING = """
 import socket, statistics, sys, timeit

@@ -14,11 +14,15 @@ from typing import Any
 actors: Any = importlib.import_module("actor_for_agents")
 agents: Any = importlib.import_module("actor_for_agents.agents")
 Actor: Any = actors.Actor
+Middleware: Any = actors.Middleware
 Agent: Any = agents.AgentActor
 Task: Any = agents.Task
 
 # A row prepares one round on a new system. The round returns how many operations it has done.
 Round = Callable[[], Awaitable[int]]
+# A row of latencies prepares one call, which must return 1.
+Call = Callable[[], Awaitable[int]]
+CALLS = 5000
 
 
 class Counter(Actor):  # type: ignore[misc]
@@ -37,6 +41,11 @@ class Link(Actor):  # type: ignore[misc]
             self.next = message
             return None
         return await self.next.ask(message + 1) if self.next else message + 1
+
+
+class PassThrough(Middleware):  # type: ignore[misc]
+    async def on_receive(self, context: Any, message: Any, following: Any) -> Any:
+        return await following(context, message)
 
 
 class AddOne(Agent):  # type: ignore[misc]
@@ -71,8 +80,8 @@ async def tell(system: Any) -> Round:
     return run
 
 
-async def ask(system: Any) -> Round:
-    counter = await system.spawn(Counter, "counter")
+async def ask(system: Any, middlewares: list[Any] | None = None) -> Round:
+    counter = await system.spawn(Counter, "counter", middlewares=middlewares)
 
     async def run() -> int:
         for _ in range(4999):
@@ -143,9 +152,31 @@ async def runs(system: Any) -> Round:
     return run
 
 
+async def one_ask(system: Any) -> Call:
+    counter = await system.spawn(Counter, "counter")
+    await counter.ask(1)
+    return lambda: counter.ask(0)
+
+
+async def one_agent_ask(system: Any) -> Call:
+    ref = await system.spawn(AddOne, "agent")
+
+    async def call() -> int:
+        return int((await ref.ask(Task(input=0))).output)
+
+    return call
+
+
+LATENCY_ROWS = {
+    "ask-p50": (one_ask, 50),
+    "ask-p99": (one_ask, 99),
+    "agent-ask-p50": (one_agent_ask, 50),
+    "agent-ask-p99": (one_agent_ask, 99),
+}
 ROWS: dict[str, tuple[Callable[[Any], Awaitable[Round]], int]] = {
     "tell": (tell, 50_000),
     "ask": (ask, 5000),
+    "middleware": (lambda system: ask(system, [PassThrough()]), 5000),
     "chain": (chain, 5000),
     "fan-out": (fan_out, 100_000),
     "spawn": (spawn, 5000),
@@ -157,7 +188,25 @@ ROWS: dict[str, tuple[Callable[[Any], Awaitable[Round]], int]] = {
 }
 
 
+async def latency_round(name: str) -> float:
+    """The inverse of the latency, as meshlibbench reports it."""
+    prepare, percentile = LATENCY_ROWS[name]
+    system = agents.AgentSystem("bench")
+    call = await prepare(system)
+    times = []
+    for _ in range(CALLS):
+        began = time.perf_counter()
+        result = await call()
+        times.append(time.perf_counter() - began)
+        if result != 1:
+            sys.exit(f"{name}: expected 1, but got {result}")
+    await system.shutdown()
+    return 1 / sorted(times)[CALLS * percentile // 100]
+
+
 async def one_round(name: str) -> float:
+    if name in LATENCY_ROWS:
+        return await latency_round(name)
     prepare, operations = ROWS[name]
     system = agents.AgentSystem("bench")
     run = await prepare(system)

@@ -49,7 +49,7 @@ class System:
         return f"{self.name} ({self.form})" if self.form else self.name
 
 
-def add_options(parser: argparse.ArgumentParser) -> None:
+def add_options(parser: argparse.ArgumentParser, repeat: int = 5) -> None:
     def rounds(text: str) -> int:
         if int(text) < 1:
             raise argparse.ArgumentTypeError("must be at least 1")
@@ -60,7 +60,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
             raise argparse.ArgumentTypeError(f"{os.path.abspath(path)} is not an executable file")
         return path
 
-    parser.add_argument("--repeat", type=rounds, default=5, help="rounds in which the systems alternate; default: 5")
+    parser.add_argument(
+        "--repeat", type=rounds, default=repeat, help=f"rounds in which the systems alternate; default: {repeat}"
+    )
     parser.add_argument(
         "--against",
         type=binary,

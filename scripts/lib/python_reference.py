@@ -175,7 +175,7 @@ def describe(name: str, definition: Definition, extended: set[str]) -> Iterator[
         facts += [f"Code `{ast.literal_eval(each.value)}`." for each in node.keywords if each.arg == "code"]
         if creation and name in CREATED_BY_USERS:
             yield f"`{creation.replace('__init__', name, 1)}`"
-        yield " ".join([prose(ast.get_docstring(node)), *facts])
+        yield " ".join([prose(ast.get_docstring(node)), *facts]).replace("``` ", "```\n\n")
         yield "\n".join(f"- `{text}`" + (f"\\\n  {prose(doc, '  ')}" if doc else "") for text, doc in found.values())
     elif isinstance(node, ast.Assign | ast.AnnAssign) and node.value:
         yield f"`{ast.unparse(node.value)}`"

@@ -41,7 +41,7 @@ extension AgentHost {
 struct StepOptions {
     var once = false
     var isUndoable = false
-    /// Of a further try, the key of the first.
+    /// The key of the step's first try, if this is a further one.
     var firstTry: String?
 }
 

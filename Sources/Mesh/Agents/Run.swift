@@ -20,7 +20,7 @@ public struct Run<Output: Codable & Sendable>: AsyncSequence, Sendable {
     }
 
     let handle: any RunHandle
-    /// Of a run that `retry` has returned: the keys of the completed steps that it does not keep.
+    /// The keys of the completed steps that the run does not keep, if `retry` has returned it.
     public internal(set) var discards: [String] = []
 
     /// The run's id.

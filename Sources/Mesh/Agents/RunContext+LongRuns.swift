@@ -15,7 +15,8 @@ extension RunContext {
         async throws -> Value
     {
         try checkName(name, of: "a signal")
-        let (host, step) = (try self.agentHost, self.start(receiving: self.stable(name)))
+        let host = try self.agentHost
+        let step = self.start(receiving: self.stable(name))
         let input = try await host.receive(self.stable(name), timeout: timeout, as: step)
         return try await host.decode(input, of: step.key, code: .invalidInput, as: "the signal '\(name)'")
     }

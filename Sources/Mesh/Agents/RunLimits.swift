@@ -3,6 +3,8 @@ public struct RunLimits: Hashable, Sendable {
     let rate: String?
     let maxConcurrency: Int?
     let concurrencyKey: String?
+    let runRetention: Duration?
+    let sessionRetention: Duration?
 
     /// Creates limits. A node refuses a worker whose limits are invalid.
     ///
@@ -10,7 +12,13 @@ public struct RunLimits: Hashable, Sendable {
     ///   - rate: how many runs may begin in a period, such as `100/m` or `5/10s`.
     ///   - maxConcurrency: how many runs execute at once.
     ///   - concurrencyKey: `user`, `session`, `owner` or `label.NAME`. Each value has its own `maxConcurrency`.
-    public init(rate: String? = nil, maxConcurrency: Int? = nil, concurrencyKey: String? = nil) {
+    ///   - runRetention: how long a run is kept after its end, in place of the node's `--run-retention`.
+    ///   - sessionRetention: how long an idle session is kept, in place of the node's `--session-retention`.
+    public init(
+        rate: String? = nil, maxConcurrency: Int? = nil, concurrencyKey: String? = nil, runRetention: Duration? = nil,
+        sessionRetention: Duration? = nil
+    ) {
+        (self.runRetention, self.sessionRetention) = (runRetention, sessionRetention)
         (self.rate, self.maxConcurrency, self.concurrencyKey) = (rate, maxConcurrency, concurrencyKey)
     }
 }

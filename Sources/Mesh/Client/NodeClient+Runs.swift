@@ -9,7 +9,7 @@ extension NodeClient {
 
     /// The state of a run. A unique prefix of 8 or more characters serves as its id.
     public func info(of id: String) async throws -> RunInfo {
-        try RunInfo(await self.send(.init("GET", "/v1/runs/" + percentEncoded(id))))
+        try RunInfo(await self.send(.init("GET", NodeAPI.path(ofRun: id))))
     }
 
     /// Up to `limit` runs, newest first. `after` is the ``RunPage/next`` of the previous page.
@@ -35,7 +35,7 @@ extension NodeClient {
         body["from"] = step.map(ExactJSON.string)
         // A repeat would fork the run a second time.
         let run = try await self.send(
-            .init(post: .object(body), to: "/v1/runs/\(percentEncoded(id))/retry"), isRepeatable: false)
+            .init(post: .object(body), to: NodeAPI.path(ofRun: id) + "/retry"), isRepeatable: false)
         var retry: Run<Output> = self.attach(to: try RunInfo(run).id)
         retry.discards = run["discards"]?.array?.map(\.text) ?? []
         return retry
@@ -49,7 +49,7 @@ extension NodeClient {
         _ = try await self.send(
             .init(
                 post: ["input": try ExactJSON(input, as: "the input of the signal")],
-                to: "/v1/runs/\(percentEncoded(id))/signals/\(percentEncoded(name))",
+                to: NodeAPI.path(ofRun: id) + "/signals/\(percentEncoded(name))",
                 headers: [try Self.idempotency(key)]))
     }
 

@@ -11,7 +11,7 @@ struct RemoteRun: RunHandle {
     /// The events go on with the runs that continue this one.
     var follows = false
 
-    fileprivate var path: String { "/v1/runs/" + percentEncoded(self.id) }
+    fileprivate var path: String { NodeAPI.path(ofRun: self.id) }
 
     func events() -> any EventSource { RemoteEvents(run: self, cursor: self.cursor) }
 
@@ -29,7 +29,7 @@ struct RemoteRun: RunHandle {
     fileprivate func current() async throws -> ExactJSON {
         var id = self.id
         while true {
-            let run = try await self.client.send(.init("GET", "/v1/runs/" + percentEncoded(id)))
+            let run = try await self.client.send(.init("GET", NodeAPI.path(ofRun: id)))
             guard let next = run["latest"]?.string ?? run["continued_as"]?.string else { return run }
             id = next
         }
@@ -76,6 +76,8 @@ struct RemoteRun: RunHandle {
 
 /// Reads a run's server-sent events, and continues at another node when the connection breaks.
 private struct RemoteEvents: EventSource {
+    private static let pause = Duration.milliseconds(100)
+
     let run: RemoteRun
     var cursor: String?
     private(set) var outcome: Result<ExactJSON, AgentError>?
@@ -127,14 +129,13 @@ private struct RemoteEvents: EventSource {
             let error = AgentError(failure, at: connection.address)
             guard error.has(.connectionFailed) else { throw error }
         } catch let error as AgentError where error.has(.connectionFailed) {}
-        if self.outcome == nil { try await Task.sleep(for: .milliseconds(100)) }
+        if self.outcome == nil { try await Task.sleep(for: Self.pause) }
         return []
     }
 
     private mutating func connect() async throws -> (events: NodeEvents, address: NodeAddress) {
-        let (path, position) = (
-            self.run.path + (self.run.follows ? "/events?follow=true" : "/events"), self.cursor ?? ""
-        )
+        let path = self.run.path + (self.run.follows ? "/events?follow=true" : "/events")
+        let position = self.cursor ?? ""
         guard position.utf8.allSatisfy({ 0x20..<0x7F ~= $0 }) else {
             throw AgentError(.invalidArgument, "the cursor is not that of an event")
         }
@@ -147,9 +148,8 @@ private struct RemoteEvents: EventSource {
 
     private mutating func note(_ run: ExactJSON) {
         if self.run.follows, run["continued_as"]?.string != nil { return }
-        (self.outcome, self.successor) = (
-            self.run.outcome(of: run), run["latest"]?.string ?? run["continued_as"]?.string
-        )
+        self.outcome = self.run.outcome(of: run)
+        self.successor = run["latest"]?.string ?? run["continued_as"]?.string
     }
 
     private mutating func convert(_ event: EventParser.Event) throws -> AgentEvent? {

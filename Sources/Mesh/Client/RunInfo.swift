@@ -43,11 +43,11 @@ public struct RunInfo: Sendable {
     public let continuedFrom: String?
     /// The run that took over from it with `continueAsNew`.
     public let continuedAs: String?
-    /// Of the first run of those that continue one another: the latest of them.
+    /// The latest of the runs that continue one another. Only the first of them has it.
     public let latest: String?
     /// What may have gone wrong without stopping it.
     public let warnings: [Warning]
-    /// Of a run that has ended: how many signals of each name it never received.
+    /// How many signals of each name the run never received, once it has ended.
     public let unreceivedSignals: [String: Int]
     /// Why it failed.
     public let error: AgentError?

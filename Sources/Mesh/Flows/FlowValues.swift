@@ -31,7 +31,8 @@ public struct Pair<First: Codable & Sendable, Second: Codable & Sendable>: Codab
     /// Decodes a list of two.
     public init(from decoder: any Decoder) throws {
         var container = try decoder.unkeyedContainer()
-        (self.first, self.second) = (try container.decode(First.self), try container.decode(Second.self))
+        self.first = try container.decode(First.self)
+        self.second = try container.decode(Second.self)
     }
 
     /// Encodes a list of two.

@@ -17,7 +17,7 @@ final class RunTree: Sendable {
     }
 
     let events = Inbox<AgentEvent>()
-    /// Of the root.
+    /// The root's mailbox.
     let mailbox = Mailbox()
     private let state = Mutex(State())
 

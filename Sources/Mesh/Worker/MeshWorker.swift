@@ -170,6 +170,8 @@ extension Agent {
         contract["rate"] = self.runLimits.rate.map(ExactJSON.string)
         contract["max_concurrency"] = self.runLimits.maxConcurrency.map(ExactJSON.integer)
         contract["concurrency_key"] = self.runLimits.concurrencyKey.map(ExactJSON.string)
+        contract["run_retention_ms"] = self.runLimits.runRetention.map { .integer(Int($0.timerMilliseconds)) }
+        contract["session_retention_ms"] = self.runLimits.sessionRetention.map { .integer(Int($0.timerMilliseconds)) }
         if self.undoesOnFailure { contract["undo_on_failure"] = true }
         // With the type `string`, the node would join the chunks.
         if self is any StreamingAgent { (contract["streaming"], contract["chunk_schema"]) = (true, [:]) }

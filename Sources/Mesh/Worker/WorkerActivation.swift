@@ -21,7 +21,8 @@ struct WorkerActivation: Work {
             guard let actor = self.setup.actors[self.frame["actor"]?.string ?? ""] else {
                 throw AgentError(.notFound, "this worker has no actor for \(path)")
             }
-            var (activation, turns) = (try actor.activate(path: path), Inbox.Reader(self.turns))
+            var activation = try actor.activate(path: path)
+            var turns = Inbox.Reader(self.turns)
             while let turn = try await turns.next() {
                 let answer = try await activation.answer(turn)
                 // The error of a canceled turn would consume its message.

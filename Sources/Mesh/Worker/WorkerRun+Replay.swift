@@ -71,7 +71,10 @@ extension WorkerRun: ReplayingHost {
 
     func addUndo(of key: String, _ undo: @escaping Undo) {
         guard self.state.withLock({ $0.unpassed.contains(key) }) else { return }
-        self.state.withLock { ($0.undos[key], _) = (undo, $0.unpassed.remove(key)) }
+        self.state.withLock { state in
+            state.undos[key] = undo
+            state.unpassed.remove(key)
+        }
         self.progressed.fire()
     }
 

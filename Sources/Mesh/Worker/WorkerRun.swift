@@ -210,7 +210,11 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         guard approvers == nil || self.features.contains("approvers") else {
             throw AgentError(.unsupported, "the node is too old for approvers", hint: "upgrade it")
         }
+        guard approvers?.endUser == nil || self.features.contains("end_user") else {
+            throw AgentError(.unsupported, "the node is too old for questions to the end user", hint: "upgrade it")
+        }
         var frame = WorkerFrame.Ask(prompt, schema: schema, timeout: timeout)
+        frame.isForEndUser = approvers?.endUser
         (frame.approvers, frame.excludesOwner) = (approvers?.names, approvers?.excludesOwner == true ? true : nil)
         let answer = try await self.result(of: .ask(frame), key: step.key)
         return try convert(answer ?? .null, code: .invalidResponse, as: "the answer")

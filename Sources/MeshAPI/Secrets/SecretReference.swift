@@ -35,7 +35,7 @@ public struct SecretReference: Sendable, CustomStringConvertible {
 
 /// Where a secret may be sent: `HOST`, `HOST:PORT`, or either after `http://` or `https://`.
 package struct SecretHost: Sendable {
-    private static let defaultPorts = ["http": 80, "https": 443, "postgres": 5_432]
+    private static let defaultPorts = ["http": 80, "https": 443, "postgres": 5_432, "redis": 6_379]
 
     private let scheme: String?
     private let host: String
@@ -46,7 +46,7 @@ package struct SecretHost: Sendable {
         let hasScheme = text.contains("://")
         guard text.utf8.count <= 300, let parts = URLComponents(string: hasScheme ? text : "https://" + text),
             ["", "/"].contains(parts.path), parts.query == nil, parts.fragment == nil,
-            let url = SecretHost(parts), url.scheme != "postgres"
+            let url = SecretHost(parts), url.scheme?.hasPrefix("http") == true
         else { return nil }
         (self.scheme, self.host, self.port) = (hasScheme ? url.scheme : nil, url.host, url.port)
     }

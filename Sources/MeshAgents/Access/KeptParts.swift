@@ -24,6 +24,7 @@ package struct KeptParts {
             rule: .model, standIn: served),
         Class(places: ["memory.semantic"], rule: .semantic, standIn: .null),
         Class(places: ["embeddings", "memory.semantic.embeddings"], rule: .embeddings, standIn: served),
+        Class(places: ["memory.copy_to"], rule: .object([:]), standIn: .null),
         Class(places: ["vector_store"], rule: .vectorStore, standIn: .null),
         Class(
             places: ["channels.*"], rule: .channel,

@@ -2,6 +2,7 @@ package import MeshAPI
 package import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshModels
 
 /// Finds and checks the `${secret:NAME}` in definitions.

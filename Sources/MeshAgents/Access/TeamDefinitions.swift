@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshAstromesh
 package import MeshCore
 package import MeshEngine
+internal import MeshKnowledge
 internal import MeshModels
 internal import MeshRuns
 

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshKnowledge
 
 /// The fields that a definition may have if a caller with a namespace applies it.
 ///
@@ -43,7 +44,10 @@ indirect enum TeamFields: Sendable {
         case .channel:
             let needed =
                 value["type"] == "webhook"
-                ? ["secret"] : ["app_secret", "verify_token", "access_token", "phone_number_id"]
+                ? ["secret"]
+                : value["type"] == "slack"
+                    ? ["signing_secret", "bot_token"]
+                    : ["app_secret", "verify_token", "access_token", "phone_number_id"]
             return Self.channelFields.violation(in: value, at: path)
                 ?? needed.first { value["config"]?[$0] ?? .null == .null }.map { "\(path) without config.\($0)" }
         case .oneOf(let allowed): return allowed.contains(value.text) ? nil : "\(path): \(value.text)"
@@ -84,6 +88,7 @@ indirect enum TeamFields: Sendable {
 
     private static let contract =
         "input_schema output_schema max_concurrency concurrency_key rate hold_slot mcp record_steps requires prefers"
+        + " retention"
 
     /// Steps only call agents and tools, and `TeamDefinitions` checks the tools.
     private static let flow = fields(
@@ -101,7 +106,7 @@ indirect enum TeamFields: Sendable {
             "tools": .each(.tool), "channels": .each(.channel),
             "permissions": .fields("allowed_actions denied_actions"),
             "guardrails": .object(["input": .each(.guardrail), "output": .each(.guardrail)]),
-            "knowledge": .fields("pipeline top_k"),
+            "knowledge": .fields("pipeline top_k filter"),
             "memory": .object([
                 "conversational": .fields("backend max_turns ttl strategy keep_turns summarize_after max_tokens"),
                 "episodic": .fields("backend recall scope"),
@@ -134,7 +139,7 @@ indirect enum TeamFields: Sendable {
         ])
 
     static let embeddings = fields(
-        "provider model dimension prefix input_type timeout max_retries",
+        "provider model dimension prefix input_type timeout max_retries price",
         [
             "endpoint": .withoutVariables, "headers": .withoutVariables, "api_key_header": .any, "wait": .any,
             "limits": .any, "api_key": .withoutVariables, "oauth": .oauth,
@@ -142,7 +147,7 @@ indirect enum TeamFields: Sendable {
 
     static let tool = fields(
         "name description parameters timeout once rate_limit requires_approval approval_timeout approvers exclude_owner "
-            + "agent context_transform function pipeline tools command args api_key_header end_user_header workspace",
+            + "agent context_transform function pipeline tools command args api_key_header end_user_header workspace strict filter end_user",
         [
             "type": .oneOf([
                 "a2a", "agent", "builtin", "client", "exec", "function", "mcp_http", "mcp_sse", "mcp_stdio", "rag",
@@ -151,20 +156,21 @@ indirect enum TeamFields: Sendable {
             // `TeamDefinitions` refuses a program without it. Its limits and paths are an admin's choice.
             "sandbox": .oneOf(["true"]), "environment": .withoutVariables,
             "builtin": .oneOf(builtins), "url": .withoutVariables, "headers": .withoutVariables,
-            "api_key": .withoutVariables, "oauth": .oauth, "config": .fields("pipeline ttl max_response_bytes"),
+            "api_key": .withoutVariables, "oauth": .oauth, "config": .fields("pipeline filter ttl max_response_bytes"),
         ])
 
     private static let oauth = fields(
         "client_id scope audience resource issuer token_url", ["client_secret": .withoutVariables])
 
     private static let channelFields = fields(
-        "type rate_limit",
+        "type rate_limit events when session user labels",
         [
             "config": .fields(
                 "reply_url api_url",
                 [
                     "secret": .withoutVariables, "app_secret": .withoutVariables, "verify_token": .withoutVariables,
                     "access_token": .withoutVariables, "phone_number_id": .withoutVariables,
+                    "signing_secret": .withoutVariables, "bot_token": .withoutVariables,
                 ])
         ])
 

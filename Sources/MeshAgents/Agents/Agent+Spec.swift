@@ -47,6 +47,7 @@ extension Agent {
             }
         }
         (self.model, self.needs, self.flowControl) = (model, spec.needs, spec.flowControl)
+        self.retention = spec.retention
         (self.needsSandbox, self.hasWorkspace) = (spec.tools.contains(where: \.needsSandbox), hasWorkspace)
         (self.isGuarded, self.checksInput) = (spec.guardrails.hidesText, !spec.guardrails.inputRules.isEmpty)
         self.exchangeStyle = spec.pattern == .react ? .rounds : .calls
@@ -85,3 +86,5 @@ extension AgentSpec {
         return contract
     }
 }
+
+extension AgentSpec: Boxable {}

@@ -3,6 +3,7 @@ internal import MeshAstromesh
 public import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshModels
 internal import MeshRuns
 
@@ -52,7 +53,7 @@ extension AgentDefinitions {
 
 extension AgentSpec {
     /// Nil for a definition of another kind, and for one that this version cannot run.
-    init?(_ definition: ActorDefinition) {
+    package init?(_ definition: ActorDefinition) {
         guard case .named(AgentDefinitions.kind, let compiled) = definition.handler,
             let spec = try? AgentSpec(compiled: compiled)
         else { return nil }

@@ -1,7 +1,9 @@
 public import MeshAPI
+internal import MeshAstromesh
 public import MeshCore
 public import MeshDocuments
 public import MeshEngine
+internal import MeshKnowledge
 
 /// Reads definition files that may contain agents, and checks the agents against each other.
 public enum AgentDefinitions {
@@ -53,7 +55,7 @@ public enum AgentDefinitions {
             self.kind: reader, FlowSpec.kind: flows, FlowSpec.workflowKind: flows, RAGSpec.kind: RAGSpec.definition,
         ]
         return try files.definitions { bytes throws(MeshError) in
-            try DefinitionReader.read(bytes, kinds: kinds.merging(own) { $1 })
+            try DefinitionReader.read(bytes, kinds: kinds.merging(own) { $1 }, refusing: AstromeshFiles.refuse)
         }
     }
 

@@ -1,5 +1,6 @@
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshModels
 internal import MeshRuns
 
@@ -68,6 +69,7 @@ extension AgentSpec: Decodable {
         self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096)
         self.holdsSlot = try spec.optional("hold_slot") ?? false
         self.flowControl = try FlowControl(spec)
+        self.retention = try Retention(spec)
         self.mcp = try spec.optional("mcp")
         self.recordsSteps = try spec.optional("record_steps")
         // `AgentDefinitions` reads these into the placement, which is stored beside the spec.

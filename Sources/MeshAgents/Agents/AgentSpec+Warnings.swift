@@ -1,6 +1,8 @@
+internal import MeshAPI
 internal import MeshAstromesh
 internal import MeshCore
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshModels
 internal import MeshWorkers
 
@@ -51,9 +53,11 @@ extension AgentSpec {
 
 extension ModelReferences {
     func warnings(among known: [String: ActorDefinition]) -> [String] {
-        let models = Set(self.served).sorted().filter { known["model/" + $0] == nil }.map {
-            "it uses the model '\($0.prefix(64))', which the mesh does not serve; apply a definition of kind: Model"
-        }
+        let aliases = known.values.filter { $0.kind == "Model" }.flatMap { $0.json?["spec"]?["aliases"]?.array ?? [] }
+        let models = Set(self.served).sorted().filter { known["model/" + $0] == nil && !aliases.contains(.string($0)) }
+            .map {
+                "it uses the model '\($0.prefix(64))', which the mesh does not serve; apply a definition of kind: Model"
+            }
         let keys = self.keys.compactMap { source -> String? in
             do { _ = try source.read() } catch { return "\(error)" }
             return nil

@@ -1,7 +1,8 @@
 public import MeshAPI
-internal import MeshAstromesh
+package import MeshAstromesh
 public import MeshDocuments
 internal import MeshEngine
+internal import MeshKnowledge
 public import MeshModels
 internal import MeshRuns
 
@@ -17,16 +18,16 @@ public struct AgentSpec: Sendable {
     /// From the role that a pattern asks for to a role of `model`.
     public var roleMap: [String: String]
     var pattern: Pattern.Kind
-    /// Of the pattern `pipeline`.
+    /// The stages of the pattern `pipeline`.
     var stages: [String]
     var guardrails: Guardrails
-    var chain: Chain?
+    package var chain: Chain?
     public var systemPrompt: Template?
     /// How often the model is asked in one run.
     public var maxIterations: Int
     /// How often the model may correct an answer that breaks `outputSchema`.
     public var maxRepairs: Int
-    /// Of a whole run.
+    /// The time limit for a whole run.
     public var timeout: Duration?
     public var tools: [ToolSpec]
     /// The version of a `SkillSet`, or before `meshnode apply` has stored it, its directory.
@@ -39,6 +40,7 @@ public struct AgentSpec: Sendable {
     public var concurrencyMax: Int?
     public var holdsSlot = false
     var flowControl: FlowControl?
+    var retention = Retention()
     var mcp: Bool?
     var recordsSteps: Bool?
 

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshRuns
 
 /// What precedes a run's input: the system prompt, the recent conversation, and what was recalled.
@@ -8,7 +9,7 @@ struct Prompt {
     let spec: AgentSpec
     /// Writes summaries.
     let model: any ChatModel
-    /// Of the answer.
+    /// The schema of the answer.
     let schema: JSONValue?
     /// False if the caller's conversation replaces the session's.
     let usesSession: Bool

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshKnowledge
 public import MeshModels
 
 extension ToolEnvironment {

@@ -20,6 +20,7 @@ extension Toolbox {
                     "server": .string(tool.entry), "name": .string(shown.name),
                     "description": .string(shown.description),
                     "parameters": shown.parameters, "ordered": .bool(tool.usesWorkspace),
+                    "strict": .bool(shown.isStrict),
                 ]
             }
             return LentTools(

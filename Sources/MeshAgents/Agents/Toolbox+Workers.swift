@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshRuns
 
 // The tools of an agent's MCP servers, for `ctx.chat`. A listing or a call is one step of the worker's run.

@@ -2,12 +2,13 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshRuns
 internal import MeshStore
 internal import MeshWorkspaces
 
 /// An agent's tools. Each call is a step, and what goes wrong with it goes back to the model as the result.
-struct Toolbox: Sendable {
+struct Toolbox: Boxable, Sendable {
     var tools: [ToolSpec]
     let environment: ToolEnvironment
     var permissions: ToolPermissions
@@ -19,7 +20,7 @@ struct Toolbox: Sendable {
     /// A worker makes the calls.
     var isLent = false
     /// Nil outside an agent.
-    @Rare private var agent: (spec: AgentSpec, chat: any ChatModel)? = nil
+    @Boxed private var agent: (spec: AgentSpec, chat: any ChatModel)? = nil
 
     /// A run begins with `listed(in:)`.
     init(_ spec: AgentSpec, environment: ToolEnvironment, chat: any ChatModel) {
@@ -57,7 +58,8 @@ struct Toolbox: Sendable {
     var descriptions: [ToolDescription] {
         self.permitted.map {
             ToolDescription(
-                name: $0.name, description: $0.description, parameters: $0.shownParameters ?? $0.parameters.json)
+                name: $0.name, description: $0.description, parameters: $0.shownParameters ?? $0.parameters.json,
+                isStrict: $0.isStrict)
         }
     }
 
@@ -162,7 +164,7 @@ struct Toolbox: Sendable {
         var context = Builtin.Context(
             environment: self.environment, agent: run.agent, session: run.session, owner: run.owner, user: run.endUser,
             idempotencyKey: step.idempotencyKey,
-            pipeline: self.agent?.spec.memory.knowledge?.pipeline)
+            knowledge: self.agent?.spec.memory.knowledge, variables: FilterTemplate.variables(of: run))
         if let chat = self.agent?.chat {
             context.summarize = { try await chat.summary(of: $1, $0, step: step, in: run) }
         }

@@ -1,8 +1,12 @@
 internal import MeshAPI
+internal import MeshKnowledge
+internal import MeshRuns
 
 /// Inputs in CSV as spreadsheets save it. The agent's input schema helps to find the header, and types the cells.
 struct InputSheet {
-    typealias Mistake = CaseFile.Mistake
+    typealias Mistake = RowFile.Mistake
+
+    private static let sampleRows = 100
 
     private(set) var rows: [CSVReader.Row] = []
     private(set) var lateHeader: Int?
@@ -14,8 +18,8 @@ struct InputSheet {
     private var delimiter: UInt8?
 
     init(_ text: String, schema: JSONValue) throws(Mistake) {
-        let (reader, types) = (CSVReader(text), Self.types(of: schema, in: schema))
-        let object = Self.forms(of: schema, in: schema).first { $0["properties"] != nil }
+        let (reader, types) = (CSVReader(text), SchemaForms(of: schema, in: schema).types)
+        let object = SchemaForms(of: schema, in: schema).all.first { $0["properties"] != nil }
         let properties = object?["properties"]?.object ?? [:]
         func field(_ title: String) -> String? {
             func letters(_ text: String) -> String { text.lowercased().filter { $0.isLetter || $0.isNumber } }
@@ -36,7 +40,7 @@ struct InputSheet {
             }
             let types =
                 self.isBare
-                ? types : Self.types(of: properties[name] ?? object?["additionalProperties"] ?? [:], in: schema)
+                ? types : SchemaForms(of: properties[name] ?? object?["additionalProperties"] ?? [:], in: schema).types
             self.columns.append(
                 (name, types, properties[name] != nil && object?["required"]?.array?.contains(.string(name)) != true))
             for row in self.rows where index < row.cells.count && !types.isDisjoint(with: ["number", "integer"]) {
@@ -110,46 +114,27 @@ struct InputSheet {
         return try? JSON.decode(JSONValue.self, from: ((["", "+"].contains(sign) ? "" : "-") + digits).utf8)
     }
 
-    /// A sheet of one column has no delimiter, and needs no quotes around commas.
+    /// The header is the row that names the most fields. If none does, the shape of the rows decides.
     private static func layout(of reader: CSVReader, isField: (String) -> Bool) -> (delimiter: UInt8?, header: Int) {
-        var best = (known: 0, width: 0, delimiter: UInt8(0), header: 0)
-        for delimiter in reader.delimiters {
-            for (index, row) in reader.rows(delimiter: delimiter, countMax: CSVReader.preambleRowsMax).rows.enumerated()
-            {
-                let (known, width) = (Set(row.cells.filter(isField)).count, row.cells.count)
-                if known > best.known || known == best.known && index == best.header && width > best.width {
-                    best = (known, width, delimiter, index)
-                }
+        var best: CSVReader.HeaderCandidate?
+        var bestKnown = 0
+        for candidate in reader.delimiters.flatMap({ reader.headerCandidates(delimiter: $0) }) {
+            let known = Set(candidate.row.cells.filter(isField)).count
+            let isSameRow = candidate.index == (best?.index ?? 0)
+            let isWider = candidate.row.cells.count > (best?.row.cells.count ?? 0)
+            if known > bestKnown || known == bestKnown && isSameRow && isWider {
+                best = candidate
+                bestKnown = known
             }
         }
-        if best.known > 0 { return (best.width > 1 ? best.delimiter : nil, best.header) }
+        if let best, bestKnown > 0 { return (best.usedDelimiter, best.index) }
         let (delimiter, header) = CSVTable.layout(of: reader)
-        let rows = reader.rows(delimiter: delimiter, countMax: 100).rows
+        let rows = reader.rows(delimiter: delimiter, countMax: Self.sampleRows).rows
         guard rows.first?.cells.count == 1 else { return (delimiter, header) }
         // The first line is a title only if a regular table follows it. Prose has a space after its commas.
         let isTable =
             header > 0 && rows.count > header + 1 && !rows[header].written.contains([delimiter, 0x20])
             && 4 * rows[header...].count { $0.cells.count != rows[header].cells.count } < rows.count - header
-        return isTable ? (delimiter, header) : (best.width > 1 ? best.delimiter : nil, 0)
-    }
-
-    /// Empty if the schema names none.
-    static func types(of schema: JSONValue, in root: JSONValue) -> Set<String> {
-        Set(
-            Self.forms(of: schema, in: root).flatMap { form -> [String] in
-                if let type = form["type"] { return (type.array ?? [type]).map(\.text) }
-                return (form["enum"]?.array ?? []).map {
-                    $0.double != nil ? "number" : $0.bool != nil ? "boolean" : $0 == .null ? "null" : "string"
-                }
-            })
-    }
-
-    /// The schema, its alternatives and what they refer to.
-    private static func forms(of schema: JSONValue, in root: JSONValue, depth: Int = 4) -> [JSONValue] {
-        var inner = ["anyOf", "oneOf", "allOf"].flatMap { schema[$0]?.array ?? [] }
-        if let path = schema["$ref"]?.string {
-            inner.append(path.split(separator: "/").dropFirst().reduce(root) { $0[String($1)] ?? [:] })
-        }
-        return [schema] + (depth == 0 ? [] : inner.flatMap { Self.forms(of: $0, in: root, depth: depth - 1) })
+        return isTable ? (delimiter, header) : (best?.usedDelimiter, 0)
     }
 }

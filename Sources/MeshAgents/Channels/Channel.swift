@@ -3,15 +3,16 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshModels
 internal import MeshRuns
 
 /// One element of an agent's `spec.channels`: a service that posts signed messages to the mesh, and gets the answers.
 struct Channel: Sendable, Decodable {
     enum Kind: String, Sendable {
-        case webhook, whatsapp
+        case webhook, whatsapp, slack
 
-        /// Of the route that names no agent.
+        /// The prefix for the route that names no agent.
         static let sharedPrefix = "wa_"
 
         /// What the names of senders' sessions begin with. The first is that of the agent's own route.
@@ -34,17 +35,29 @@ struct Channel: Sendable, Decodable {
     /// Where a webhook's answers go. Without it, they are the responses to its requests.
     private(set) var replyURL: MeshModels.Endpoint?
     private(set) var whatsApp: WhatsApp?
+    private(set) var slack: SlackAPI?
+    let rules: EventRules
 
     init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
         self.kind =
-            try fields.requiredChoice("type", among: ["webhook", "whatsapp"]) == "webhook" ? .webhook : .whatsapp
+            Kind(rawValue: try fields.requiredChoice("type", among: ["slack", "webhook", "whatsapp"])) ?? .webhook
+        self.rules = try EventRules(fields, isSlack: self.kind == .slack)
         self.limit = try fields.section("rate_limit").map { try RateLimit($0) }
         if self.kind == .webhook {
             let config = try fields.requiredSection("config")
             self.replyURL = try config.optional("reply_url")
             // The receiver of a signature can test guesses of the secret.
             self.secret = try config.channelSecret("secret", sentTo: self.replyURL)
+        } else if self.kind == .slack {
+            do {
+                let config = try fields.section("config")
+                (self.secret, self.slack) = (try SlackAPI.secret("signing_secret", in: config), try SlackAPI(config))
+            } catch var error as DocumentError {
+                // Older releases have stored Astromesh files with any Slack channel, and those must still load.
+                error.isUnsupported = true
+                throw error
+            }
         } else {
             let config = try fields.section("config")
             self.secret = try WhatsApp.secret("app_secret", in: config)
@@ -63,7 +76,9 @@ struct Channel: Sendable, Decodable {
     }
 
     var storedSecrets: [SecretReference] {
-        [self.secret, self.whatsApp?.verifyToken, self.whatsApp?.accessToken].compactMap { $0?.reference }
+        [self.secret, self.whatsApp?.verifyToken, self.whatsApp?.accessToken, self.slack?.token].compactMap {
+            $0?.reference
+        }
     }
 
     /// The value of `X-Hub-Signature-256` for a body.

@@ -10,6 +10,8 @@ internal import MeshStore
 public struct ChannelInbox: Sendable {
     package enum Receipt {
         case started([String])
+        /// The event has come before, and its run has failed.
+        case failed(String)
         /// The caller gets the run's answer as the response to its request.
         case awaited(String)
         /// Slack's check of the URL.
@@ -17,16 +19,16 @@ public struct ChannelInbox: Sendable {
     }
 
     /// Events have no default, since GitHub does not send a refused one again.
-    private static let messageLimit = RateLimit(callsMax: 30, milliseconds: 60_000)
+    static let messageLimit = RateLimit(callsMax: 30, milliseconds: 60_000)
     private static let lackingSecret = MeshError(
         .unavailable, "this node lacks a secret of the channel",
         hint: "set the channel's variables for every node, or check its secrets with 'meshnode secrets list'")
 
-    private let agent: String
+    let agent: String
     /// Not empty. A request belongs to the first whose secret has signed it.
-    private let channels: [Channel]
+    let channels: [Channel]
     private let sessionPrefix: String
-    private var service: AgentService
+    private(set) var service: AgentService
 
     /// Without a name, the agent is the only one that has a channel of this type. Teams' channels do not count.
     public init(_ type: String, of agent: String?, service: AgentService) throws {
@@ -65,11 +67,19 @@ public struct ChannelInbox: Sendable {
         ).channels
     }
 
-    /// A reply is a step of the run, which the node cannot add to a worker's function.
+    /// Except in Slack, a reply is a step of the run, which the node cannot add to a worker's function.
     package static func check(function definition: ActorDefinition) throws {
-        guard try Self.channels(of: definition).allSatisfy({ $0.kind == .webhook && $0.replyURL == nil }) else {
+        let channels = try Self.channels(of: definition)
+        // A worker could otherwise have the node's own token sent to an address of its choice.
+        guard channels.allSatisfy({ $0.slack == nil || $0.secret.reference != nil && $0.slack?.token.reference != nil })
+        else {
             throw MeshError(
-                .invalidArgument, "a function's channel is a webhook without reply_url",
+                .invalidArgument, "a function's slack channel needs stored secrets",
+                hint: "give config.signing_secret and config.bot_token as ${secret:NAME}")
+        }
+        guard channels.allSatisfy({ $0.kind != .whatsapp && $0.replyURL == nil }) else {
+            throw MeshError(
+                .invalidArgument, "a function's channel is slack, or a webhook without reply_url",
                 hint: "give the channel to a flow that calls the function")
         }
     }
@@ -83,22 +93,40 @@ public struct ChannelInbox: Sendable {
         }
     }
 
+    /// Refuses a request that no secret can have signed, so that its body need not be read.
+    package func checkIsSigned(_ header: (String) -> String?) throws {
+        if WebhookSignature(header) == nil { _ = try self.authenticate([], by: nil) }
+    }
+
     /// Starts a run for an event, or for each message. One that arrives again has the same run.
-    package func receive(_ body: [UInt8], header: (String) -> String?) async throws -> Receipt {
+    package func receive(_ body: [UInt8], header: (String) -> String?, tools: ToolEnvironment) async throws -> Receipt {
         await SecretVault.fetchKeys(for: self.channels.flatMap(\.storedSecrets))
         let (signature, index) = try self.authenticate(body, by: WebhookSignature(header))
         var inbox = self
         inbox.service.caller = self.channels[index].caller
-        return try await inbox.receive(body, signature, at: index, header: header)
+        return try await inbox.receive(body, signature, at: index, header: header, http: tools.http)
     }
 
-    private func receive(_ body: [UInt8], _ signature: WebhookSignature, at index: Int, header: (String) -> String?)
+    private func receive(
+        _ body: [UInt8], _ signature: WebhookSignature, at index: Int, header: (String) -> String?, http: OutboundClient
+    )
         async throws -> Receipt
     {
         do { try AgentLimits.checkUnparsed(body, as: "the body") } catch {
             throw MeshError(.tooLarge, error.message, hint: error.hint)
         }
-        let (channel, json) = (self.channels[index], try? JSON.decode(JSONValue.self, from: body))
+        let (channel, json) = (self.channels[index], EventBody.json(of: body, type: header("Content-Type")))
+        if signature.scheme == .slack, let json {
+            if json["type"] == "url_verification" { return .challenge(json["challenge"]?.text ?? "") }
+            // Slack checks the certificate of a command's URL with a request that is no event.
+            if json["ssl_check"] != nil || SlackEvent(body: json).isOwn { return .started([]) }
+        }
+        if let api = channel.slack {
+            guard signature.scheme == .slack, let json else {
+                throw MeshError(.invalidArgument, "this channel takes only the requests of Slack")
+            }
+            return .started(try await SlackInbox(inbox: self, index: index, api: api, http: http).receive(json))
+        }
         // GitHub's scheme does not sign the delivery id, so that must not turn a message into an event.
         if channel.kind == .webhook,
             signature.scheme != .github || signature.id != nil && (try? channel.messages(in: json)) == nil
@@ -107,14 +135,18 @@ public struct ChannelInbox: Sendable {
         }
         var runs: [String] = []
         for message in try channel.messages(in: json) {
-            var start = self.start(.string(message.text), id: message.id, from: message.sender, at: index)
-            guard try await self.admits(start, from: message.sender, channel.limit ?? Self.messageLimit) else {
-                continue
-            }
-            start.session = self.sessionPrefix + message.sender + (message.session.map { ":" + $0 } ?? "")
-            start.user = self.service.user(message.sender)
+            var given = self.start(.string(message.text), id: message.id, from: message.sender, at: index)
+            given.session = self.sessionPrefix + message.sender + (message.session.map { ":" + $0 } ?? "")
+            given.user = self.service.user(message.sender)
+            let fields = ["id": message.id, "sender": message.sender, "text": message.text].mapValues(JSONValue.string)
+            guard
+                let start = try channel.rules.applying(
+                    to: given, event: (channel.kind == .webhook ? json : nil) ?? .object(fields)),
+                try await self.admits(start, from: message.sender, channel.limit ?? Self.messageLimit)
+            else { continue }
             runs.append(try await self.service.start(start))
         }
+        guard !runs.isEmpty else { return .started([]) }
         return channel.kind == .webhook && channel.replyURL == nil ? .awaited(runs[0]) : .started(runs)
     }
 
@@ -122,19 +154,30 @@ public struct ChannelInbox: Sendable {
         async throws -> Receipt
     {
         guard let event else {
-            throw MeshError(.invalidArgument, "the event is not JSON", hint: "let the sender post application/json")
+            throw MeshError(
+                .invalidArgument, "the event is neither JSON nor a form", hint: "let the sender post application/json")
         }
         let (isSlack, sender) = (signature.scheme == .slack, signature.scheme.rawValue)
-        if isSlack, event["type"] == "url_verification" { return .challenge(event["challenge"]?.text ?? "") }
-        let id = signature.id ?? event[isSlack ? "event_id" : "id"]?.string ?? digest(event.json)
-        let name = signature.scheme == .github ? name : ((isSlack ? event["event"] : nil) ?? event)["type"]?.string
-        var start = self.start(event, id: id, from: sender, event: name, at: index)
-        start.isKeptOverBudget = true
-        // The body of a redelivery may differ, which a start would refuse.
-        let run = scoped(digest(self.agent, start.idempotencyKey ?? ""), to: self.service.caller.id)
-        if try await self.service.record(of: run) != nil { return .started([run]) }
+        let own = isSlack ? event["event_id"] ?? event["trigger_id"] : event["id"]
+        let id = signature.id ?? own?.string ?? digest(event.json)
+        let type = isSlack ? (event["event"] ?? event)["type"] ?? event["command"] : event["type"]
+        let given = self.start(
+            event, id: id, from: sender, event: signature.scheme == .github ? name : type?.string, at: index)
+        if let run = try await self.earlierRun(of: given) {
+            let latest = try await self.service.latest(of: run)
+            return try await self.service.find(latest, detail: .none)?.status == .failed
+                ? .failed(latest) : .started([run])
+        }
+        guard var start = try self.channels[index].rules.applying(to: given, event: event) else { return .started([]) }
+        start.isNeverResent = true
         _ = try await self.admits(start, from: sender, self.channels[index].limit)
         return .started([try await self.service.start(start)])
+    }
+
+    /// The body of a redelivery may differ, which a start would refuse.
+    func earlierRun(of start: RunStart) async throws -> String? {
+        let run = scoped(digest(self.agent, start.idempotencyKey ?? ""), to: self.service.caller.id)
+        return try await self.service.record(of: run) == nil ? nil : run
     }
 
     private func authenticate(_ body: [UInt8], by signature: WebhookSignature?) throws -> (WebhookSignature, Int) {
@@ -146,7 +189,8 @@ public struct ChannelInbox: Sendable {
             throw MeshError(
                 .unauthenticated, "the signature is missing or wrong",
                 hint: "X-Hub-Signature-256 is 'sha256=' and the HMAC-SHA256 of the body, in hexadecimal; "
-                    + "an event may have Stripe-Signature, X-Slack-Signature or webhook-signature instead")
+                    + "an event may have Stripe-Signature, X-Slack-Signature, webhook-signature or svix-signature instead"
+            )
         }
         guard signature.isFresh else {
             throw MeshError(
@@ -156,7 +200,7 @@ public struct ChannelInbox: Sendable {
         return (signature, index)
     }
 
-    private func start(_ input: JSONValue, id: String, from sender: String, event: String? = nil, at index: Int)
+    func start(_ input: JSONValue, id: String, from sender: String, event: String? = nil, at index: Int)
         -> RunStart
     {
         var origin = ["type": self.channels[0].kind.rawValue, "id": id, "sender": sender].mapValues(JSONValue.string)
@@ -165,7 +209,7 @@ public struct ChannelInbox: Sendable {
         return RunStart(agent: self.agent, input: input, variables: ["channel": .object(origin)], idempotencyKey: key)
     }
 
-    private func admits(_ start: RunStart, from sender: String, _ limit: RateLimit?) async throws -> Bool {
+    func admits(_ start: RunStart, from sender: String, _ limit: RateLimit?) async throws -> Bool {
         let kind = self.channels[0].kind
         do {
             try await limit?.admit(

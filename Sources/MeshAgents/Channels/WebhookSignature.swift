@@ -26,9 +26,9 @@ package struct WebhookSignature {
         } else if let signature = header("X-Slack-Signature") {
             (self.scheme, self.offered) = (.slack, [signature[...]])
             self.timestamp = header("X-Slack-Request-Timestamp") ?? ""
-        } else if let signatures = header("webhook-signature") {
-            (self.scheme, self.offered) = (.standard, signatures.split(separator: " "))
-            (self.id, self.timestamp) = (header("webhook-id"), header("webhook-timestamp") ?? "")
+        } else if let prefix = ["webhook", "svix"].first(where: { header($0 + "-signature") != nil }) {
+            (self.scheme, self.offered) = (.standard, header(prefix + "-signature")?.split(separator: " ") ?? [])
+            (self.id, self.timestamp) = (header(prefix + "-id"), header(prefix + "-timestamp") ?? "")
         } else {
             return nil
         }

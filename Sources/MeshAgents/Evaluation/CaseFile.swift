@@ -1,10 +1,13 @@
 package import MeshAPI
 internal import MeshDocuments
+package import MeshKnowledge
 internal import MeshRuns
 internal import MeshServices
 
 /// The cases of a file in JSON Lines, JSON, YAML or CSV, each checked, and each with a name of its own.
 package struct CaseFile: Sendable {
+    package typealias Mistake = RowFile.Mistake
+
     package struct Case: Sendable {
         package var name: String
         package var line: Int
@@ -14,16 +17,6 @@ package struct CaseFile: Sendable {
     /// All that is wrong with a file, in the order of its lines.
     package struct Mistakes: Error {
         package var all: [Mistake]
-    }
-
-    package struct Mistake: Error, CustomStringConvertible {
-        package var line: Int?
-        package var message: String
-        package var hint = ""
-
-        package var description: String {
-            (self.line.map { "line \($0): " } ?? "") + self.message + (self.hint.isEmpty ? "" : "; \(self.hint)")
-        }
     }
 
     /// A case as it is written. `document` knows the lines of its parts.
@@ -38,12 +31,19 @@ package struct CaseFile: Sendable {
     private static let mistakesMax = 20
     private static let example = #"write one such as {"input": "Hello", "expect": {"contains": "Hi"}}"#
 
+    package static let guessWarning = PlainText.guessWarning
+
     package private(set) var cases: [Case] = []
+    /// Its encoding was guessed.
+    package let isGuessed: Bool
 
     /// - Parameter name: its extension helps to tell the format.
-    package init(_ bytes: [UInt8], name: String) throws(Mistakes) {
+    package init(_ bytes: [UInt8], name: String, encoding: NamedEncoding? = nil) throws(Mistakes) {
         let entries: [Result<Written, Mistake>]
-        do { entries = try Self.entries(in: bytes, name: name.lowercased()) } catch { throw Mistakes(all: [error]) }
+        do {
+            let file = try RowFile(bytes, name: name, encoding: encoding)
+            (entries, self.isGuessed) = (try Self.entries(in: file), file.isGuessed)
+        } catch { throw Mistakes(all: [error]) }
         guard 1...Self.casesMax ~= entries.count else {
             let mistake =
                 entries.isEmpty
@@ -68,59 +68,35 @@ package struct CaseFile: Sendable {
         guard mistakes.isEmpty else { throw Mistakes(all: mistakes) }
     }
 
-    static func text(of bytes: [UInt8]) throws(Mistake) -> String {
-        guard !bytes.starts(with: [0x50, 0x4B, 3, 4]), !bytes.starts(with: [0xD0, 0xCF, 0x11, 0xE0]) else {
-            throw Mistake(message: "the file is a workbook or an archive", hint: "save the sheet as CSV")
+    private static func entries(in file: RowFile) throws(Mistake) -> [Result<Written, Mistake>] {
+        guard let first = file.lines.first else { return [] }
+        guard !file.begins(with: ["```"]) else {
+            throw Mistake(line: first.number, message: "this is a Markdown fence", hint: "remove both fences")
         }
-        var text: String
-        do { text = PlainText.withLineFeeds(try PlainText.decode(bytes)) } catch {
-            throw Mistake(message: "the file cannot be read: \(error.message)", hint: error.hint)
+        if file.beginsLikeJSON, let entries = Self.entries(inJSON: file) { return entries }
+        // YAML also reads JSON that is written loosely, and tells the line of a mistake in it.
+        let fields = ["cases:"] + EvaluationCase.fields.map { $0 + ":" }
+        let isYAML = file.format == .yaml || file.beginsLikeJSON || first.text == "-" || file.begins(with: fields)
+        if isYAML, file.namedFormat != .sheet { return try Self.entries(inYAML: file.text) }
+        guard file.format == .sheet else {
+            throw Mistake(line: first.number, message: "this is not a JSON object", hint: Self.example)
         }
-        // DOS ends a file with Ctrl-Z.
-        if text.last == "\u{1A}" { text.removeLast() }
-        return text
+        return try CaseSheet(file.text).entries
     }
 
-    /// Without comments and empty lines. Files that were concatenated keep their byte order marks.
-    static func lines(of text: String) -> [(number: Int, text: Substring)] {
-        text.split(separator: "\n", omittingEmptySubsequences: false).enumerated()
-            .map { (number: $0 + 1, text: $1.drop { $0.isWhitespace || $0 == "\u{FEFF}" }) }
-            .filter { !$0.text.isEmpty && !$0.text.hasPrefix("#") && !$0.text.hasPrefix("//") }
-    }
-
-    private static func entries(in bytes: [UInt8], name: String) throws(Mistake) -> [Result<Written, Mistake>] {
-        let text = try Self.text(of: bytes)
-        let lines = Self.lines(of: text)
-        guard let first = lines.first?.text else { return [] }
-        guard !first.hasPrefix("```") else {
-            throw Mistake(line: lines[0].number, message: "this is a Markdown fence", hint: "remove both fences")
+    /// Nil if the file is neither one value nor JSON Lines.
+    private static func entries(inJSON file: RowFile) -> [Result<Written, Mistake>]? {
+        let lines = file.jsonLines(hint: "write each case as one JSON object on one line, with double quotes")
+        let first: JSONValue? = try? lines[0].get().json
+        if lines.count > 1 || first?["input"] == nil, let whole = file.wholeJSON {
+            // A file beyond the parser's bounds is read without its lines.
+            if let entries = try? Self.entries(inYAML: file.text) { return entries }
+            return (whole["cases"]?.array ?? whole.array ?? [whole]).map { .success(Written(line: 1, json: $0)) }
         }
-        let isYAML =
-            [".yaml", ".yml"].contains(where: name.hasSuffix) || first == "-"
-            || (["- ", "---", "cases:"] + EvaluationCase.fields.map { $0 + ":" }).contains(where: first.hasPrefix)
-        if first.hasPrefix("{") || first.hasPrefix("[") {
-            let values = lines.map { try? JSON.decode(JSONValue.self, from: $0.text.utf8) }
-            if values.count > 1 || values[0]?["input"] == nil,
-                let whole = try? JSON.decode(JSONValue.self, from: text.utf8)
-            {
-                // A file beyond the parser's bounds is read without its lines.
-                if let entries = try? Self.entries(inYAML: text) { return entries }
-                return (whole["cases"]?.array ?? whole.array ?? [whole]).map { .success(Written(line: 1, json: $0)) }
-            }
-            if first.hasPrefix("{"), first != "{", !isYAML || values[0] != nil {
-                return zip(lines, values).map { line, value in
-                    let hint = "write each case as one JSON object on one line, with double quotes"
-                    return value.map { .success(Written(line: line.number, json: $0)) }
-                        ?? .failure(Mistake(line: line.number, message: "this is not valid JSON", hint: hint))
-                }
-            }
-            if !name.hasSuffix("sv") { return try Self.entries(inYAML: text) }
+        guard file.begins(with: ["{"]), file.lines[0].text != "{", file.format != .yaml || first != nil else {
+            return nil
         }
-        if isYAML, !name.hasSuffix("sv") { return try Self.entries(inYAML: text) }
-        guard ![".jsonl", ".ndjson", ".json"].contains(where: name.hasSuffix) else {
-            throw Mistake(line: lines[0].number, message: "this is not a JSON object", hint: Self.example)
-        }
-        return try CaseSheet(text).entries
+        return lines.map { line in line.map { Written(line: $0.line, json: $0.json) } }
     }
 
     /// Each document is a case, a list of cases, or has that list under `cases`.
@@ -170,11 +146,7 @@ extension CaseFile.Written {
     }
 }
 
-extension CaseFile.Mistake {
-    static func openQuote(at line: Int) -> Self {
-        Self(line: line, message: "a quoted cell is not closed", hint: #"write a quote in it as """#)
-    }
-
+extension RowFile.Mistake {
     fileprivate init(_ error: DocumentError) {
         self.init(line: error.place?.line, message: error.message, hint: error.hint)
     }

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshKnowledge
 internal import MeshServices
 
 /// Cases in CSV as spreadsheets save it: one in each row, below a header. Line ends are line feeds.
@@ -10,7 +11,7 @@ struct CaseSheet {
         case ignored
     }
 
-    private typealias Mistake = CaseFile.Mistake
+    private typealias Mistake = RowFile.Mistake
     private typealias Row = CSVReader.Row
 
     private static let aliases = [
@@ -25,35 +26,27 @@ struct CaseSheet {
     private let columns: [Column]
     private let rows: [Row]
 
-    init(_ text: String) throws(CaseFile.Mistake) {
+    init(_ text: String) throws(RowFile.Mistake) {
         let reader = CSVReader(text)
         // The right delimiter gives the header with the most known names.
-        var best: (index: Int, known: Int, delimiter: UInt8)?
-        for delimiter in reader.delimiters {
-            let rows = reader.rows(delimiter: delimiter, countMax: CSVReader.preambleRowsMax).rows
-            for (index, row) in rows.enumerated() {
-                let paths = row.cells.compactMap(Self.path)
-                guard paths.contains(where: { $0[0] == "input" }) else { continue }
-                if paths.count > best?.known ?? 0 { best = (index, paths.count, delimiter) }
-                break
-            }
+        let candidates = reader.delimiters.compactMap { delimiter in
+            reader.headerCandidates(delimiter: delimiter).first { Self.namesInput($0.row) }
         }
+        let best = candidates.max { Self.knownCount(in: $0.row) < Self.knownCount(in: $1.row) }
         guard let best else {
             throw Mistake(
                 line: reader.firstLine, message: "no header has the column 'input'",
                 hint: "begin a CSV file with a row such as: input,contains,tools")
         }
-        // A sheet of one column needs no quotes around the delimiters that it does not use.
-        let width = reader.rows(delimiter: best.delimiter, countMax: best.index + 1).rows[best.index].cells.count
-        let (all, openQuote) = reader.rows(delimiter: width > 1 ? best.delimiter : nil)
+        let (all, openQuote) = reader.rows(delimiter: best.usedDelimiter)
         if let openQuote { throw .openQuote(at: openQuote) }
-        let header = all.first { $0.cells.contains { Self.path(of: $0)?.first == "input" } } ?? all[0]
+        let header = all.first(where: Self.namesInput) ?? all[0]
         // Sheets that were concatenated repeat their header.
         self.rows = all.filter { $0.line > header.line && $0.cells != header.cells }
         (self.header, self.columns) = (header, try Self.columns(of: header))
     }
 
-    var entries: [Result<CaseFile.Written, CaseFile.Mistake>] {
+    var entries: [Result<CaseFile.Written, RowFile.Mistake>] {
         self.rows.map { row in
             Result { () throws(Mistake) in CaseFile.Written(line: row.line, json: try self.json(of: row)) }
         }
@@ -100,6 +93,10 @@ struct CaseSheet {
     }
 
     // MARK: The header
+
+    private static func namesInput(_ row: Row) -> Bool { row.cells.contains { Self.path(of: $0)?.first == "input" } }
+
+    private static func knownCount(in row: Row) -> Int { row.cells.compactMap(Self.path).count }
 
     private static func columns(of header: Row) throws(Mistake) -> [Column] {
         var (columns, seen) = ([Column](), [[String]]())

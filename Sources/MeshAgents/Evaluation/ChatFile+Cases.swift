@@ -1,5 +1,6 @@
 package import MeshAPI
 internal import MeshCore
+internal import MeshKnowledge
 package import MeshRuns
 package import MeshServices
 

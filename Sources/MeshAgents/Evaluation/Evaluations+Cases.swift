@@ -20,7 +20,7 @@ package struct SavedCases: Codable, Sendable {
 }
 
 extension Evaluations {
-    /// Of a case's `history`.
+    /// The most exchanges in a case's `history`.
     private static let exchangesMax = 20
     /// An answer takes no further case beyond this size.
     private static let answerBytesMax = 16 << 20

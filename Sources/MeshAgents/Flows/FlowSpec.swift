@@ -1,5 +1,5 @@
 public import MeshAPI
-internal import MeshAstromesh
+package import MeshAstromesh
 public import MeshCore
 public import MeshDocuments
 public import MeshEngine
@@ -7,7 +7,7 @@ public import MeshRuns
 
 /// A definition of `kind: Flow`, or Astromesh's `kind: Workflow`.
 public struct FlowSpec: Sendable, Decodable {
-    enum Body: Sendable {
+    package enum Body: Sendable {
         case flow(Flow)
         case workflow(Workflow)
     }
@@ -16,14 +16,15 @@ public struct FlowSpec: Sendable, Decodable {
     public static let workflowKind = "Workflow"
 
     public var contract: AgentContract
-    var body: Body
+    package var body: Body
     var channels: [Channel] = []
     var inputSchema: JSONSchema?
     var outputSchema: JSONSchema?
-    var timeout: Duration?
+    package var timeout: Duration?
     var concurrencyMax: Int?
     var holdsSlot = false
     var flowControl: FlowControl?
+    var retention = Retention()
     var undoesOnFailure = false
 
     /// Nil for a workflow.
@@ -73,6 +74,7 @@ public struct FlowSpec: Sendable, Decodable {
         self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096)
         self.holdsSlot = try spec.optional("hold_slot") ?? false
         self.flowControl = try FlowControl(spec)
+        self.retention = try Retention(spec)
         self.undoesOnFailure = try spec.optional("undo_on_failure") ?? false
         self.channels = try spec.optional("channels") ?? []
         self.contract.mcp = try spec.optional("mcp")
@@ -126,6 +128,7 @@ extension Agent {
             return output
         }
         (self.undoesOnFailure, self.flowControl, self.callees) = (spec.undoesOnFailure, spec.flowControl, spec.callees)
+        self.retention = spec.retention
     }
 }
 

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshKnowledge
 internal import MeshRuns
 internal import MeshWorkers
 

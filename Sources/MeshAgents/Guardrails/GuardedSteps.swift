@@ -10,16 +10,14 @@ package struct GuardedSteps: CallerService {
 
     /// One step of a run with its input and output.
     package func step(_ key: String, ofRun id: String) async throws -> StepDetail {
-        let reader = try await StepReader(id, for: self.service)
-        return StepGuard(reader).guarded(try await reader.step(key))
+        let (step, reader) = try await StepReader.step(key, ofRun: id, for: self.service)
+        return StepGuard(reader).guarded(step)
     }
 
     /// A page of a run's steps, without their requests to models.
     package func steps(ofRun id: String, after cursor: String?) async throws -> StepList {
-        let reader = try await StepReader(id, for: self.service)
-        var list = try await reader.steps(after: cursor)
-        list.steps = list.steps.map(StepGuard(reader).guarded)
-        return list
+        let (list, reader) = try await StepReader.steps(ofRun: id, after: cursor, for: self.service)
+        return StepList(steps: list.steps.map(StepGuard(reader).guarded), next: list.next)
     }
 }
 

@@ -55,18 +55,20 @@ struct PhoneNumbers {
         var (found, first, isFree): ([Range<Int>], Int, Bool) = ([], 0, !self.continuesText)
         while first < self.groups.count {
             if let count = self.dateLength(at: first) {
-                (first, isFree) = (first + count, true)
+                first += count
+                isFree = true
                 continue
             }
             let mayBegin = first == 0 ? isFree : self.mayBegin(at: first, followsWhole: isFree)
             // A label is about the first number only.
             let own = first == 0 || label == .phone && found.count > 0 ? label : NumberLabel.none
             let ends = mayBegin ? Array((first + 1...min(self.groups.count, first + 9)).reversed()) : []
-            // Of two numbers in a row, the first must not take the start of the second.
+            // If two numbers follow each other, the first must not take the start of the second.
             let fitting = ends.filter { self.mayEnd(first..<$0) && self.isPhone(first..<$0, label: own) }
             guard let end = fitting.first(where: { self.isBoundary($0) }) ?? fitting.first else {
                 if first == 0, label == .other || !isFree { return [] }
-                (first, isFree) = (first + 1, false)
+                first += 1
+                isFree = false
                 continue
             }
             found.append(self.groups[first].range.lowerBound..<self.groups[end - 1].range.upperBound)

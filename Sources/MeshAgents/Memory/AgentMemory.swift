@@ -1,12 +1,13 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshRuns
 internal import Synchronization
 
 /// An agent's memory during one run: it recalls before the pattern, and stores after it. Both are steps.
 struct AgentMemory: Sendable {
-    /// Of a query or a stored passage. Small embedding models read about 500 tokens.
+    /// The length of a stored passage. Small embedding models read about 500 tokens.
     private static let passageLength = 1_000
     private static let passagesPerMessage = 8
     private static let episodeTextLength = 2_000
@@ -18,7 +19,7 @@ struct AgentMemory: Sendable {
     func around(_ run: RunContext, _ pattern: () async throws -> JSONValue) async throws -> JSONValue {
         guard run.isTrial else { return try await self.remembering(run, pattern) }
         var spec = self.spec
-        (spec.semantic, spec.episodic) = (nil, nil)
+        (spec.semantic, spec.episodic, spec.isCopied) = (nil, nil, false)
         spec.timeToLive = min(spec.timeToLive ?? Trial.sessionLifetime, Trial.sessionLifetime)
         return try await AgentMemory(spec: spec, model: self.model, environment: self.environment)
             .remembering(run, pattern)
@@ -29,7 +30,7 @@ struct AgentMemory: Sendable {
         let output: JSONValue
         do {
             try await self.prepareSession(in: run)
-            let recall = try await self.recall(question.clipped(to: Self.passageLength), in: run)
+            let recall = try await self.recall(question, in: run)
             output = try await Recall.$current.withValue(recall) { try await pattern() }
         } catch let error as AgentError {
             try await self.recordEpisode("failed", question, error.message, in: run)
@@ -43,23 +44,28 @@ struct AgentMemory: Sendable {
     /// Not a step: repeating it changes nothing.
     private func prepareSession(in run: RunContext) async throws {
         let (ttl, episodes) = (self.spec.timeToLive, self.spec.episodic != nil)
-        guard ttl != nil || episodes else { return }
+        guard ttl != nil || episodes || self.spec.isCopied else { return }
         try await run.host.node?.keepSession(
-            for: ttl, withEpisodes: episodes, shared: self.spec.episodic?.isPerSession == false)
+            for: ttl, withEpisodes: episodes, shared: self.spec.episodic?.isPerSession == false,
+            isCopied: self.spec.isCopied)
     }
 
     // MARK: Recalling
 
-    private func recall(_ query: String, in run: RunContext) async throws -> Recall {
+    private func recall(_ message: String, in run: RunContext) async throws -> Recall {
+        let query = message.clipped(to: SearchQuery.lengthMax)
         var recall = Recall()
         if let semantic = self.spec.semantic {
             recall.semantic = try await Self.step("recall", in: run) { _ in
                 StepActivity.current?.note(search: query, in: "memory")
                 StepActivity.current?.note(input: ["query": .string(query)])
-                let found = try await self.environment.memory().collection(semantic, of: run.agent).search(
-                    query, among: semantic.scope(of: run).recalled, limit: 2 * semantic.resultsMax)
+                // With the conversation as context, it would find only what the model sees anyway.
+                let found =
+                    try await self.environment.memory().collection(semantic, of: run.agent).search(
+                        SearchQuery.all(for: message, after: []), among: semantic.scope(of: run).recalled,
+                        Ranking(limit: 2 * semantic.resultsMax, threshold: semantic.threshold)) ?? []
                 var seen: Set<String> = []
-                let distinct = found.filter { $0.score >= semantic.threshold && seen.insert($0.content).inserted }
+                let distinct = found.filter { seen.insert($0.content).inserted }
                 let best = Array(distinct.prefix(semantic.resultsMax))
                 StepActivity.current?.note(found: best.map { ("\($0.source)#\($0.chunk)", $0.score, $0.content) })
                 return best
@@ -73,12 +79,22 @@ struct AgentMemory: Sendable {
         if let knowledge = self.spec.knowledge {
             recall.knowledge = try await Self.step("knowledge", in: run) { step in
                 try await StepFindings.recording(step, in: run) {
-                    try await self.environment.memory().pipeline(knowledge.pipeline).query(
-                        query, limit: knowledge.resultsMax)
+                    let filter = try knowledge.filter?.filter(with: FilterTemplate.variables(of: run))
+                    let queries = SearchQuery.all(for: message, after: try await self.conversation(before: run))
+                    return try await self.environment.memory().pipeline(knowledge.pipeline).search(
+                        queries, for: query, limit: knowledge.resultsMax, filter: filter ?? MetadataFilter())
                 }
             }
         }
         return recall
+    }
+
+    /// Its last exchanges, as far as the model sees them.
+    private func conversation(before run: RunContext) async throws -> [ChatMessage] {
+        let count = min(SearchQuery.exchangesMax, self.spec.exchangesMax)
+        let usesSession = count > 0 && ClientRequest(in: run.variables)?.hasHistory != true
+        let kept = usesSession ? try await Turn(of: run).talk(ofLast: count) : []
+        return kept + SuppliedConversation(in: run.variables).last(exchanges: count)
     }
 
     /// The oldest first.

@@ -1,6 +1,7 @@
 internal import MeshAPI
 package import MeshCore
 package import MeshEngine
+public import MeshKnowledge
 package import MeshServices
 internal import MeshStore
 
@@ -40,7 +41,7 @@ extension MemoryService: SessionMemory {
             }
         }
         let filters = Set(scopes.map(\.name)).map {
-            PassageFilter(scope: $0, metadata: session.map { ["session": $0] } ?? [:])
+            PassageFilter(scope: $0, metadata: session.map { ["session": .string($0)] } ?? [:])
         }
         // The definition may have been deleted, or may have named another store before.
         try await VectorCollection.remove(filters, from: runs, inLog: self.log(ofSemantic: agent), in: self)
@@ -56,6 +57,7 @@ extension MemoryService: SessionMemory {
             try await external?.remove(source: run)
             for log in logs + [own] where hasEpisodes { try await self.actors.forget("run", run, inLog: log.path) }
         }
+        if hasEpisodes { try await self.updateCopy(ofSession: session, at: agent) }
     }
 }
 
@@ -70,7 +72,7 @@ extension MemoryService: UserMemory {
     package func erase(_ user: EndUser, at agent: String, sessions: [String]) async throws -> String? {
         let (log, semantic) = (self.log(of: user, at: agent), try self.spec(of: agent)?.memory.semantic)
         let filters =
-            [PassageFilter(metadata: [PassageFilter.userKey: user.key])]
+            [PassageFilter(metadata: [PassageFilter.userKey: .string(user.key)])]
             + sessions.flatMap { session in
                 [true, false].map { MemoryScope(agent, isPerSession: $0, session: session, owner: self.owner).unnamed }
             }

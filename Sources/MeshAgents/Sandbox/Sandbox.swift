@@ -7,7 +7,7 @@ internal import Synchronization
 
 /// The limits of a confined program, and what it may read besides the system's software.
 package struct Sandbox: Sendable {
-    /// What `SandboxScript` starts.
+    /// What `sandbox_supervisor.py` starts.
     struct Job: Encodable {
         var command: [String]
         var environment: [String: String] = [:]
@@ -36,6 +36,7 @@ package struct Sandbox: Sendable {
 
     static let outputBytesMax = 4 << 20
     private static let systemPath = ["/usr/local/bin", "/usr/bin", "/bin"]
+    private static let supervisorScript = String(decoding: PackageResources.sandbox_supervisor_py, as: UTF8.self)
     private static let nodePaths = Mutex<[String]>([])
     private static let offered = Mutex<[String]>([])
 
@@ -114,7 +115,7 @@ package struct Sandbox: Sendable {
         job.environment.merge(standard) { own, _ in own }
         let path = Self.systemPath.joined(separator: ":")
         return .init(
-            command: ["/usr/bin/env", "python3", "-I", "-S", "-c", SandboxScript.text],
+            command: ["/usr/bin/env", "python3", "-I", "-S", "-c", Self.supervisorScript],
             environment: [
                 Label(Inheritance.variable, ""), Label("PATH", path), Label("LANG", "C.UTF-8"),
                 Label("SEARCH", Secrets.environment["PATH"] ?? path),
@@ -147,7 +148,7 @@ extension Sandbox.Job {
         (self.tree, self.used, self.reserve) = (tree.path, [tree.manifest.size, tree.manifest.count], reserve)
     }
 
-    /// Of the program's variables, it gets only those of its definition.
+    /// The program gets only the variables that its definition names.
     init(_ exec: ActorDefinition.Exec) {
         self.init(command: exec.command)
         for label in exec.environment where label.key != Inheritance.variable {

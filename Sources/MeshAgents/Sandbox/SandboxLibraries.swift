@@ -5,18 +5,7 @@ internal import Synchronization
 enum SandboxLibraries {
     private static let life = Duration.seconds(600)
     private static let textBytesMax = 3_000
-    /// The environment's own libraries come first, in case the list is too long.
-    private static let script = """
-        import importlib.metadata as metadata, shutil, sys
-        programs = "git make gcc g++ cargo go java node ruby perl sqlite3 jq pandoc ffmpeg pdftotext".split()
-        print("Programs besides the usual shell tools:", ", ".join(filter(shutil.which, programs)) or "none", end=". ")
-        found = {}
-        for place in sys.path:
-            for each in sorted(metadata.distributions(path=[place]), key=lambda each: str(each.metadata["Name"]).lower()):
-                found.setdefault(each.metadata["Name"], each.version)
-        names = ", ".join(f"{name} {version}" for name, version in found.items() if name)
-        print("Python %d.%d has its standard library" % sys.version_info[:2], "and " + names if names else "only", end=".")
-        """
+    private static let script = String(decoding: PackageResources.list_libraries_py, as: UTF8.self)
     /// By the paths that the sandbox may read.
     private static let known = Mutex<[[String]: (text: Task<String?, Never>, until: ContinuousClock.Instant)]>([:])
 

@@ -23,7 +23,7 @@ public struct SandboxTool: Sendable {
         ],
     ]
 
-    /// Of the start and of the end of a long output.
+    /// How much is shown of the start and of the end of a long output.
     private static let shownBytes = 24 << 10
 
     let sandbox: Sandbox

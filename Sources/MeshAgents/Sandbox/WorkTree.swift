@@ -21,7 +21,7 @@ struct WorkTree: Sendable {
     let path: String
     private let top: LocalDirectory
     private(set) var manifest: Manifest
-    /// Of each entry that is as the manifest says, by its directory and the bytes of its name.
+    /// The status of each entry that is as the manifest says, by its directory and the bytes of its name.
     private var statuses: [WorkPath?: [[UInt8]: LocalDirectory.Status]] = [:]
     /// A snapshot has separate files for the names of a hard link, so these are written anew before the next program runs.
     private var linked: Set<WorkPath> = []
@@ -151,7 +151,8 @@ struct WorkTree: Sendable {
             self.note(status, of: path)
             if status.isHardLinked { self.linked.insert(path) }
         }
-        (self.manifest, self.isDirty) = (try await draft.save(), false)
+        self.manifest = try await draft.save()
+        self.isDirty = false
         return scan.skipped
     }
 

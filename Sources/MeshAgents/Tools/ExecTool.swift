@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshKnowledge
 package import MeshModels
 internal import MeshRuns
 package import MeshWorkers

@@ -1,4 +1,5 @@
 public import MeshAPI
+public import MeshKnowledge
 public import MeshModels
 internal import MeshSupport
 public import MeshWorkers
@@ -14,7 +15,7 @@ public protocol ExternalTool: Sendable {
 /// What tools need from their node. A node has one, because it holds the limit on programs.
 public struct ToolEnvironment: Sendable {
     let http: OutboundClient
-    let guardian: OrphanGuard?
+    package let guardian: OrphanGuard?
     let programs: ProgramSlots
     let servers: MCPPool
     private let memoryService: MemoryService?

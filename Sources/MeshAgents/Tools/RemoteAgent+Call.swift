@@ -1,11 +1,12 @@
 internal import MeshAPI
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshModels
 internal import MeshRuns
 internal import MeshSupport
 
 extension RemoteAgent {
-    /// Of one call.
+    /// The most questions in one call.
     private static let questionsMax = 16
 
     /// Starts a remote task and returns its result. Its questions become questions of `run`.

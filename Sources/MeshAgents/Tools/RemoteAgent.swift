@@ -3,6 +3,7 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshKnowledge
 internal import MeshModels
 internal import MeshRuns
 internal import NIOCore
@@ -27,7 +28,7 @@ public struct RemoteAgent: Sendable {
         var state: String
         /// The result of a completed task, and otherwise the text of its status.
         var text: String
-        /// Of the answer to a question, if the agent gives one.
+        /// The schema of the answer to a question, if the agent gives one.
         var schema: JSONValue?
         /// A digest that tells one question from the next.
         var status: String

@@ -30,11 +30,13 @@ public struct ToolSpec: Sendable {
     var isTimeoutDefault: Bool
     /// The tool is never executed twice for one call, not even after a crash.
     public var once: Bool
+    /// The provider keeps the model's arguments to `parameters`.
+    var isStrict = false
     /// A person approves each call, within `approvalTimeout` if there is one.
     public var requiresApproval: Bool
     /// Limits that to the calls for whose arguments it holds, or fails.
     var approvalCondition: ApprovalCondition?
-    /// Of an agent tool: the child works on this run's files.
+    /// The child of an agent tool works on this run's files.
     var sharesWorkspace = false
     public var approvalTimeout: Duration?
     public var approvers: Approvers?
@@ -136,7 +138,7 @@ extension ToolSpec: Decodable {
         self.rateLimit = try fields.section("rate_limit").map { try RateLimit($0) }
         self.hasParameters = try fields.has("parameters")
         self.approvers = try fields.approvers()
-        // Of a remote agent, they are the people who answer its questions.
+        // A remote agent's approvers are the people who answer its questions.
         let impliesApproval = self.approvers != nil && type != "a2a"
         let flag = try? fields.optional("requires_approval", as: Bool.self)
         if flag == nil { self.approvalCondition = try fields.optional("requires_approval") }
@@ -144,7 +146,8 @@ extension ToolSpec: Decodable {
         if type == "agent" { self.sharesWorkspace = try fields.optional("workspace") ?? false }
         if impliesApproval, !self.requiresApproval {
             throw fields.error(
-                "requires_approval", "is false, so nobody is asked", hint: "remove approvers and exclude_owner")
+                "requires_approval", "is false, so nobody is asked",
+                hint: "remove approvers, exclude_owner and end_user")
         }
         self.approvalTimeout = try fields.duration("approval_timeout", in: .milliseconds(1) ... .seconds(365 * 86400))
         self.action = try read(fields)
@@ -155,6 +158,7 @@ extension ToolSpec: Decodable {
             try fields.duration("timeout", in: .milliseconds(1) ... .seconds(86400))
             ?? .seconds(callsModel || type == "agent" ? 86400 : type == "a2a" ? 600 : 30)
         self.once = try fields.optional("once") ?? false
+        self.isStrict = try fields.newer("strict") { try fields.optional("strict") } ?? false
 
         var (description, parameters): (String, JSONValue) = ("", ["type": "object", "properties": [:]])
         if case .agent(let agent, _) = self.action {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshKnowledge
 internal import MeshRuns
 internal import MeshWorkspaces
 
@@ -69,12 +70,13 @@ struct FileSearch {
                 let end = bytes[match.lowerBound...].firstIndex(of: 0x0A) ?? bytes.count
                 guard first < bytes.count else { break }
                 number += bytes[start..<first].count { $0 == 0x0A }
-                // Of a long line, the part with the match.
+                // A long line is cut to the part with the match.
                 let from = max(first, match.lowerBound - Self.shown.lineBytes / 2)
                 let line = String(decoding: bytes[from..<end], as: UTF8.self).lines.first ?? ""
                 lines.append(
                     "\(path):\(number):\(from > first ? "…" : "")\(line.shortenedLine(to: Self.shown.lineBytes))")
-                (start, number) = (end + 1, number + 1)
+                start = end + 1
+                number += 1
             }
         } catch { return lines + ["\(path): [not searched to its end: the pattern takes too long here]"] }
         return lines
@@ -102,14 +104,24 @@ struct FileSearch {
         var (rest, text, depth) = (glob.trimmingPrefix("./"), glob.contains("/") ? "^" : "(?:^|/)", 0)
         while let character = rest.popFirst() {
             switch character {
-            case "*" where rest.hasPrefix("*/"): (text, rest) = (text + "(?:.*/)?", rest.dropFirst(2))
-            case "*" where rest.hasPrefix("*"): (text, rest) = (text + ".*", rest.dropFirst())
+            case "*" where rest.hasPrefix("*/"):
+                text += "(?:.*/)?"
+                rest = rest.dropFirst(2)
+            case "*" where rest.hasPrefix("*"):
+                text += ".*"
+                rest = rest.dropFirst()
             case "*": text += "[^/]*"
             case "?": text += "[^/]"
-            case "{": (text, depth) = (text + "(?:", depth + 1)
-            case "}" where depth > 0: (text, depth) = (text + ")", depth - 1)
+            case "{":
+                text += "(?:"
+                depth += 1
+            case "}" where depth > 0:
+                text += ")"
+                depth -= 1
             case "," where depth > 0: text += "|"
-            case "[" where rest.hasPrefix("!"): (text, rest) = (text + "[^", rest.dropFirst())
+            case "[" where rest.hasPrefix("!"):
+                text += "[^"
+                rest = rest.dropFirst()
             case "[", "]", "-": text.append(character)
             default: text += BoundedRegex.escape(String(character))
             }

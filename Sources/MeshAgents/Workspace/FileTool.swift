@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshRuns
 internal import MeshWorkers
 internal import MeshWorkspaces
@@ -11,7 +12,7 @@ public enum FileTool: String, CaseIterable, Sendable {
     case read, write, edit, search
 
     static let builtinName = "workspace"
-    /// Of a file that is read or edited.
+    /// The size limit for a file that is read or edited.
     private static let fileBytesMax = 16 << 20
     private static let shown = (lines: 2_000, lineLength: 2_000, bytes: 48 << 10)
 

@@ -40,9 +40,12 @@ public struct AppliedDefinition: Hashable, Sendable {
 public struct DefinitionTable: Sendable {
     public enum Change: String, Sendable { case created, updated, unchanged, deleted }
 
-    /// Deletions count: a name once used keeps its place.
+    /// Of the names in use, which the daemon counts. Before `MeshVersion.fourthRunFormat` it is also the `capacity`.
     public static let countMax = 4096
+    public static let capacityMax = 250_000
 
+    /// Of all names, with the deleted ones.
+    public var capacity = Self.capacityMax
     /// By name.
     public private(set) var entries: [AppliedDefinition] = []
     /// Equal tables have equal digests.
@@ -52,7 +55,13 @@ public struct DefinitionTable: Sendable {
     /// Live definitions by number of segments, each list in order of precedence.
     private var candidates: [[AppliedDefinition]] = Array(repeating: [], count: ActorPath.segmentsMax + 1)
 
+    /// Those whose handler is named, by its kind.
+    private var kinds: [String: [ActorDefinition]] = [:]
+
     public init() { self.index() }
+
+    /// Sorted by name.
+    public func definitions(ofKind kind: String) -> [ActorDefinition] { self.kinds[kind] ?? [] }
 
     public subscript(name: String) -> AppliedDefinition? {
         let index = self.index(of: name)
@@ -102,8 +111,10 @@ public struct DefinitionTable: Sendable {
         }
         try self.checkPatterns(of: definitions, named: names)
         let fresh = definitions.count { self[$0.name] == nil }
-        guard self.entries.count + fresh <= Self.countMax else {
-            throw MeshError(.invalidArgument, "the mesh keeps at most \(Self.countMax) definition names")
+        guard self.entries.count + fresh <= self.capacity else {
+            throw MeshError(
+                .invalidArgument, "the mesh keeps at most \(self.capacity) definition names, with the deleted ones",
+                hint: "use the name of a deleted definition again")
         }
         var results: [(applied: AppliedDefinition, change: Change)] = []
         for definition in definitions {
@@ -123,8 +134,10 @@ public struct DefinitionTable: Sendable {
     /// Two definitions of one pattern would leave to their names which of them answers.
     private func checkPatterns(of definitions: [ActorDefinition], named names: Set<String>) throws(MeshError) {
         var owners: [[String?]: String] = [:]
-        for case (let name, let definition?) in self.entries.map({ ($0.name, $0.definition) })
-        where !names.contains(name) { owners[definition.path.shape] = name }
+        for entry in self.entries {
+            guard let definition = entry.definition, !names.contains(entry.name) else { continue }
+            owners[definition.path.shape] = entry.name
+        }
         for definition in definitions {
             guard let other = owners.updateValue(definition.name, forKey: definition.path.shape) else { continue }
             throw MeshError(
@@ -152,7 +165,7 @@ public struct DefinitionTable: Sendable {
             guard other.supersedes(self.entries[index]) else { return false }
             self.entries[index] = other
         } else {
-            guard self.entries.count < Self.countMax else { return false }
+            guard self.entries.count < self.capacity else { return false }
             self.entries.insert(other, at: index)
         }
         return true
@@ -171,11 +184,15 @@ public struct DefinitionTable: Sendable {
 
     private mutating func index() {
         self.generation += 1
+        self.kinds = [:]
         var writer = WireWriter()
         for entry in self.entries {
             writer.write(shortText: entry.name)
             writer.write(entry.version)
             writer.write(entry.origin)
+            if let definition = entry.definition, case .named(let kind, _) = definition.handler {
+                self.kinds[kind, default: []].append(definition)
+            }
         }
         self.digest = sipHash24(writer.bytes, key: (0x6d65_7368_6e6f_6465, 2))
         // No message is routed to a definition with a reserved path.

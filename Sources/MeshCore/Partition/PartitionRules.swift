@@ -21,8 +21,8 @@ public struct PartitionRules: Sendable {
     public var pagesPerEntry = 2
     public var sessionsPerEntry = 8
 
-    /// These two concern the memory of one replica only.
-    public var idleActorsInMemory = 4_096
+    /// These two concern the memory of one replica only. A node has up to 256 replicas, and every run is an actor.
+    public var idleActorsInMemory = 256
     public var recentOutcomeBytes = 1 << 20
 
     /// For tests only.

@@ -32,14 +32,15 @@ public struct NodeConfiguration: Sendable {
     /// nil switches HTTP over TCP off; the socket in the data directory stays.
     public var http: HostPort? = HostPort(host: "127.0.0.1", port: Self.httpPortDefault)
     public var access = AccessSettings()
-    /// Of each HTTP listener; the open file limit may lower it.
+    /// The most connections of each HTTP listener; the open file limit may lower it.
     public var maxConnections = 10_000
     /// Runs that execute on this node at once; the open file limit may lower it.
     public var maxRuns = 10_000
     /// Runs of one agent that may wait in the whole mesh.
     public var maxBacklog = 100_000
-    /// Of the runs that are started through this node, from their end.
+    /// How long the runs that are started through this node are kept after their end.
     public var runRetention = Duration.seconds(7 * 86_400)
+    public var sessionRetention: Duration?
     /// Names, addresses and CIDR blocks that push notifications may reach although they are not public.
     public var pushHosts: [String] = []
     public var fileHosts: [String] = []
@@ -53,7 +54,7 @@ public struct NodeConfiguration: Sendable {
     public var capabilities: [Label] = []
     /// Which driver's library tells about GPUs.
     public var nvml = NVMLSetting.automatic
-    /// Of each partition, if this node begins a mesh.
+    /// The number of replicas of each partition, if this node begins a mesh.
     public var replicas = MeshSettings().replicas
     /// What the database may keep in memory.
     public var memory = ByteCountText(RocksStorage.memoryDefault)

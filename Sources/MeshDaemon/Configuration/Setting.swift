@@ -136,12 +136,19 @@ public struct Setting: Sendable {
             \.maxBacklog, parse: count),
         .one(
             "run-retention", "DURATION",
-            "How long finished runs that this node started, and their idempotency keys, are kept. Default 168h."
+            "How long finished runs and their idempotency keys are kept, unless their agent has a retention. Give all nodes the same. Default 168h."
         ) {
             $0.runRetention = try retention($1)
         } show: {
-            $0.runRetention.components.seconds % 3_600 == 0
-                ? "\($0.runRetention.components.seconds / 3_600)h" : "\($0.runRetention.components.seconds)s"
+            text(ofRetention: $0.runRetention)
+        },
+        .one(
+            "session-retention", "DURATION",
+            "How long a session is kept after its last run, unless its agent has a retention. Give all nodes the same. Default forever."
+        ) {
+            $0.sessionRetention = $1 == "forever" ? nil : try retention($1)
+        } show: {
+            $0.sessionRetention.map(text(ofRetention:)) ?? "forever"
         },
         .values(
             "push-host", key: "push-hosts", "HOST|CIDR",
@@ -309,6 +316,11 @@ private func retention(_ text: String) throws(InvalidValue) -> Duration {
     let duration = try Duration(parsing: text)
     guard duration >= .seconds(1) else { throw InvalidValue("'\(text.prefix(64))' is shorter than 1s") }
     return duration
+}
+
+private func text(ofRetention duration: Duration) -> String {
+    let seconds = duration.components.seconds
+    return seconds % 3_600 == 0 ? "\(seconds / 3_600)h" : "\(seconds)s"
 }
 
 private func memory(_ text: String) throws(InvalidValue) -> ByteCountText {

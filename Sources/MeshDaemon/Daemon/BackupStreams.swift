@@ -6,6 +6,8 @@ internal import MeshRuntime
 package final class BackupInput {
     private let descriptor: Int32
     private let name: String
+    /// How many bytes were read, after decompression.
+    package private(set) var stateBytes = 0
 
     package init(_ path: String) throws {
         guard path != "-" || isatty(STDIN_FILENO) == 0 else {
@@ -26,7 +28,27 @@ package final class BackupInput {
         return scan.report(of: file)
     }
 
-    func file() throws -> BackupFile { try BackupFile(name: self.name, read: self.read) }
+    /// Backups of 0.3.0, and those of the HTTP API, are not compressed.
+    func file() throws -> BackupFile {
+        var start = try self.read(BackupDecompressor.magic.count)[...]
+        let decompressor =
+            start.elementsEqual(BackupDecompressor.magic)
+            ? try BackupDecompressor(start: Array(start), source: self.read) : nil
+        func plain(_ count: Int) throws -> [UInt8] {
+            guard !start.isEmpty else { return try self.read(count) }
+            defer { start = start.dropFirst(count) }
+            return try start.prefix(count) + self.read(max(0, count - start.count))
+        }
+        return try BackupFile(name: self.name) { count in
+            do {
+                let bytes = try decompressor?.read(count) ?? plain(count)
+                self.stateBytes += bytes.count
+                return bytes
+            } catch let damage as BackupDamage {
+                throw MeshError(.invalidArgument, "\(self.name) is damaged: \(damage.what)", hint: "use another backup")
+            }
+        }
+    }
 
     /// Fewer bytes only at the end.
     private func read(_ count: Int) throws -> [UInt8] {

@@ -4,6 +4,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshKnowledge
 internal import MeshModels
 internal import MeshProtocols
 internal import MeshRuntime
@@ -26,6 +27,7 @@ extension Daemon {
         self.runtime.install(MeshExtension(services: [self.encryption]))
         var settings = AgentSettings()
         settings.retention = self.configuration.runRetention
+        settings.sessionRetention = self.configuration.sessionRetention
         settings.recordsArguments = ProcessInfo.processInfo.environment["MESHNODE_RECORD_ARGUMENTS"] == "1"
         settings.interceptor = { CaseInterceptor($0) }
         settings.retryChild = { try await $2.service.retries.retry(childAt: $0, $1, of: $2.record) }
@@ -69,9 +71,13 @@ extension Daemon {
             hub: hub, mesh: self.runtime, preview: { _ = try await contracts.check($0) }, apply: contracts.apply)
         self.runtime.install(engine.meshExtension)
         let a2a = A2ARoutes(engine, hasSnakeCase: self.configuration.a2aHasSnakeCase)
-        let webhooks = WebhookDelivery(engine, loading: a2a.notification, signing: WebhookSignature.standard)
+        let webhooks = WebhookDelivery(
+            engine, loading: a2a.notification, signing: WebhookSignature.standard,
+            senders: [RunWebhook.slackFormat: SlackReplies(http: models.http)])
         self.runtime.install(webhooks.meshExtension)
+        self.runtime.install(SessionCopier(engine, memory: memory).meshExtension)
         self.runtime.install(hub.meshExtension)
+        self.runtime.install(MeshExtension(services: [self.troubles(engine)]))
         self.runtime.install(TimeZones.system)
         self.runtime.install(ScheduleService.starters(of: engine))
         do { try await body(engine, workers, tools) } catch {
@@ -81,6 +87,10 @@ extension Daemon {
         }
         await tools.shutdown()
         await models.shutdown()
+    }
+
+    func troubles(_ engine: Engine) -> TroubleSurvey {
+        TroubleSurvey(engine: engine, runtime: self.runtime, room: self.room, tls: self.tls)
     }
 
     /// Other programs share these variables, so a value that this one cannot use does not keep it from starting.

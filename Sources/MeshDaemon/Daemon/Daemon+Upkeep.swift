@@ -5,6 +5,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshRuntime
 internal import MeshStorage
 internal import MeshTransport
@@ -83,7 +84,7 @@ extension Daemon {
         case .leaving: return "leaving the mesh"
         case .ready:
             let others = self.network.placeable.count - 1
-            let warnings = self.room.warnings.map { "; " + $0 }.joined()
+            let warnings = self.room.warnings.map { "; \($0)" }.joined()
             return "ready, with \(others) other member\(others == 1 ? "" : "s")\(warnings)"
         }
     }

@@ -20,7 +20,7 @@ internal import UnixSignals
 
 /// The daemon: network, storage, runtime and gateway put together. Decides nothing that a part could decide.
 package struct Daemon: Sendable {
-    package static let version = "0.3.0"
+    package static let version = "0.4.0"
 
     /// Closer together, two signals are one request.
     private static let signalsApart = Duration.milliseconds(500)
@@ -192,6 +192,10 @@ package struct Daemon: Sendable {
             self.part("the clock") { try await self.clock.run() },
             self.part("the runtime", isEssential: true) { await self.runtime.run() },
             self.part("runs") { await agents.run() },
+            self.part("session expiry") {
+                var sweeper = SessionSweeper(agents)
+                await sweeper.run()
+            },
             self.part("the audit log") { await self.audit.run() },
             self.part("encryption keys") { try await self.encryption.catchUp() },
             self.part("the data format") { try await self.raiseFormat() },
@@ -292,7 +296,7 @@ package struct Daemon: Sendable {
             network: self.network, runtime: self.runtime, serving: self.serving, meshDefinitions: definitions,
             state: self.state, room: self.room,
             gauges: NodeGauges(storage: self.storage, pulse: self.pulse, askForSign: self.askForSign),
-            journal: self.journal, audit: self.audit)
+            journal: self.journal, audit: self.audit, troubles: self.troubles(agents))
         var limits = HTTPGateway.Limits()
         limits.connectionsMax = self.configuration.maxConnections
         limits.fit(openFilesMax: OpenFiles.shared)
@@ -302,7 +306,7 @@ package struct Daemon: Sendable {
             control: service, listeners: listeners,
             definitions: definitions.read,
             routes: [
-                MemoryRoutes(agents, tools), ChannelRoutes(agents), AgentSocketRoutes(agents),
+                MemoryRoutes(agents, tools), ChannelRoutes(agents, tools), AgentSocketRoutes(agents),
                 ModelCheckRoutes(agents, tools),
                 AgentRoutes(agents), SessionRoutes(agents, tools), RunRoutes(agents), FileRoutes(agents),
                 WorkerRoutes(agents, workers), WorkspaceRoutes(agents),
@@ -315,6 +319,7 @@ package struct Daemon: Sendable {
                 ScheduleRoutes(definitions.schedules.service),
                 DraftRoutes(agents, service, audit: self.audit, decode: definitions.read),
                 BatchRoutes(agents), self.secretRoutes,
+                QueueRoutes(agents) { try await definitions.table.setQueue(of: $0, isPaused: $1) },
                 EvaluationRoutes(agents, service, audit: self.audit, decode: definitions.read),
             ] + shared, access: access, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
@@ -394,10 +399,10 @@ private func raiseOpenFilesLimit() {
 }
 
 /// One line on standard output, at once, also into a pipe.
-func say(_ line: String) {
+func say(_ line: String, to output: Int32 = STDOUT_FILENO) {
     let bytes = Array((line + "\n").utf8)
     // Nobody could be told that standard output cannot be written.
-    _ = unsafe bytes.withUnsafeBytes { unsafe write(STDOUT_FILENO, $0.baseAddress, $0.count) }
+    _ = unsafe bytes.withUnsafeBytes { unsafe write(output, $0.baseAddress, $0.count) }
 }
 
 private func hexadecimal(_ byte: UInt8) -> String { (byte < 16 ? "0" : "") + String(byte, radix: 16) }

@@ -23,6 +23,7 @@ struct EncryptionService: MeshService {
         case .open:
             if self.key(of: value) == nil { await self.fetchKeys() }
             return self.open(value) ?? []
+        case .openKnown: return self.open(value) ?? []
         case .keys: return self.keys.flatMap(\.encoded)
         case nil: return []
         }

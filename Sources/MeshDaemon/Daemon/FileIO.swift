@@ -1,5 +1,5 @@
 internal import Glibc
-internal import MeshCore
+package import MeshCore
 internal import MeshTransport
 
 /// Small files that must survive a power cut.
@@ -62,7 +62,7 @@ package enum FileIO {
 
     /// Written beside, fsynced, renamed over the old one, directory fsynced: a reader sees the old file or the new one,
     /// also after a power cut.
-    static func replace(_ path: String, with bytes: [UInt8], mode: mode_t = 0o600) throws {
+    package static func replace(_ path: String, with bytes: [UInt8], mode: UInt32 = 0o600) throws {
         do {
             try self.writeAndRename(bytes, to: path, mode: mode)
         } catch let error as MeshError where error.hint == fullDiskFix {
@@ -84,7 +84,7 @@ package enum FileIO {
         try syncDirectory(of: path)
     }
 
-    static func writeAll(_ bytes: [UInt8], to descriptor: Int32, path: String) throws {
+    package static func writeAll(_ bytes: [UInt8], to descriptor: Int32, path: String) throws {
         var offset = 0
         while offset < bytes.count {
             let count = unsafe bytes[offset...].withUnsafeBytes { unsafe write(descriptor, $0.baseAddress, $0.count) }
@@ -110,7 +110,7 @@ private let fullDiskFix = "free disk space"
 
 /// A failed call on a file as an operator reads it: what, where, why, and the fix. Made right after the call, while
 /// `errno` still tells why.
-func fileFailure(_ action: String, _ path: String, fix: String = "") -> MeshError {
+package func fileFailure(_ action: String, _ path: String, fix: String = "") -> MeshError {
     let fix = errno == ENOSPC || errno == EDQUOT ? fullDiskFix : fix
     let reason = unsafe String(cString: strerror(errno))
     return MeshError(.unavailable, "cannot \(action) \(path): \(reason)", hint: fix)

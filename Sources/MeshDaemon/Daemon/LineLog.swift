@@ -24,7 +24,7 @@ struct LineLog: LogHandler {
     let label: String
     let format: NodeConfiguration.LogFormat
     let journal: EventJournal
-    /// Of this logger alone.
+    /// The level of this logger alone.
     private var ownLevel: Logger.Level?
     var metadata: Logger.Metadata = [:]
 

@@ -5,6 +5,13 @@ enum MetricHelp {
         ("meshnode_boot_epoch", "Number of times this node has started."),
         ("meshnode_backup_age_seconds", "Age of the mesh's newest recorded backup; +Inf if there is none."),
         ("meshnode_paused", "1 while the mesh is paused after a restore."),
+        (
+            "meshnode_memory_spare_bytes",
+            "Memory that is left before this node refuses new work; negative once it does."
+        ),
+        ("meshnode_certificate_expiry_seconds", "Time until this node's TLS certificate expires; +Inf without TLS."),
+        ("meshnode_partitions_leaderless", "Partitions that have a replica on this node and no leader."),
+        ("meshnode_partitions_underreplicated", "Partitions that this node leads, and that lack a replica."),
 
         ("meshnode_members", "Members by state, as this node sees them, itself included."),
         (
@@ -82,8 +89,11 @@ enum MetricHelp {
         ("meshnode_runs_waiting", "Queued runs in the partitions that this node leads."),
         ("meshnode_runs_waiting_oldest_seconds", "How long the oldest of the queued runs has waited."),
         ("meshnode_runs_stalled", "Stalled runs in the partitions that this node leads."),
+        ("meshnode_queues_paused", "Agents whose queue is paused."),
+        ("meshnode_schedule_skips_total", "Due times that were skipped because the schedule's last run was open."),
         ("meshnode_workers_frozen", "Workers on this node that have stopped answering."),
         ("meshnode_run_records_decoded_total", "Records of open runs that this node had to decode from JSON."),
+        ("meshnode_session_copy_failures_total", "Failed writes to an agent's memory.copy_to, by agent."),
         ("meshnode_agent_steps_total", "Steps that this node executed, by kind and status."),
         ("meshnode_agent_step_seconds", "Duration of a step, by kind."),
         ("meshnode_agent_tokens_total", "Tokens used by the steps of this node, by agent, model and type."),

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshEngine
 internal import MeshRuntime
 internal import MeshStorage
 internal import MeshTransport
@@ -39,6 +40,9 @@ final class NodeGauges: Sendable {
         let age = node.runtime.time(of: .backup).map { max(0, Double(wallClock()) - Double($0)) / 1_000 }
         gauge("meshnode_backup_age_seconds", age ?? .infinity)
         gauge("meshnode_paused", node.runtime.isPaused ? 1 : 0)
+        gauge("meshnode_memory_spare_bytes", Double(node.room.spare(.memory)))
+        gauge("meshnode_certificate_expiry_seconds", node.troubles.certificateSecondsLeft.map(Double.init) ?? .infinity)
+        gauge("meshnode_queues_paused", Double(QueuePause.agents(in: node.runtime).count))
         let waiting = self.storage.waiting
         gauge("meshnode_storage_writes_waiting", Double(waiting.writes))
         gauge("meshnode_storage_reads_waiting", Double(waiting.reads))
@@ -87,6 +91,8 @@ final class NodeGauges: Sendable {
         gauge("meshnode_activations", Double(runtime.activations))
         gauge("meshnode_mailbox_bytes", Double(runtime.mailboxBytes))
         gauge("meshnode_replicas_damaged", Double(runtime.damagedReplicas))
+        gauge("meshnode_partitions_leaderless", Double(runtime.leaderlessPartitions))
+        gauge("meshnode_partitions_underreplicated", Double(runtime.shortPartitions))
     }
 
     /// Under the names that every exporter has for them.

@@ -32,6 +32,7 @@ struct NodeService: NodeControl {
     let gauges: NodeGauges
     let journal: EventJournal
     let audit: AuditLog
+    let troubles: TroubleSurvey
 
     /// Without asking anybody: what a supervisor asks every few seconds.
     func phase() -> NodePhase { self.state.phase }
@@ -49,6 +50,7 @@ struct NodeService: NodeControl {
             !Self.absent(among: members).isEmpty || self.runtime.isWithoutQuorum || self.runtime.awaitsMembers
             || self.runtime.hasStoppedReplicas || self.shutOut != nil || !self.linkWarnings(of: members).isEmpty
         let views = self.views(of: members, at: now)
+        let troubles = await self.troubles.warnings(among: members)
         var status = StatusView(
             mesh: MeshView(
                 id: self.facts.cluster.description, name: "mesh-" + self.facts.cluster.description.prefix(8),
@@ -58,7 +60,8 @@ struct NodeService: NodeControl {
                 version: Daemon.version, address: self.facts.address.description, http: self.state.http,
                 boot_epoch: self.facts.boot.epoch, uptime_s: (now - self.facts.started).inSeconds,
                 local_health: Int(await self.network.localHealth()), actors: load.actors, mailbox_depth: load.depth,
-                refused: self.network.refused, warnings: self.warnings(of: members)),
+                refused: self.network.refused,
+                warnings: self.warnings(of: members, with: troubles.members + troubles.runs)),
             members: views)
         if self.runtime.isPaused { status.mesh.paused = true }
         return status
@@ -112,10 +115,11 @@ struct NodeService: NodeControl {
         return member
     }
 
-    private func warnings(of members: [Member]) -> [String] {
+    private func warnings(of members: [Member], with troubles: [Warning]) -> [String] {
         let blocked = members.filter { $0.isStreamOnly && $0.state != .left && $0.state != .dead }.map(\.description)
         let others =
-            self.pauseWarnings.map(\.description) + self.state.warnings + self.room.warnings
+            self.pauseWarnings.map(\.description) + self.state.warnings
+            + (self.troubles.ownWarnings + troubles).map(\.description)
             + blocked.map {
                 "UDP to \($0.name) at \($0.endpoint) is blocked while its stream works; open UDP port "
                     + "\($0.endpoint.port) there and \(self.facts.address.port) here"

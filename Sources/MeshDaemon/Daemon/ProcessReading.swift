@@ -58,7 +58,7 @@ func directoryEntries(_ path: String) -> [String]? {
     return names
 }
 
-/// Of its files, not of directories in it.
+/// The size of a directory's files, without the directories in it.
 func directoryBytes(_ path: String) -> Int {
     (directoryEntries(path) ?? []).reduce(0) { sum, name in
         var status = stat()

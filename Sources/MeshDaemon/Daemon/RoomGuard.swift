@@ -1,6 +1,7 @@
 internal import Glibc
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuntime
 internal import Synchronization
 
 /// Watches what a node can run out of: room on the data directory's disk, and memory. When little is left of one no more messages are
@@ -59,16 +60,32 @@ final class RoomGuard: Sendable {
         return Kind.allCases.map { ($0, state.room($0)) }.filter(\.1.isShort)
     }
 
-    var warnings: [String] {
-        self.shortRooms.map { kind, room in
+    /// How much is left of it before messages are refused. Negative once they are.
+    func spare(_ kind: Kind) -> Int {
+        let room = self.state.withLock { $0.room(kind) }
+        return Int(clamping: room.free) - Int(clamping: room.reserve)
+    }
+
+    var warnings: [Warning] {
+        let refusals = self.shortRooms.map { kind, room in
             let (free, reserve) = (room.free.megabytes, room.reserve.megabytes)
             return switch kind {
             case .disk:
-                "the disk of \(self.path) has \(free) left, and \(reserve) are reserved for accepted "
-                    + "messages: new messages are rejected; free disk space"
-            case .memory: "this node has \(free) of memory left, and \(reserve) are reserved: new messages are rejected"
+                Warning(
+                    "the disk of \(self.path) has \(free) left, and \(reserve) are reserved for accepted messages",
+                    fix: "new messages are rejected; free disk space", isGrave: true)
+            case .memory:
+                Warning(
+                    "this node has \(free) of memory left, and \(reserve) are reserved",
+                    fix: "new messages are rejected",
+                    isGrave: true)
             }
         }
+        let memory = self.state.withLock { $0.memory }
+        guard !memory.isShort, memory.free < 2 * memory.reserve else { return refusals }
+        let text =
+            "memory is low: \(memory.free.megabytes) are left, and below \(memory.reserve.megabytes) new work is refused"
+        return refusals + [Warning(text, fix: Self.memoryFix)]
     }
 
     /// Accepted runs may use half of the disk's reserve. The rest is kept for reads, deletes and compaction.
@@ -88,7 +105,7 @@ final class RoomGuard: Sendable {
     }
 }
 
-/// Of one file system, in bytes.
+/// The room on one file system, in bytes.
 struct DiskRoom: Hashable, Sendable {
     var total: UInt64
     /// For this user.
@@ -115,7 +132,7 @@ struct DiskRoom: Hashable, Sendable {
 }
 
 extension HostReading.Room {
-    /// Of memory: what comes in while nobody looks, and the turns that make an end of what waits.
+    /// The memory that is kept free for what arrives between two checks, and for the turns that finish waiting work.
     var reserve: UInt64 { min(self.totalBytes / 10, 256 << 20) }
 }
 

@@ -2,6 +2,7 @@ internal import FoundationEssentials
 internal import Glibc
 package import MeshAPI
 internal import MeshAgents
+internal import MeshAstromesh
 package import MeshCore
 internal import MeshDocuments
 internal import MeshRuntime

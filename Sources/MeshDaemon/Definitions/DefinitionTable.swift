@@ -8,7 +8,7 @@ internal import MeshStore
 
 /// Changes the mesh's table of definitions, which also holds API keys, secrets and workers' contracts, and audits each change.
 struct DefinitionTable: Sendable {
-    /// Of a stored API key, what an auditor may see.
+    /// The fields of a stored API key that an auditor may see.
     private static let keyFields = ["role", "agents", "namespace"]
 
     let runtime: Runtime
@@ -20,9 +20,10 @@ struct DefinitionTable: Sendable {
         if definitions.allSatisfy({ $0.kind == Namespaces.reservationKind }) {
             return try await self.runtime.apply(definitions)
         }
+        try Namespaces(self.runtime).checkHasRoom(for: definitions)
         let changes = definitions.map { (new: $0, old: self.runtime.definition(named: $0.name)) }
         let expected = changes.filter { $0.new.handler != $0.old?.handler }.map { Self.entry(for: $0.new, old: $0.old) }
-        return try await self.audit.recording(expected) {
+        let views = try await self.audit.recording(expected) {
             try await self.store(definitions)
         } made: { views in
             zip(changes, views).filter { $1.change != "unchanged" }.map { change, view in
@@ -31,11 +32,19 @@ struct DefinitionTable: Sendable {
                 return entry
             }
         }
+        let replaced = changes.filter { $0.old != nil && $0.new.handler != $0.old?.handler }
+        await LimitReview.awaitCount(for: replaced.map(\.new.name), in: self.runtime)
+        return views
     }
 
     /// A team's change takes effect only on the entries that its check has seen. So of two teams that want one name or
     /// path at once, through any nodes, the second is checked again and refused.
     private func store(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
+        if let definition = definitions.first, let key = Self.apiKey(in: definition), key["updated"] != nil,
+            key["revoked"] == nil
+        {
+            return try await self.update(key, as: definition)
+        }
         guard let team = AuditLog.caller?.namespace, self.runtime.supports(.checkedNames) else {
             return try await self.runtime.apply(definitions)
         }
@@ -53,10 +62,35 @@ struct DefinitionTable: Sendable {
         }
     }
 
+    /// A change of its limits must not bring back a key that another node has just revoked or replaced.
+    private func update(_ key: JSONValue, as definition: ActorDefinition) async throws -> [DefinitionView] {
+        let seen = self.runtime.allDefinitions.digest(around: [definition])
+        let old = self.runtime.definition(named: definition.name).flatMap(Self.apiKey)
+        guard old?["hash"] == key["hash"], old?["revoked"] == nil else {
+            throw MeshError(
+                .conflict, "the key has been revoked or replaced meanwhile", hint: "'meshnode apikey list' shows it")
+        }
+        return try await self.runtime.apply([definition], expecting: seen)
+    }
+
     func delete(_ key: String) async throws {
         var entry = AuditEntry(.definitionDeleted, Self.subject(key))
         entry.namespace = self.runtime.definition(named: key).flatMap(Self.namespace)
         try await self.audit.recording([entry]) { try await self.runtime.delete(definition: key) }
+        // A later agent of this name must not begin paused.
+        guard case let name = ActorDefinition.name(inKey: key), key == AgentCatalog.key(of: name) else { return }
+        try await self.setQueue(of: name, isPaused: false)
+    }
+
+    func setQueue(of agent: String, isPaused: Bool) async throws {
+        let key = QueuePause.key(of: agent)
+        if isPaused {
+            _ = try await self.runtime.apply([QueuePause.definition(of: agent)])
+        } else if self.runtime.definition(named: key) != nil {
+            do { try await self.runtime.delete(definition: key) } catch let error as MeshError
+                where error.code == .notFound
+            {}
+        }
     }
 
     private static func subject(_ key: String) -> String { key.contains("/") ? key : "actor/" + key }
@@ -81,7 +115,9 @@ struct DefinitionTable: Sendable {
         }
         let wasActive = old.flatMap(Self.apiKey).map { $0["revoked"] == nil } ?? false
         return AuditEntry(
-            key["revoked"] != nil ? .apiKeyRevoked : wasActive ? .apiKeyReplaced : .apiKeyCreated,
+            key["revoked"] != nil
+                ? .apiKeyRevoked
+                : key["updated"] != nil ? .apiKeyUpdated : wasActive ? .apiKeyReplaced : .apiKeyCreated,
             key["name"]?.text ?? definition.name,
             details: Dictionary(uniqueKeysWithValues: Self.keyFields.map { ($0, key[$0]) }))
     }

@@ -33,6 +33,7 @@ struct FunctionContracts: Sendable {
             if contract.json?["rate"] ?? contract.json?["concurrency_key"] != nil {
                 try await self.runtime.awaitSupport(of: .flowControl)
             }
+            try await self.runtime.awaitSupport(of: [contract])
             guard let spec = contract.json, spec["schedule"] ?? spec["channels"] != nil else { continue }
             try await self.runtime.awaitSupport(of: .triggers)
             let name = ActorDefinition.name(inKey: contract.name)

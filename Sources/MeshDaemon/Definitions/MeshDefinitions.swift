@@ -4,6 +4,7 @@ internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshKnowledge
 internal import MeshRuntime
 internal import MeshServing
 
@@ -16,7 +17,7 @@ struct MeshDefinitions: Sendable {
     private var runtime: Runtime { self.table.runtime }
     var contracts: FunctionContracts { FunctionContracts(table: self.table, schedules: self.schedules) }
 
-    /// Of the kinds that are not about agents.
+    /// The readers of the kinds that are not about agents.
     static func readers(zones: TimeZones?) -> [String: DefinitionReader.KindReader] {
         ServingDefinitions.readers.merging([
             ScheduleSpec.kind: ScheduleSpec.reader(zones: zones), Share.kind: Share.definition,
@@ -48,6 +49,7 @@ struct MeshDefinitions: Sendable {
         try await self.runtime.awaitSupport(of: definitions)
         let definitions = self.keepingOrigins(definitions)
         let warnings = try await self.check(definitions, isPreview: true)
+        try Namespaces(self.runtime).checkHasRoom(for: definitions)
         let views = try await self.runtime.preview(self.schedules.signed(definitions))
         return await self.withWarnings(views, for: definitions, adding: warnings)
     }
@@ -84,6 +86,7 @@ struct MeshDefinitions: Sendable {
         let ofActors = definitions.map {
             $0.pathWarnings + $0.commandWarnings
                 + $0.approverWarnings(keys: self.runtime.definitions(ofKind: APIKeys.kind))
+                + $0.copyWarnings(members: self.runtime.members.map(self.runtime.name(of:)))
         }
         let all = definitions.indices.map { ofAgents[$0] + unplaceable[$0] + ofActors[$0] + more[$0] }
         return zip(views, all).map { view, warnings in

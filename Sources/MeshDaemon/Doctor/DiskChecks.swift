@@ -69,7 +69,7 @@ struct DiskChecks {
         }
     }
 
-    /// Of the mount that the directory lies on, found by its device; nil where it is not listed.
+    /// The file system of the mount that the directory lies on, found by its device; nil where it is not listed.
     private var fileSystem: String? {
         var status = stat()
         guard unsafe stat(self.directory, &status) == 0,

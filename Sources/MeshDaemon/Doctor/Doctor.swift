@@ -27,7 +27,7 @@ package enum Doctor {
         return [Finding(.problem, "folder", path, refusal.message, fix: refusal.hint)]
     }
 
-    /// Of a running daemon: its machine, and the ways to the other members.
+    /// Examines a running daemon: its machine, and the ways to the other members.
     static func examine(_ node: NodeService) async -> DoctorView {
         let members = await node.members()
         let live = members.filter {
@@ -43,7 +43,7 @@ package enum Doctor {
         return DoctorView(
             node: node.facts.name, running: true,
             findings: machine + (await extractors) + [await sandbox] + self.members(members, of: node) + (await peers)
-                + (await self.neighbours(of: node)) + self.warnings(of: node, members)
+                + (await self.neighbours(of: node)) + (await self.warnings(of: node, members))
                 + KeyChecks.findings(await keys, node: node.facts.name) + (await secrets))
     }
 
@@ -108,11 +108,16 @@ package enum Doctor {
     }
 
     /// Those that `status` shows too.
-    private static func warnings(of node: NodeService, _ members: [Member]) -> [Finding] {
-        [("members", node.refusalWarnings(of: members)), ("partitions", node.pauseWarnings + node.partitionWarnings)]
-            .flatMap { check, all in
-                all.map { Finding($0.isGrave ? .problem : .warning, check, node.facts.name, $0.text, fix: $0.fix) }
-            }
+    private static func warnings(of node: NodeService, _ members: [Member]) async -> [Finding] {
+        let troubles = await node.troubles.warnings(among: members)
+        let checks: [(name: String, warnings: [Warning])] = [
+            ("members", node.refusalWarnings(of: members) + troubles.members),
+            ("partitions", node.pauseWarnings + node.partitionWarnings), ("limits", node.troubles.ownWarnings),
+            ("runs", troubles.runs),
+        ]
+        return checks.flatMap { check, all in
+            all.map { Finding($0.isGrave ? .problem : .warning, check, node.facts.name, $0.text, fix: $0.fix) }
+        }
     }
 
     /// Somebody must see when a process ends: each node keeps streams to its neighbours.

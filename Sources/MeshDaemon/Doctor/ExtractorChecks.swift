@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshAgents
+internal import MeshKnowledge
 
 /// Whether the programs that read documents are installed.
 enum ExtractorChecks {

@@ -83,7 +83,7 @@ struct PortChecks {
     }
 }
 
-/// Of a connection that did not come about, in the system's words.
+/// Why a connection failed, in the system's words.
 private func reason(of error: any Error) -> String {
     switch error {
     case let error as NIOConnectionError:

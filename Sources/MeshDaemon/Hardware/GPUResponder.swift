@@ -10,6 +10,10 @@ package enum GPUResponder {
 
     package static func run(library: String?) throws {
         closefrom(STDERR_FILENO + 1)
+        // What the driver's library prints must not end up among the answers.
+        let output = dup(STDOUT_FILENO)
+        dup2(STDERR_FILENO, STDOUT_FILENO)
+        func answer(_ answer: GPUAnswer) { say(String(decoding: JSON.encode(answer), as: UTF8.self), to: output) }
         var failed = 0
         var driver: NVML?
         while waitForQuestion() {
@@ -35,8 +39,6 @@ package enum GPUResponder {
         }
     }
 }
-
-private func answer(_ answer: GPUAnswer) { say(String(decoding: JSON.encode(answer), as: UTF8.self)) }
 
 private func waitForQuestion() -> Bool {
     var byte: UInt8 = 0

@@ -10,7 +10,7 @@ struct HostReading: Hashable, Sendable {
     /// Hundredths of a processor: a control group may leave one and a half.
     var cpuHundredths: Int?
     var memory: Room?
-    /// Of the file system of the data directory.
+    /// The room on the file system of the data directory.
     var disk: Room?
     /// What could not be read, and why.
     var failures: [String: String] = [:]
@@ -63,7 +63,7 @@ struct MemoryReading {
     var room: HostReading.Room? { HostReading.memory(self.groups, fileText) }
 }
 
-/// Of a file of the kernel.
+/// The text of a file of the kernel.
 private func fileText(_ path: String) -> String? {
     guard let bytes = try? FileIO.read(path, limit: 4 << 20) else { return nil }
     return String(decoding: bytes, as: UTF8.self)
@@ -98,7 +98,7 @@ private func kibibytes(_ name: String, in text: String) -> UInt64? {
     field(name, in: text).flatMap { $0 <= .max / 1024 ? $0 * 1024 : nil }
 }
 
-/// Of the directory, or of the nearest above it that exists: a probe can come before the first start.
+/// The room in the directory, or in the nearest above it that exists: a probe can come before the first start.
 private func room(below path: String) -> HostReading.Room? {
     var path = path[...]
     while true {

@@ -89,7 +89,7 @@ internal import Glibc
         var result = GPUReading.Device(index: index)
         func ask<Value>(_ what: String, _ question: () throws(Failure) -> Value?) throws(Failure) -> Value? {
             do throws(Failure) { return try question() } catch {
-                // Of a GPU that is gone nothing is true any more; otherwise only this is missing.
+                // If the GPU is gone, none of its values holds any more; otherwise only this one is missing.
                 if error.isLoss { throw error }
                 failures["gpu.\(index).\(what)"] = error.reason
                 return nil
@@ -222,7 +222,9 @@ extension NVML.Failure {
         if let symbol = unsafe dlsym(library, "nvmlErrorString"),
             let text = unsafe unsafeBitCast(symbol, to: nvml_error_string_function.self)(status)
         {
-            reason = unsafe String(cString: text)
+            // NVIDIA's stub answers with a banner of several lines.
+            let words = unsafe String(cString: text).split(whereSeparator: \.isWhitespace)
+            reason = words.filter { !$0.allSatisfy("!".contains) }.joined(separator: " ")
         }
         self.init(reason: "\(name): \(reason) (\(status))", isLoss: status == nvml_gpu_is_lost)
     }

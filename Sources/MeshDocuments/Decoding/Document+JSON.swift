@@ -28,7 +28,7 @@ extension Document {
     var knownPlace: Place? { self.place.known }
 
     /// The value at a path of keys and indexes, or the last one on the way that exists.
-    func descendant(_ path: some Sequence<String>) -> Document {
+    package func descendant(_ path: some Sequence<String>) -> Document {
         var current = self
         for key in path {
             switch current.content {
@@ -74,7 +74,7 @@ extension Document {
     }
 
     /// A scalar with its type according to the core schema of YAML 1.2 (section 10.3.2).
-    var typedScalar: JSONValue? {
+    package var typedScalar: JSONValue? {
         guard case .scalar(let text) = self.content else { return nil }
         guard self.isPlain else { return .string(text) }
         switch text {

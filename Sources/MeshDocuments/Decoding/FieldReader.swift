@@ -16,6 +16,9 @@ public struct FieldReader {
         try self.container.contains(FieldKey(key)) && !self.container.decodeNil(forKey: FieldKey(key))
     }
 
+    /// Like `has`, also for a field without a value.
+    package func lists(_ key: String) -> Bool { self.container.allKeys.contains { $0.stringValue == key } }
+
     /// Like `has`, but the field stays an unknown one unless something else reads it.
     package func states(_ path: String...) -> Bool {
         var document = (self.decoder as? DocumentDecoder)?.document
@@ -48,6 +51,8 @@ public struct FieldReader {
     package var secretsOfDocument: NamedSecrets {
         (self.decoder as? DocumentDecoder)?.findings.secrets ?? NamedSecrets()
     }
+
+    package var isLenient: Bool { self.decoder.isLenient }
 
     package var namespaceOfDocument: String? { (self.decoder as? DocumentDecoder)?.findings.namespace }
 

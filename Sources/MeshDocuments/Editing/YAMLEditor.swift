@@ -71,7 +71,7 @@ package struct YAMLEditor {
 extension Document {
     package struct Descendant {
         package var path: [YAMLEdit.Step]
-        /// Of its key, or of the value if it has none.
+        /// The place of its key, or of the value if it has none.
         package var place: Place
         package var value: Document
 

@@ -32,6 +32,26 @@ public struct Template: Sendable {
         try renderer.render(self.nodes)
         return renderer.output
     }
+
+    /// Nil if the text, or any value in it, is empty.
+    package func renderWhole(_ variables: [String: JSONValue]) throws(AgentError) -> String? {
+        var renderer = TemplateRenderer(variables: variables)
+        try renderer.render(self.nodes)
+        return renderer.hasGap || renderer.output.isEmpty ? nil : renderer.output
+    }
+
+    /// The variables that it reads before its first statement, which may define others.
+    package var leadingVariables: Set<String> {
+        var names: Set<String> = []
+        for node in self.nodes {
+            switch node {
+            case .text: break
+            case .output(let expression): names.formUnion(expression.variables)
+            default: return names
+            }
+        }
+        return names
+    }
 }
 
 extension Template: Decodable {

@@ -9,6 +9,8 @@ struct TemplateRenderer {
     private var variables: [String: JSONValue]
     private var stepsLeft = 2_000_000
     private(set) var output = ""
+    /// An expression in the output has rendered as nothing.
+    private(set) var hasGap = false
 
     init(variables: [String: JSONValue]) { self.variables = variables }
 
@@ -21,7 +23,10 @@ struct TemplateRenderer {
             try self.spend(1)
             switch node {
             case .text(let text): self.output += text
-            case .output(let expression): self.output += try self.operand(expression).rendered
+            case .output(let expression):
+                let text = try self.operand(expression).rendered
+                self.output += text
+                self.hasGap = self.hasGap || text.isEmpty
             case .assignment(let name, let expression): self.variables[name] = try self.value(of: expression)
             case .condition(let branches, let otherwise):
                 var chosen = otherwise

@@ -41,7 +41,7 @@ extension AgentService {
         return try Self.path(ofSession: session, agent: agent, owner: self.caller.id)
     }
 
-    /// Of the node's mesh, also in an ephemeral run.
+    /// The namespaces of the node's mesh, also in an ephemeral run.
     package var namespaces: Namespaces { Namespaces(self.engine.budgets.actors.mesh) }
 
     /// The service for the runs of a schedule. A team's schedules are limited to its namespace, and are an owner of their

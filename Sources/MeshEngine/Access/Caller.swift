@@ -1,6 +1,6 @@
 /// The identity behind a request, and what it may do.
 public struct Caller: Sendable {
-    /// Of several roles in a JWT, the last one holds. An approver only answers questions.
+    /// What a caller may do. If a JWT has several roles, the last one holds. An approver only answers questions.
     public enum Role: String, Codable, Sendable, CaseIterable { case approver, observer, invoker, worker, admin }
 
     /// The node's own token, the Unix socket, and the daemon itself.
@@ -23,6 +23,8 @@ public struct Caller: Sendable {
     /// If it stands for a run that is limited to a namespace: that run's agent, and its `RunTags.namespace`.
     /// A draft has no agent.
     var run: (agent: String?, namespace: String?)?
+    /// If it is a web page with a browser's token. Its other fields are those of the token's key.
+    package var browser: BrowserScope?
     /// Whether it stands for a run that is a `Trial`.
     var isTrial = false
 

@@ -59,7 +59,9 @@ extension Permissions {
 
     /// An empty history that takes in only what the caller may read.
     package func history(_ id: String, _ record: RunRecord) -> RunHistory {
-        RunHistory(id: id, record: record, concealment: self.concealment(of: record))
+        var history = RunHistory(id: id, record: record, concealment: self.concealment(of: record))
+        history.isForBrowser = self.caller.browser != nil
+        return history
     }
 
     /// What a reader of a session gets of an exchange. Tools' arguments and results, and summaries of them, have passed
@@ -72,6 +74,9 @@ extension Permissions {
             else { return nil }
             var message = message
             message.chat.reasoning = nil
+            if self.caller.browser != nil, message.chat.role == .tool, message.chat.content.hasPrefix("Error: ") {
+                message.chat.content = "Error: " + BrowserScope.failure
+            }
             guard isGuarded else { return message }
             message.chat.toolCalls = message.chat.toolCalls?.map { ToolCall(id: $0.id, name: $0.name, arguments: "{}") }
             if message.chat.role == .tool || message.chat.role == .system {

@@ -33,7 +33,7 @@ package struct Funding: Sendable {
     init(_ record: RunRecord) { self.init(record.owner, record.tokensPerDay, record.tags) }
     package init(_ request: RunRequest) { self.init(request.owner, request.tokensPerDay, request.tags) }
 
-    /// Of a retry. A caller with a budget also pays for the retry of another's run.
+    /// The funding of a retry. A caller with a budget also pays for the retry of another's run.
     package init(retrying record: RunRecord, as caller: Caller) {
         self.init(record)
         guard let payer = Payer(caller) else { return }

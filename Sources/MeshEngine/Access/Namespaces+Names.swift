@@ -4,18 +4,18 @@ package import MeshCore
 // Names are unique in the mesh, and data outlives its definition: documents, files, open runs and the state of actors.
 // So a namespace gets only a name that was never used, or that it has had last.
 extension Namespaces {
-    /// Of the definitions that record which namespace had a name when it was deleted.
+    /// The kind of the definitions that record which namespace had a name when it was deleted.
     package static let reservationKind = "Reservation"
     private static let actorPagesMax = 16
-    /// Of one namespace, with the deleted ones.
+    /// The most names that one namespace can have in use.
     private static let namesMax = 512
-    /// The table never frees a place, so teams leave its last ones to API keys and the admin's definitions.
-    private static let entriesMax = DefinitionTable.countMax - 512
+    /// Teams leave so many of the mesh's names to API keys and the admin's definitions.
+    private static let adminsNames = 512
 
     private struct Reservation: Codable {
         var namespace: String
         var path: String
-        /// Of the deletion.
+        /// The version of the deletion.
         var version: UInt64
 
         private enum CodingKeys: String, CodingKey { case namespace, path, version }
@@ -29,18 +29,33 @@ extension Namespaces {
         for definition in definitions { try await self.checkMayDefine(definition, in: namespace) }
     }
 
-    private func checkHasRoom(for definitions: [ActorDefinition], in namespace: String) throws(MeshError) {
+    /// How many names teams may have brought the table to, with the deleted ones.
+    private var teamsEntriesMax: Int {
+        (self.mesh.supports(.deletedNames) ? DefinitionTable.capacityMax : DefinitionTable.countMax) - Self.adminsNames
+    }
+
+    /// Throws if the definitions would take more names into use than the mesh or the namespace may have.
+    package func checkHasRoom(for definitions: [ActorDefinition], in namespace: String? = nil) throws(MeshError) {
         let table = self.mesh.allDefinitions
-        let new = definitions.count { table[$0.name] == nil }
-        guard new > 0 else { return }
-        let used = table.entries.count { ($0.definition?.team ?? self.reservation(of: $0)?.namespace) == namespace }
-        guard used + new > Self.namesMax || table.entries.count + new > Self.entriesMax else { return }
+        let new = definitions.count { $0.isInUse && table[$0.name]?.definition?.isInUse != true }
+        let limit = DefinitionTable.countMax - (namespace == nil ? 0 : Self.adminsNames)
+        guard new > 0, table.entries.count + new > (namespace == nil ? limit : Self.namesMax) else { return }
+        let used = table.entries.compactMap(\.definition).filter(\.isInUse)
+        let hint = "delete definitions, secrets or API keys that are no longer needed"
+        guard let namespace else {
+            guard used.count + new > limit else { return }
+            throw MeshError(.invalidArgument, "the mesh has at most \(limit) names in use", hint: hint)
+        }
+        guard used.count(where: { $0.team == namespace }) + new <= Self.namesMax else {
+            throw MeshError(.conflict, "a namespace has at most \(Self.namesMax) names in use", hint: hint)
+        }
+        let unknown = definitions.count { table[$0.name] == nil }
+        guard used.count + new > limit || unknown > 0 && table.entries.count + unknown > self.teamsEntriesMax else {
+            return
+        }
         throw MeshError(
-            .conflict,
-            used + new > Self.namesMax
-                ? "a namespace has at most \(Self.namesMax) names, with the deleted ones"
-                : "the mesh keeps its last names for callers without a namespace",
-            hint: "use a name that the namespace has had before, or ask an admin to apply it with metadata.namespace")
+            .conflict, "the mesh keeps its last names for callers without a namespace",
+            hint: "ask an admin to apply it with metadata.namespace")
     }
 
     private func checkMayDefine(_ definition: ActorDefinition, in namespace: String) async throws {
@@ -72,7 +87,7 @@ extension Namespaces {
         let (table, name) = (self.mesh.allDefinitions, Reservation.key(for: key))
         guard let applied = table[key], let definition = applied.definition,
             let namespace = definition.team ?? caller.namespace,
-            table[name] != nil || table.entries.count < Self.entriesMax
+            table[name] != nil || table.entries.count < self.teamsEntriesMax
         else { return nil }
         let spec = Reservation(namespace: namespace, path: definition.path.description, version: applied.version + 1)
         return ActorDefinition(
@@ -113,5 +128,20 @@ extension Namespaces {
         throw MeshError(
             .conflict, "data of an earlier definition may be stored at \(pattern)",
             hint: "choose another name or path, or ask an admin to delete that data")
+    }
+}
+
+extension ActorDefinition {
+    /// False for what only records a deletion or a fact: a reservation, a mark, a deleted secret, or an API key that no
+    /// longer works.
+    fileprivate var isInUse: Bool {
+        switch self.kind {
+        case Namespaces.reservationKind, MeshMark.kind: return false
+        case StoredSecret.kind: return StoredSecret(self)?.sealed != nil
+        case "APIKey":
+            let key = self.json
+            return key?["revoked"] == nil && key?["expires"]?.integer ?? .max > wallClock()
+        default: return true
+        }
     }
 }

@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+internal import MeshRuns
 internal import MeshWorkers
 
 /// Which namespace has which definition, and what is shared with whom. It answers from this node's memory.
@@ -18,11 +19,16 @@ package struct Namespaces: Sendable {
     }
 
     /// Nil if the definition has none, or does not exist.
-    package func namespace(of key: String) -> String? { self.mesh.definition(named: key)?.namespace }
+    package func namespace(of key: String) -> String? { self.mesh.definition(named: self.unaliased(key))?.namespace }
 
     /// Whether the definition is in the namespace, or shared with it.
     package func isOpen(_ key: String, to namespace: String) -> Bool {
-        self.namespace(of: key) == namespace || self.isShared(key, with: namespace)
+        self.namespace(of: key) == namespace || self.isShared(self.unaliased(key), with: namespace)
+    }
+
+    private func unaliased(_ key: String) -> String {
+        let prefix = Self.key(ofModel: "")
+        return key.hasPrefix(prefix) ? prefix + self.mesh.model(withAlias: String(key.dropFirst(prefix.count))) : key
     }
 
     func isShared(_ key: String, with namespace: String) -> Bool {

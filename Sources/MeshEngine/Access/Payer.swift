@@ -36,9 +36,8 @@ package struct Payer: Codable, Equatable, Sendable {
     func raise(_ field: String) -> String {
         // No key's name has a colon.
         guard !self.id.contains(":") else { return "the token's issuer can raise the claim meshnode_\(field)" }
-        return "an admin without a namespace can raise it with 'meshnode apikey create \(self.id.prefix { $0 != "~" }) "
-            + "--replace --\(field.replacing("_", with: "-")) COUNT' and the key's other settings, "
-            + "which gives it a new secret"
+        return "an admin without a namespace can raise it with 'meshnode apikey update \(self.id.prefix { $0 != "~" }) "
+            + "--\(field.replacing("_", with: "-")) COUNT'"
     }
 
     /// Throws if its API key was revoked, or another key has taken the name.

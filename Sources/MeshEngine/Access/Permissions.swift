@@ -22,7 +22,8 @@ package struct Permissions: CallerService {
 
     /// The same for a served model.
     package func mayUse(model: String) -> Bool {
-        self.caller.mayUse(model) && self.mayUse(resource: Namespaces.key(ofModel: model))
+        let model = self.service.namespaces.mesh.model(withAlias: model)
+        return self.caller.mayUse(model) && self.mayUse(resource: Namespaces.key(ofModel: model))
     }
 
     /// Whether the caller's namespace admits the model or the pipeline with this key.
@@ -129,6 +130,7 @@ package struct Permissions: CallerService {
 
     package func maySee(_ record: RunRecord) -> Bool {
         guard self.caller.sees(namespace: record.tags?.namespace) else { return false }
+        if let browser = self.caller.browser { return record.owner == self.caller.id && browser.covers(record) }
         guard self.caller.role != .approver || record.open?.questions != nil else { return false }
         return self.caller.maySee(runOf: record.agent, owner: record.owner)
     }

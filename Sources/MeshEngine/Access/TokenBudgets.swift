@@ -7,7 +7,7 @@ internal import MeshStore
 struct TokenBudgets: Sendable {
     static let day: UInt64 = 86_400_000
 
-    /// Of the node's mesh, also in an ephemeral run.
+    /// The client for the node's mesh, also in an ephemeral run.
     let actors: ActorClient
 
     func used(by account: String) async throws -> Int {

@@ -13,6 +13,7 @@ public struct Agent: Sendable {
     /// A run counts against `concurrencyMax` also while it waits for a person or sleeps.
     public var holdsSlot: Bool
     package var flowControl: FlowControl?
+    package var retention = Retention()
     package var function: @Sendable (RunContext, Attempt) async throws -> JSONValue
     /// The `spec.model` of a `kind: Agent`, which workers may call by the agent's name.
     package var model: (any ChatModel)?
@@ -20,7 +21,7 @@ public struct Agent: Sendable {
     package var tools: (any SharedTools)?
     /// The keys of the definitions that its runs use, other than agents: RAG pipelines and served models.
     package var needs: [String] = []
-    /// Of a flow: the agents that it calls. Its runs execute beside their workers.
+    /// The agents that a flow calls. Its runs execute beside their workers.
     package var callees: [String] = []
     /// Only if workers execute it.
     var deployment: Deployment?
@@ -71,13 +72,16 @@ public struct AgentContract: Codable, Sendable {
     public var mcp: Bool?
     /// False if its steps do not show their input and output.
     public var recordsSteps: Bool?
-    /// Of a function, how many workers serve it now.
+    /// How many workers serve a function now.
     @Nullable public var workers: Int?
+    /// Only while its queue is paused.
+    public var paused: Bool?
 
     public init(name: String) { self.name = name }
 
     private enum CodingKeys: String, CodingKey {
-        case name, kind, description, namespace, labels, version, streaming, invocable, tags, tools, workers, mcp
+        case name, kind, description, namespace, labels, version, streaming, invocable, tags, tools, workers, mcp,
+            paused
         case recordsSteps = "record_steps"
         case chunkSchema = "chunk_schema"
         case inputSchema = "input_schema"

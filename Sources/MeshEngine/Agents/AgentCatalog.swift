@@ -6,7 +6,7 @@ internal import Synchronization
 package struct StoredAgent: Codable, Hashable, Sendable {
     package var kind: String
     package var spec: String
-    /// Of a draft: the node that loads it begins to redact its secrets.
+    /// The node that loads this draft begins to redact its secrets.
     var addsSecrets: Bool?
 
     package init(kind: String, spec: String) { (self.kind, self.spec) = (kind, spec) }

@@ -33,7 +33,7 @@ package enum Trial {
     package static let label = "meshnode/trial"
     /// The label's value for the run of a draft. No caller can set it.
     static let draft = "draft"
-    /// Of a session after its last run, at most.
+    /// The longest time that a trial's session is kept after its last run.
     package static let sessionLifetime = Duration.seconds(86_400)
 
     private static let prefix = "trial:"

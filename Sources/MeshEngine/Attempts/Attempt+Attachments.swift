@@ -49,16 +49,14 @@ extension Attempt {
     /// The sources, the files and the mark of a cut answer that a child hands to its parent's step.
     func findingsForParent(at end: RunEnd) async throws -> Findings? {
         guard end.status == .completed, self.record.parent != nil else { return nil }
-        let (known, children, hasFound) = self.state.withLock { state in
-            (
-                state.history.steps.values.compactMap(\.end) + [state.lastText].compactMap(\.self),
-                Array(state.children.keys) + state.history.openSteps, !state.findings.isEmpty
-            )
+        let (ends, hasFound) = self.state.withLock { state in
+            let children = Array(state.children.ids.keys) + state.history.openSteps
+            let known = state.history.steps.values.compactMap(\.end) + [state.lastText].compactMap(\.self)
+            return (known + children.compactMap(self.inbox.end), !state.findings.isEmpty)
         }
-        let ends = known + children.compactMap(self.inbox.end)
         // Only the journal has the order of the steps. Most runs have found nothing, and save this read.
         guard hasFound || ends.contains(where: { $0.isTruncated == true || $0.findings != nil }),
-            let history = try await self.actors.history(of: self.id, detail: .none)
+            let history = try await self.actors.history(of: self.id, detail: .none, within: self.room)
         else { return nil }
         let sources = Array(history.sources.prefix(Self.inheritedSourcesMax))
         var findings = try await RecordedFiles(of: history).forParent(in: self.service.engine)

@@ -44,7 +44,7 @@ extension Attempt {
         default: return nil
         }
         // A model call that was canceled reports no usage.
-        let estimate = step.error == .canceled ? (step.text?.utf8.count ?? 0) / 4 : 0
+        let estimate = step.error == .canceled ? (step.text?.utf8.count ?? 0) / AgentLimits.bytesPerToken : 0
         let tokens = max(estimate, step.usage.map { $0.tokensIn &+ $0.tokensOut } ?? 0)
         return tokens > 0 ? await self.service.engine.budgets.charge(tokens, to: Funding(self.record)) : nil
     }

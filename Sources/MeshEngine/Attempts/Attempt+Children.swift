@@ -8,31 +8,79 @@ internal import Synchronization
 extension Attempt {
     /// A run with more steps in progress spreads its further children over the partitions.
     private static let nearChildrenMax = 8
+    /// After so long a child starts without its turn.
+    private static let turnWaitMax = Duration.seconds(60)
+    private static let cancelWaitMax = Duration.seconds(5)
 
-    /// Records the step. If this node or another has room for the child, the child's start claims it.
-    ///
-    /// In one partition, the commit of a turn also queues its messages, ahead of any later command. So a child in this
-    /// run's partition need not wait for the commit of its start, nor this run for that of the step's end.
+    /// Records the step. While this node is starting many children, each agent takes its turn.
     func begin(_ start: StepStart, child request: RunRequest) async throws {
         let (engine, id) = (self.service.engine, self.id(ofChildAt: start.key))
         var (start, request) = (start, request)
         if start.earlierChild != nil, try await ChildRetry.begin(start, &request, in: self) { return }
         start.child = id
-        let isNew = self.state.withLock { $0.children.updateValue(id, forKey: start.key) == nil }
+        let isNew = self.state.withLock { $0.children.ids.updateValue(id, forKey: start.key) == nil }
         guard self.record.open?.isScheduled == true else { return try await self.begin(start, .child(request)) }
+        let counters = self.record.open?.ending == nil ? self.record.parent?.counters ?? [] : []
+        // A child starts after the earlier ones, so it must not hold a permit that one of those still needs.
+        let isFirstInLine = self.state.withLock { $0.children.queued == 0 }
+        if counters.isEmpty, isFirstInLine, let permit = engine.childStarts.take() {
+            defer { permit.release() }
+            return try await self.launch(request, as: id, at: start.key, isNew: isNew) { request, host in
+                try await self.begin(start, inOrder: request, reservingOn: host)
+            }
+        }
+        let (isSent, sent) = AsyncStream.makeStream(of: Void.self)
+        defer { sent.finish() }
+        let permit = try await self.awaitTurn(announcing: isSent, below: counters)
+        defer { permit?.release() }
+        try await self.launch(request, as: id, at: start.key, isNew: isNew) { request, _ in
+            try await self.begin(self.belated(start), .child(request)) { sent.finish() }
+        }
+    }
+
+    /// The next child waits until `isSent` has ended.
+    private func awaitTurn(announcing isSent: AsyncStream<Void>, below counters: [String]) async throws -> Permits
+        .Permit?
+    {
+        let earlier = self.state.withLock { state in
+            state.children.queued += 1
+            return exchange(&state.children.lastSent, with: isSent)
+        }
+        defer { self.state.withLock { $0.children.queued -= 1 } }
+        if let earlier { await Task.immediate { for await _ in earlier {} }.value }
+        try await self.awaitCancel(ifAnyStops: counters)
+        return await self.service.engine.childStarts.wait(in: self.agent, timeout: Self.turnWaitMax)
+    }
+
+    /// The cancel of an exceeded budget descends one level at a time, and a runaway tree would go on growing below it.
+    private func awaitCancel(ifAnyStops ancestors: [String]) async throws {
+        for run in ancestors where (try? await self.service.engine.actors.record(of: run))?.open?.stop != nil {
+            return try await Task.sleep(for: Self.cancelWaitMax)
+        }
+    }
+
+    /// If this node has room for the child, the child's start claims it. Otherwise `record` may get another node to ask.
+    ///
+    /// In one partition, the commit of a turn also queues its messages, ahead of any later command. So a child in this
+    /// run's partition need not wait for the commit of its start, nor this run for that of the step's end.
+    private func launch(
+        _ request: RunRequest, as id: String, at key: String, isNew: Bool,
+        record: (RunRequest, NodeID?) async throws -> Void
+    ) async throws {
+        let engine = self.service.engine
+        var request = request
         let placement = engine.mesh.placement
         let isNear =
             isNew && request.input.bytes.count + (request.variables?.bytes.count ?? 0) <= AgentLimits.inlineBytesMax / 2
             && placement.partition(of: SystemPath.run(id)) == placement.partition(of: SystemPath.run(self.id))
         guard let slot = engine.executor.reserve(id, for: request) else {
-            return try await self.begin(
-                start, inOrder: request, reservingOn: isNear ? engine.executor.distantHost(for: id, request) : nil)
+            return try await record(request, isNear ? engine.executor.distantHost(for: id, request) : nil)
         }
         request.claim = slot.claim
         if isNear {
             request = self.created(request)
-            try await self.begin(start, inOrder: request)
-            slot.inbox.caller.withLock { $0 = (self.inbox, start.key) }
+            try await record(request, nil)
+            slot.inbox.caller.withLock { $0 = (self.inbox, key) }
             return engine.executor.execute(in: slot) { [request] in try Launch(foreseeing: request, as: id, engine) }
         }
         let (signal, snapshot) = (Signal(period: Executor.launchTimeout), Lines.Box())
@@ -40,7 +88,7 @@ extension Attempt {
             snapshot.lines.withLock { $0 = lines }
             signal.fire()
         }
-        try await self.begin(start, inOrder: request)
+        try await record(request, nil)
         engine.executor.execute(in: slot) { [definition = request.definition] in
             defer { withExtendedLifetime(subscription) {} }
             try await signal.wait(after: 0)
@@ -58,11 +106,11 @@ extension Attempt {
 
     /// Children enter the journal in the order of their calls, however long another node takes to reserve a slot.
     private func begin(_ start: StepStart, inOrder request: RunRequest, reservingOn host: NodeID? = nil) async throws {
-        guard host != nil || self.state.withLock({ $0.lastChild != nil }) else {
+        guard host != nil || self.state.withLock({ $0.children.lastSent != nil }) else {
             return try await self.begin(start, .child(request))
         }
         let (engine, (isSent, sent)) = (self.service.engine, AsyncStream.makeStream(of: Void.self))
-        let earlier = self.state.withLock { exchange(&$0.lastChild, with: isSent) }
+        let earlier = self.state.withLock { exchange(&$0.children.lastSent, with: isSent) }
         defer { sent.finish() }
         var (request, reserved) = (request, self.created(request))
         if let host, let id = start.child, var claim = await engine.executor.reserve(id, for: reserved, on: host) {
@@ -72,7 +120,7 @@ extension Attempt {
             let subscription = engine.live.subscribe(to: .completion(token: claim.token)) { [inbox = self.inbox] in
                 inbox.receive($0)
             }
-            self.state.withLock { $0.completions[start.key] = subscription }
+            self.state.withLock { $0.children.completions[start.key] = subscription }
         }
         // A canceled call waits too, because the next child waits only for this one.
         if let earlier { await Task.immediate { for await _ in earlier {} }.value }
@@ -84,12 +132,12 @@ extension Attempt {
 
     /// Nil until the step has begun.
     package func child(at key: String) -> String? {
-        self.state.withLock { $0.children[key] ?? $0.history.steps[key]?.start.child }
+        self.state.withLock { $0.children.ids[key] ?? $0.history.steps[key]?.start.child }
     }
 
     /// In this run's partition, messages between the two need no outbox.
     private func id(ofChildAt key: String) -> String {
-        let (record, open) = self.state.withLock { ($0.history.record, $0.busy + $0.awaited.count) }
+        let (record, open) = self.state.withLock { ($0.history.record, $0.busy + $0.waits.awaited.count) }
         let (id, placement) = (record.child(at: key, of: self.id), self.service.engine.mesh.placement)
         guard record.open?.isScheduled == true, open <= Self.nearChildrenMax else { return id }
         return placement.id(like: id, beside: SystemPath.run(self.id))

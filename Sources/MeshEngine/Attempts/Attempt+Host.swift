@@ -6,6 +6,8 @@ internal import Synchronization
 
 // What a `RunContext` does in the daemon.
 extension Attempt: RunHost {
+    private static let divertedBytesMax = 256 << 10
+
     package var node: (any NodeRun)? { self }
     package var isOver: Bool { self.isStopping || self.state.withLock { $0.isOver } }
 
@@ -22,11 +24,11 @@ extension Attempt: RunHost {
             })
     }
 
-    package func addBranches(_ count: Int) { self.change { $0.branches += count } }
+    package func addBranches(_ count: Int) { self.change { $0.waits.branches += count } }
 
     package func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue {
         var start = self.state.withLock { StepStart(step, in: $0.history) }
-        if self.state.withLock({ $0.hidesChildren }) { start.isHidden = true }
+        if self.state.withLock({ $0.children.areHidden }) { start.isHidden = true }
         if let end = try await self.substitute(for: start, step) { return try Self.recorded(end).value }
         if let end = try await self.place(&start) { return try Self.recorded(end).value }
         let end = try await self.wait(start) {
@@ -46,7 +48,11 @@ extension Attempt: RunHost {
             self.interceptor?.prepare(child: &request, at: start, in: self)
             request.parent = try self.parent(of: request, step: start.key)
             try Workspace.share(with: &request, of: self, at: start.key)
+            if child.budget?.counts == true { try self.actors.mesh.require(.countedBudgets) }
             request.budget = child.budget
+            if self.service.engine.agent(child.agent)?.retention.runs == nil {
+                request.retention = max(request.retention, self.record.retention)
+            }
             if self.record.undo != nil { request.undo = .onFailure }
             if self.service.engine.mesh.supports(.retries) {
                 request.lineage = self.record.lineage(ofChildAt: start, in: self.id)
@@ -76,6 +82,7 @@ extension Attempt: RunHost {
             id: RunMachine.question(at: step.key, of: self.id), prompt: prompt, schema: schema, run: self.id,
             agent: self.agent, step: step.key, deadline: nil)
         (question.approvers, question.excludesOwner) = (approvers?.names, approvers?.excludesOwner)
+        question.isForEndUser = approvers?.endUser
         if let end = try await self.substitute(for: StepStart(step), step, asking: question) {
             return try Self.recorded(end).value
         }
@@ -83,6 +90,9 @@ extension Attempt: RunHost {
             guard !self.service.settings.isEphemeral else {
                 throw AgentError(
                     .notDurable, "an ephemeral run cannot wait for a person", hint: "make a durable call")
+            }
+            guard approvers?.endUser == nil || self.actors.mesh.supports(.browsers) else {
+                throw AgentError(.unsupported, "a question for the end user needs every member at this release")
             }
             guard schema.depth <= AgentLimits.valueDepthMax,
                 JSON.encode([.string(prompt), schema]).count <= AgentLimits.answerBytesMax
@@ -98,7 +108,7 @@ extension Attempt: RunHost {
     }
 
     package func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> JSONValue {
-        self.state.withLock { $0.receives[step.key] = name }
+        self.state.withLock { $0.waits.receives[step.key] = name }
         do { return try Self.recorded(try await self.signal(name, timeout: timeout, as: step)).value } catch {
             // The signal may have come just before the cancel.
             if Task.isCancelled, !self.isOver { await Task { await self.returnSignal(of: step.key) }.value }
@@ -116,7 +126,7 @@ extension Attempt: RunHost {
     }
 
     package func returnSignals(below scopes: [String]) async {
-        var keys = self.state.withLock { $0.receives.keys.filter { scopes.contains(where: $0.hasPrefix) } }
+        var keys = self.state.withLock { $0.waits.receives.keys.filter { scopes.contains(where: $0.hasPrefix) } }
         if keys.count > 1 {
             let steps = await self.currentHistory().steps
             keys.sort { steps[$0]?.position ?? 0 > steps[$1]?.position ?? 0 }
@@ -126,7 +136,9 @@ extension Attempt: RunHost {
     }
 
     /// If so, the oldest signal is given back first, since a receiver may be waiting. Otherwise each goes to the front.
-    private var sortsSignals: Bool { self.actors.mesh.supports(.positions) || self.state.withLock { $0.order != nil } }
+    private var sortsSignals: Bool {
+        self.actors.mesh.supports(.positions) || self.state.withLock { $0.replay.order != nil }
+    }
 
     /// Also in a canceled task.
     private func currentHistory() async -> RunHistory {
@@ -135,7 +147,7 @@ extension Attempt: RunHost {
     }
 
     package func returnSignal(of key: String) async {
-        guard let name = self.state.withLock({ $0.receives.removeValue(forKey: key) }) else { return }
+        guard let name = self.state.withLock({ $0.waits.receives.removeValue(forKey: key) }) else { return }
         if self.history.steps[key]?.end == nil { await self.refresh() }
         guard let end = self.recordedEnd(of: key), end.error == nil else { return }
         var signal = RunSignal(name: name, input: end.result ?? RawJSON.null)
@@ -170,7 +182,10 @@ extension Attempt: RunHost {
         self.state.withLock { [next] in $0.next = next }
     }
 
-    package func recordedResult(of key: String) -> JSONValue? { self.recordedEnd(of: key)?.result?.value }
+    package func recordedResult(of key: String) async throws -> JSONValue? {
+        guard let end = self.recordedEnd(of: key) else { return nil }
+        return try await self.values.whole(end).result?.value
+    }
 
     /// The run has this run's agent name, and `flow` as its definition.
     package func detach(_ flow: FlowNode, _ input: JSONValue, variables: [String: JSONValue], id: String) async throws
@@ -179,13 +194,13 @@ extension Attempt: RunHost {
         let value = JSONValue.array([input, .object(variables)])
         try value.checkSize(as: "the input of divert_to")
         // The request travels in one message, and not as a blob.
-        guard JSON.encode(value).count <= 256 << 10 else {
+        guard JSON.encode(value).count <= Self.divertedBytesMax else {
             throw AgentError(.tooLarge, "the input of divert_to has at most 256 KiB, with the context")
         }
         var request = RunRequest(
             agent: self.agent, input: input, variables: variables,
             definition: StoredAgent(kind: FlowNode.definitionKind, spec: flow.document(named: self.agent).json),
-            retention: self.service.settings.retention)
+            retention: .milliseconds(self.record.retention))
         (request.owner, request.tokensPerDay) = (self.record.owner, self.record.tokensPerDay)
         (request.isDetached, request.tags) = (true, self.record.tags)
         request.identify(as: id, in: self.actors.mesh)
@@ -209,9 +224,11 @@ extension Attempt: RunHost {
                 hint: gate.isSession ? "give the child another session, or none" : "raise its max_concurrency")
         }
         let budgets = (record.parent?.budgets ?? []) + (record.open?.costs.budget == nil ? [] : [self.id])
-        return RunParent(
+        var parent = RunParent(
             run: self.id, agent: self.agent, step: step, depth: depth, gates: held,
             budgets: budgets.isEmpty ? nil : budgets)
+        parent.descend(from: record.parent, budget: record.open?.costs.budget, in: self.service.engine.mesh)
+        return parent
     }
 
     /// The value always passes through JSON, so that the first execution sees what a replay will see.

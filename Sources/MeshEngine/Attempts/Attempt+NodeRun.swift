@@ -29,10 +29,11 @@ extension Attempt: NodeRun {
 
     package func remember(_ message: ChatMessage) { self.state.withLock { $0.turn.remembered.append(message) } }
 
-    package func keepSession(for timeToLive: Duration?, withEpisodes: Bool, shared: Bool) async throws {
+    package func keepSession(for timeToLive: Duration?, withEpisodes: Bool, shared: Bool, isCopied: Bool) async throws {
         guard let path = self.sessionPath else { return }
         let command = GateActor.Command.keep(
-            run: self.id, milliseconds: timeToLive?.timerMilliseconds, episodes: withEpisodes, shared: shared)
+            run: self.id, milliseconds: timeToLive?.timerMilliseconds, episodes: withEpisodes, shared: shared,
+            copied: isCopied ? true : nil)
         // A canceled run still replays its steps, so this must not throw for a cancellation.
         _ = try await Task { try await self.actors.call(path, command, as: Bool.self).answer }.value
     }
@@ -59,7 +60,7 @@ extension Attempt: NodeRun {
         return try await self.execute(start, mode: .lazy) { _ in #"{"ok":true}"# }.result?.value.text ?? ""
     }
 
-    package func hideChildren() { self.state.withLock { $0.hidesChildren = true } }
+    package func hideChildren() { self.state.withLock { $0.children.areHidden = true } }
 
     package func stopRecording() { self.observer.turnOff() }
     package func replays(tool: String) -> Bool { self.interceptor?.replaces(tool: tool) == true }

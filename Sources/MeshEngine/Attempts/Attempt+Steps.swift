@@ -34,7 +34,7 @@ extension Attempt {
         var start = start
         if let end = try await self.place(&start, once: mode == .once) { return self.noted(end) }
         let known = try await self.knownStep(start)
-        if let end = known?.end { return self.noted(end) }
+        if let end = known?.end { return self.noted(try await self.values.whole(end)) }
         try await self.stopIfDryRun(at: start)
         if mode == .once, self.service.engine.mesh.supports(.undoOnFailure) { start.once = true }
         let wasRetried = mode == .once && self.record.lineage?.hasBegun(start) == true
@@ -72,7 +72,7 @@ extension Attempt {
 
     /// The end of a step that the node takes beside a model's step. No function asks for it, so no replay waits for it.
     func executeBeside(_ start: StepStart, _ body: (RunStep) async throws -> JSONValue) async throws -> StepEnd {
-        if let end = self.recordedEnd(of: start.key), end.error == nil { return end }
+        if let end = self.recordedEnd(of: start.key), end.error == nil { return try await self.values.whole(end) }
         try Task.checkCancellation()
         var start = start
         self.observer.mark(&start)
@@ -82,11 +82,11 @@ extension Attempt {
     /// Gives a retry's step its slot. Returns its end if an earlier run has completed it under another key.
     func place(_ start: inout StepStart, once: Bool = false) async throws -> StepEnd? {
         let placed = self.state.withLock { [start] state -> (StepSlots.Choice, OutcomeOrder?, RunHistory.Step?)? in
-            guard state.worker != nil, let choice = state.copied.slot(for: start, once: once, in: state.history)
+            guard state.worker != nil, let choice = state.replay.copied.slot(for: start, once: once, in: state.history)
             else { return nil }
             guard choice.isNew, choice.stall == nil else { return (choice, nil, nil) }
             state.history.forget(start.key)
-            return (choice, state.order, choice.slot.flatMap { state.history.spares[$0] })
+            return (choice, state.replay.order, choice.slot.flatMap { state.history.spares[$0] })
         }
         guard let (choice, order, spare) = placed else { return nil }
         if let stall = choice.stall { try await self.stall(stall, at: start.key) }
@@ -94,6 +94,7 @@ extension Attempt {
         await order?.withdraw(start.key)
         if let warning = choice.warning { await self.warn(warning, at: choice.isDoubtful ? nil : start.key) }
         guard var end = spare?.end, end.error != .canceled else { return nil }
+        end = try await self.values.whole(end, of: spare)
         _ = try await self.knownStep(start)
         try await self.stopIfDryRun(at: start)
         (start.copy, start.once, start.ranOn) = (.exact, spare?.start.once, spare?.start.ranOn)
@@ -169,8 +170,8 @@ extension Attempt {
         -> StepEnd
     {
         let known = try await self.knownStep(start, prompt: prompt)
-        if let end = known?.received, self.state.withLock({ $0.order?.isExact == true }) { return end }
-        if let end = known?.end { return end }
+        if let end = known?.received, self.state.withLock({ $0.replay.order?.isExact == true }) { return end }
+        if let end = known?.end { return try await self.values.whole(end) }
         try await self.stopIfDryRun(at: start)
         defer { self.leaveQueue(start.key) }
         if known?.start.isWait != true {
@@ -189,41 +190,49 @@ extension Attempt {
                 }
             }
         }
-        self.change { ($0.changed, _) = (.now, $0.awaited.insert(start.key)) }
+        self.change { state in
+            state.changed = .now
+            state.waits.awaited.insert(start.key)
+        }
         defer {
             // The run must not park before the next step has its place.
             self.leaveQueue(start.key)
             let wakes = self.state.withLock { state in
-                (state.changed, state.completions[start.key], _) = (.now, nil, state.awaited.remove(start.key))
+                state.changed = .now
+                state.children.completions[start.key] = nil
+                state.waits.awaited.remove(start.key)
                 return state.awaitsStepEnd
             }
             if wakes || self.actors.mesh.isDraining { self.inbox.signal.fire() }
         }
-        do { return try await self.inbox.value(for: start.key) { self.recordedEnd(of: start.key) } } catch {
+        let end: StepEnd
+        do { end = try await self.inbox.value(for: start.key) { self.recordedEnd(of: start.key) } } catch {
             try await self.commit(.cancelWait(attempt: self.number, key: start.key))
             throw error
         }
+        return try await self.values.whole(end)
     }
 
+    /// It may be abridged.
     func recordedEnd(of key: String) -> StepEnd? {
-        self.state.withLock { $0.history.steps[key]?.end } ?? self.inbox.end(of: key)
+        self.state.withLock { $0.history.steps[key]?.end ?? self.inbox.end(of: key) }
     }
 
     /// Returns once the step may begin. The caller leaves the queue, also if this throws.
     private func queue(_ start: StepStart, in lane: StepQueue.Lane?) async throws -> StepStart {
         let (key, own) = (start.key, StepActivity.current == nil ? 0 : 1)
         let mayBegin = self.state.withLock { state in
-            let depth = own + StepKey.outerKeys(of: key).count { state.queue.holders[$0] != nil }
-            return state.queue.enter(key, lane ?? .work(depth: depth), in: state.history)
+            let depth = own + StepKey.outerKeys(of: key).count { state.waits.queue.holders[$0] != nil }
+            return state.waits.queue.enter(key, lane ?? .work(depth: depth), in: state.history)
         }
         guard !mayBegin else { return start }
-        _ = try await self.inbox.value(for: key) { self.state.withLock { $0.queue.holders[key] } }
+        _ = try await self.inbox.value(for: key) { self.state.withLock { $0.waits.queue.holders[key] } }
         var start = start
         start.isBeside = true
         return start
     }
 
-    private func leaveQueue(_ key: String) { self.state.withLock { $0.queue.leave(key) }.map(self.inbox.wake) }
+    private func leaveQueue(_ key: String) { self.state.withLock { $0.waits.queue.leave(key) }.map(self.inbox.wake) }
 
     /// Like `whileBusy`, once there is room for the step.
     private func inTurn(_ start: StepStart, hasBegun: Bool = false, _ body: (StepStart) async throws -> StepEnd)
@@ -245,21 +254,21 @@ extension Attempt {
         var start = start
         self.observer.mark(&start)
         let stops = self.state.withLock { state in
-            state.queue.admitted.remove(start.key)
-            if state.busy + state.awaited.count > 0 { start.isBeside = true }
-            if state.order != nil { start.isOrdered = true }
+            state.waits.queue.admitted.remove(start.key)
+            if state.busy + state.waits.awaited.count > 0 { start.isBeside = true }
+            if state.replay.order != nil { start.isOrdered = true }
             if !state.lentKeys.isEmpty, !state.lentKeys.isDisjoint(with: StepKey.outerKeys(of: start.key)) {
                 start.isInner = true
             }
             state.busyKeys.append(start.key)
             guard !hasBegun else { return false }
             let yields =
-                (isDraining && state.ordinal > 0 || state.shouldYield || state.isYielding)
+                (isDraining && state.ordinal > 0 || state.drain.shouldYield || state.drain.isYielding)
                 && StepActivity.current == nil
                 && !StepKey.outerKeys(of: start.key).contains(where: state.busyKeys.contains)
-            if yields { state.isYielding = true }
-            if state.stall != nil { state.stoppedKeys.append(start.key) }
-            return yields || state.stall != nil
+            if yields { state.drain.isYielding = true }
+            if state.replay.stall != nil { state.replay.stoppedKeys.append(start.key) }
+            return yields || state.replay.stall != nil
         }
         do {
             defer {
@@ -277,7 +286,10 @@ extension Attempt {
 
     private func stopIfDryRun(at start: StepStart) async throws {
         guard self.isDryRun else { return }
-        self.change { ($0.changed, _) = (.now, $0.stoppedKeys.append(start.key)) }
+        self.change { state in
+            state.changed = .now
+            state.replay.stoppedKeys.append(start.key)
+        }
         try await self.suspend()
     }
 

@@ -61,119 +61,10 @@ package final class Attempt: Sendable {
 
         func end(of key: String) -> StepEnd? { self.ends.withLock { $0[key] } }
 
+        /// The attempt's history has it now.
+        func removeEnd(of key: String) { self.ends.withLock { $0[key] = nil } }
+
         func takeIsOutdated() -> Bool { self.isOutdated.exchange(false, ordering: .acquiringAndReleasing) }
-    }
-
-    struct State {
-        /// As last read. It need not contain the steps that this attempt has executed.
-        var history: RunHistory
-        /// Until then no other attempt can have taken the run.
-        var leaseEnd: ContinuousClock.Instant
-        /// Until then the worker may begin steps without asking.
-        var termEnd: ContinuousClock.Instant?
-        var queue: StepQueue
-        /// The latest progress, unless the run actor has it.
-        var progress: JSONValue?
-        /// The ids of the children that it has started, by their steps' keys.
-        var children: [String: String] = [:]
-        /// For the ends of children that execute on other nodes, by their steps' keys.
-        var completions: [String: RunService.Subscription] = [:]
-        /// Ends once the latest child's step was sent. Nil until a child has waited for a slot on another node.
-        var lastChild: AsyncStream<Void>?
-        /// How many steps this attempt has begun.
-        var ordinal = 0
-        /// The keys of the steps that are executing or being recorded.
-        var busyKeys: [String] = []
-        /// The keys of the steps that were in progress at the latest failure of another.
-        var besideFailure: [String] = []
-        /// The keys of the steps that let the run park while a wait inside them is open.
-        var parkingKeys: Set<String> = []
-        /// The keys of the waits at which branches are suspended.
-        var awaited: Set<String> = []
-        /// The steps that wait for a model's provider, in order.
-        var throttled: [WaitingStep.Place] = []
-        /// Branches in progress. The run parks only if each of them is suspended at a wait.
-        var branches = 1
-        /// When `busy` or `awaited` last changed.
-        var changed = ContinuousClock.now
-        /// The node is being drained, and a branch has stopped before its next step.
-        var isYielding = false
-        /// The worker is being drained.
-        var shouldYield = false
-        /// Children whose chunks the function is reading.
-        var streams = 0
-        /// Children are left out of the run's events.
-        var hidesChildren = false
-        /// Only if a worker executes the function.
-        var replay: ReplayCheck?
-        var worker: WorkerChannel?
-        /// What that worker has said about the step at which the run stalls.
-        var description: WorkerFrame.Description?
-        /// Only if that worker follows the journal's order.
-        var order: OutcomeOrder?
-        var copied = CopiedSteps()
-        /// New steps that wait for the replay.
-        var held = 0
-        var stall: RunStall?
-        var warnings: [RunWarning]?
-        /// The keys of the steps that the stall has stopped.
-        var stoppedKeys: [String] = []
-        /// The names of the signals that the function has asked for, by their steps' keys.
-        var receives: [String: String] = [:]
-        /// The worker has ended the function, so the steps in progress will never end.
-        var hasReturned = false
-        /// The function is replayed to undo its steps, and has not begun with that.
-        var awaitsUndo = false
-        /// The run actor was told that this node is stopping.
-        var isDraining = false
-        /// The run that continues this one.
-        var next: RunRequest?
-        /// Nothing more may be recorded.
-        var isOver = false
-        var outcome: Result<JSONValue, AgentError>?
-        var turn = Turn.Notes()
-        var files: [FileChange] = []
-        var workspace: Workspace.Shared?
-        /// What a worker's function has written below `/state`, if its session's files are a workspace.
-        var lastWrites: [String: FileWrite] = [:]
-        /// The keys of the worker's frames inside which the node takes steps of its own.
-        var lentKeys: Set<String> = []
-        /// Of the steps that this attempt has executed, by their keys.
-        var findings: [String: Findings] = [:]
-        /// The latest step that had text, and the latest one that was canceled with text.
-        var lastText: StepEnd?
-        var partialText: StepEnd?
-        /// The conversation of the run's case after the agent's input rules.
-        var filteredHistory: [ChatMessage]?
-
-        var busy: Int { self.busyKeys.count }
-
-        private var restartable: [String] { self.throttled.filter(\.mayRestart).map(\.key) }
-
-        /// The keys that steps around the waiting and the queued ones would have.
-        private var aroundWaits: Set<String> {
-            Set(self.awaited.union(self.queue.waiting).union(self.restartable).flatMap(StepKey.outerKeys))
-        }
-
-        /// The end of a step may change what the supervisor does, or release a step that waits for the replay.
-        var awaitsStepEnd: Bool {
-            self.isYielding || self.shouldYield || self.stall != nil || self.held > 0 || self.progress != nil
-                || !self.awaited.isEmpty || !self.throttled.isEmpty
-        }
-
-        /// Nothing executes, so the attempt may end.
-        var isIdle: Bool {
-            let busy = Set(self.busyKeys).subtracting(self.restartable)
-            return self.held == 0 && self.queue.admitted.isEmpty && self.parkingKeys.isSuperset(of: busy)
-                && (busy.isEmpty || self.aroundWaits.isSuperset(of: busy))
-        }
-
-        /// No step in progress can end any more: a step does not while one inside it is stopped.
-        var isStuck: Bool {
-            guard self.stall != nil, self.held == 0 else { return self.hasReturned }
-            let outer = self.aroundWaits.union(self.stoppedKeys.flatMap(StepKey.outerKeys))
-            return self.hasReturned || outer.union(self.restartable).isSuperset(of: self.busyKeys)
-        }
     }
 
     private indirect enum Decision {
@@ -194,6 +85,14 @@ package final class Attempt: Sendable {
     /// Progress is stored at most this often. Every turn rewrites the run's record, so a longer value is cut.
     private static let progressPause = Duration.milliseconds(500)
     private static let progressBytesMax = 4 << 10
+    private static let cutProgressLength = 1_000
+
+    /// The part of a lease that an attempt relies on.
+    private static let leaseShare = 0.75
+    /// How often the supervisor checks whether the worker's term has ended.
+    private static let termCheckPause = Duration.milliseconds(20)
+    /// The factor in `parkDelay` grows by one for so many replayed steps, up to the maximum.
+    private static let parkFactor = (steps: 500, max: 1_800)
 
     package let id: String
     package let agent: String
@@ -204,15 +103,18 @@ package final class Attempt: Sendable {
     let inbox: Inbox
     package let actors: ActorClient
     package let service: AgentService
-    let state: Mutex<State>
+    let state: Mutex<AttemptState>
     let observer = StepObserver()
+    /// Limits the values in its history.
+    let room: ValueRoom
     let interceptor: (any StepInterceptor)?
     /// It has claimed nothing, and only replays the journal.
     let isDryRun: Bool
 
     /// Without a slot it is a dry run.
-    init(history: RunHistory, slot: Slot?, engine: Engine) {
+    init(history: RunHistory, slot: Slot?, engine: Engine, room: ValueRoom? = nil) {
         self.isDryRun = slot == nil
+        self.room = room ?? ValueRoom(bytes: engine.settings.keptValueBytes)
         self.interceptor = history.record.tags?.evaluation.map(engine.settings.interceptor)
         (self.id, self.agent, self.session) = (history.id, history.record.agent, history.record.session)
         (self.input, self.variables) = (history.input, history.variables)
@@ -221,16 +123,17 @@ package final class Attempt: Sendable {
         self.actors = engine.actors.persistent
         self.service = engine.service(for: .admin)
         self.state = Mutex(
-            State(
+            AttemptState(
                 history: history, leaseEnd: Self.end(ofLease: engine.settings.lease, from: slot?.since ?? .now),
-                queue: StepQueue(waits: history.record.open?.waits.byKey ?? [:])))
+                waits: AttemptState.Waits(queue: StepQueue(waits: history.record.open?.waits.byKey ?? [:]))))
     }
 
     /// The run actor counts from a later moment, and the rest allows for its clock and for the way to a worker.
     static func end(ofLease lease: Duration, from sent: ContinuousClock.Instant) -> ContinuousClock.Instant {
-        sent + lease * 0.75
+        sent + lease * Self.leaseShare
     }
 
+    var values: RecordedValues { RecordedValues(attempt: self) }
     package var history: RunHistory { self.state.withLock { $0.history } }
     package var record: RunRecord { self.state.withLock { $0.history.record } }
     package var isStopping: Bool { self.state.withLock { $0.history.record.open?.stop != nil } }
@@ -278,11 +181,11 @@ package final class Attempt: Sendable {
             case .wait: try await self.inbox.signal.wait(after: version)
             // While the worker may still begin a step, the run must not move, end or be undone.
             case .leave(.some) where self.hasTerm, .park where self.hasTerm, .finish where self.hasTerm:
-                Alarm.set(within: .milliseconds(20)) { self.inbox.signal.fire() }
+                Alarm.set(within: Self.termCheckPause) { self.inbox.signal.fire() }
                 try await self.inbox.signal.wait(after: version)
             case .leave(let reason): return reason
             case .reportDrain(let token):
-                self.state.withLock { $0.isDraining = true }
+                self.state.withLock { $0.drain.isReported = true }
                 _ = try? await self.service.actors.call(
                     SystemPath.run(self.id), RunActor.Command.release(token: token, .draining), as: Ignored.self)
             // The history lacks the steps that this attempt has taken since it was read.
@@ -312,7 +215,7 @@ package final class Attempt: Sendable {
     /// Makes the value the run's `progress`, unless a replay repeats it and the run may have a later one.
     package func note(progress: JSONValue) {
         self.state.withLock {
-            if $0.replay?.isBehind != true || $0.history.record.reported == nil { $0.progress = progress }
+            if $0.replay.check?.isBehind != true || $0.history.record.reported == nil { $0.progress = progress }
         }
     }
 
@@ -322,14 +225,18 @@ package final class Attempt: Sendable {
             return false
         }
         var value = Secrets.redactor.redact(latest)
-        if value.json.utf8.count > Self.progressBytesMax { value = .string(value.text.clipped(to: 1_000) + "…") }
+        if value.json.utf8.count > Self.progressBytesMax {
+            value = .string(value.text.clipped(to: Self.cutProgressLength) + "…")
+        }
         _ = try? await self.service.actors.call(
             SystemPath.run(self.id), RunActor.Command.progress(attempt: self.number, RawJSON(value)), as: Ignored.self)
         return true
     }
 
     private func stallEntries() async -> [[UInt8]] {
-        guard let stall = self.state.withLock({ $0.stall }), self.actors.mesh.supports(.runWarnings) else { return [] }
+        guard let stall = self.state.withLock({ $0.replay.stall }), self.actors.mesh.supports(.runWarnings) else {
+            return []
+        }
         return [JSON.encode(await StallReport(attempt: self).completing(stall))]
     }
 
@@ -340,7 +247,7 @@ package final class Attempt: Sendable {
             metadata: ["run": "\(self.id)", "agent": "\(self.agent)", "reason": "\(reason)"])
     }
 
-    func change(_ body: (inout State) -> Void) {
+    func change(_ body: (inout AttemptState) -> Void) {
         self.state.withLock { body(&$0) }
         self.inbox.signal.fire()
     }
@@ -381,7 +288,7 @@ package final class Attempt: Sendable {
             if let undo = ChildUndo(self) { try await undo.run { try await function(RunContext(self)) } }
             let output = try await function(RunContext(self))
             try output.checkSize(as: "the run's output")
-            if case let unused = self.state.withLock({ $0.copied.unusedEffects(in: $0.history) }),
+            if case let unused = self.state.withLock({ $0.replay.copied.unusedEffects(in: $0.history) }),
                 let key = unused.first
             {
                 await self.warn(
@@ -400,7 +307,9 @@ package final class Attempt: Sendable {
         guard !self.isDryRun else { return false }
         let count = self.state.withLock { $0.history.count }
         do {
-            let page = try await self.service.actors.journal(of: self.id, from: count)
+            let page = try await self.service.actors.journal(of: self.id, from: count, within: self.room) { key in
+                self.state.withLock { $0.history.steps[key]?.start.kind }
+            }
             self.change { state in
                 // An idempotency key may have created another run with this id.
                 guard let page, page.record.created == state.history.record.created else {
@@ -413,10 +322,11 @@ package final class Attempt: Sendable {
                 for entry in page.entries.dropFirst(state.history.count - count) {
                     state.history.apply(entry)
                     guard case .ended(let end) = entry else { continue }
+                    self.inbox.removeEnd(of: end.key)
                     self.inbox.wake(end.key)
                     // The function need not return to a wait of an earlier attempt.
                     if state.history.steps[end.key]?.start.isWait == true {
-                        state.queue.leave(end.key).map(self.inbox.wake)
+                        state.waits.queue.leave(end.key).map(self.inbox.wake)
                     }
                 }
             }
@@ -431,49 +341,53 @@ package final class Attempt: Sendable {
         throw CancellationError()
     }
 
-    private func decide(_ state: State) -> Decision {
+    private func decide(_ state: AttemptState) -> Decision {
         guard let open = state.history.record.open, let claim = open.claim,
             state.history.record.attempts == self.number
         else { return .leave(nil) }
-        guard !state.isOver else { return .leave(state.shouldYield ? .yielded : .interrupted) }
+        guard !state.isOver else { return .leave(state.drain.shouldYield ? .yielded : .interrupted) }
         if let outcome = state.outcome {
             // Canceled children report their usage first.
             return open.stop != nil && !open.waits.byKey.isEmpty ? .wait : self.finish(outcome, state, stop: open.stop)
         }
-        if self.actors.mesh.isDraining, !state.isDraining, open.isScheduled {
+        if self.actors.mesh.isDraining, !state.drain.isReported, open.isScheduled {
             return .reportDrain(token: claim.token)
         }
-        if !state.throttled.isEmpty, state.stall == nil {
-            if state.shouldYield || self.actors.mesh.isDraining, open.stop == nil, state.isIdle {
+        if !state.waits.throttled.isEmpty, state.replay.stall == nil {
+            if state.drain.shouldYield || self.actors.mesh.isDraining, open.stop == nil, state.isIdle {
                 return .leave(.yielded)
             }
             guard open.providers?.admitted.isEmpty == true else { return .wait }
         }
-        var stall = state.stall
-        if state.awaitsUndo, .now - state.changed >= Self.undoSilenceMax { stall = stall ?? .beforeUndo }
-        guard stall != nil || state.isYielding || .now - state.changed >= self.parkDelay(state, open),
+        var stall = state.replay.stall
+        if state.replay.awaitsUndo, .now - state.changed >= Self.undoSilenceMax { stall = stall ?? .beforeUndo }
+        guard stall != nil || state.drain.isYielding || .now - state.changed >= self.parkDelay(state, open),
             state.isIdle || state.isStuck, open.stop == nil
         else { return .wait }
-        if state.isYielding { return .leave(.yielded) }
+        if state.drain.isYielding { return .leave(.yielded) }
+        let suspended = state.waits.awaited.count + state.waits.queue.waiting.count + state.waits.throttled.count
         let isWaiting =
-            state.awaited.count + state.queue.waiting.count + state.throttled.count >= state.branches
-            && state.awaited.allSatisfy { state.history.steps[$0]?.end ?? self.inbox.end(of: $0) == nil }
+            suspended >= state.waits.branches
+            && state.waits.awaited.allSatisfy { state.history.steps[$0]?.end ?? self.inbox.end(of: $0) == nil }
         guard stall != nil || isWaiting else { return .wait }
         return .park(.park(attempt: self.number, entries: state.history.count, stall: stall?.reason, step: stall?.step))
     }
 
     /// A parent that parked between the ends of its children would replay its whole journal for each of them. So the
     /// delay grows with what its replays have cost: by default 2 s for every 500 steps, up to an hour.
-    private func parkDelay(_ state: State, _ open: OpenRun) -> Duration {
+    private func parkDelay(_ state: AttemptState, _ open: OpenRun) -> Duration {
         var delay = self.service.settings.parkAfter
         guard open.questions == nil else { return delay }
-        if !state.shouldYield, !self.actors.mesh.isDraining, open.waits.byKey.values.contains(where: { $0 != .timer }) {
-            delay *= min(max(1, (state.history.steps.count + state.queue.waiting.count) * self.number / 500), 1_800)
+        if !state.drain.shouldYield, !self.actors.mesh.isDraining,
+            open.waits.byKey.values.contains(where: { $0 != .timer })
+        {
+            let replayed = (state.history.steps.count + state.waits.queue.waiting.count) * self.number
+            delay *= min(max(1, replayed / Self.parkFactor.steps), Self.parkFactor.max)
         }
-        return max(delay, state.streams > 0 ? Self.streamSilenceMax : .zero)
+        return max(delay, state.waits.streams > 0 ? Self.streamSilenceMax : .zero)
     }
 
-    private func finish(_ outcome: Result<JSONValue, AgentError>, _ state: State, stop: RunEnd?) -> Decision {
+    private func finish(_ outcome: Result<JSONValue, AgentError>, _ state: AttemptState, stop: RunEnd?) -> Decision {
         switch outcome {
         case .success(let output):
             let step = output.string != nil && output.string == state.lastText?.text ? state.lastText?.key : nil

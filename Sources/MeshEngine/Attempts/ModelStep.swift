@@ -17,7 +17,7 @@ package struct ModelStep: Sendable {
         var steered: [String]?
         /// The model had the node's tool `recall`, so a call of that name is the node's.
         package var recall: Bool?
-        /// Of a worker's chat: its calls belong to the session's conversation.
+        /// The calls of this worker's chat belong to the session's conversation.
         var usesHistory: Bool?
         /// Output guardrails apply, and have not seen `calls`. So protocols show only their names.
         package var isGuarded: Bool?

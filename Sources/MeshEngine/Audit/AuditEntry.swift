@@ -12,6 +12,7 @@ public struct AuditEntry: Codable, Sendable {
         case draftRun = "draft.run"
         case apiKeyCreated = "apikey.created"
         case apiKeyReplaced = "apikey.replaced"
+        case apiKeyUpdated = "apikey.updated"
         case apiKeyRevoked = "apikey.revoked"
         case secretSet = "secret.set"
         case secretDeleted = "secret.deleted"
@@ -35,6 +36,8 @@ public struct AuditEntry: Codable, Sendable {
         case schedulePaused = "schedule.paused"
         case scheduleResumed = "schedule.resumed"
         case scheduleRun = "schedule.run"
+        case queuePaused = "queue.paused"
+        case queueResumed = "queue.resumed"
         case runsCanceled = "runs.canceled"
         case runsRetried = "runs.retried"
         case runsDeleted = "runs.deleted"
@@ -49,7 +52,7 @@ public struct AuditEntry: Codable, Sendable {
         case dataDeleted = "data.deleted"
         case toolExecuted = "tool.executed"
         case eventRaised = "event.raised"
-        /// Of a route for admins that has no action of its own.
+        /// A request to a route for admins that has no action of its own.
         case adminRequest = "admin.request"
     }
 

@@ -23,6 +23,8 @@ package struct BatchRows: Codable, Sendable {
 
     /// Reads ahead, for rows that are asked for in ascending order.
     package struct Reader: Sendable {
+        private static let readAheadBytes = 512 << 10
+
         fileprivate let blob: Blob
         fileprivate let offsets: [Int]
         fileprivate let actors: ActorClient
@@ -31,7 +33,7 @@ package struct BatchRows: Codable, Sendable {
         package mutating func row(_ index: Int) async throws -> Row {
             let (start, end) = (self.offsets[index], self.offsets[index + 1])
             if start < self.window.range.lowerBound || end > self.window.range.upperBound {
-                let range = start..<min(self.blob.size, max(end, start + (512 << 10)))
+                let range = start..<min(self.blob.size, max(end, start + Self.readAheadBytes))
                 self.window = (range, try await self.actors.read(range, ofBlob: self.blob.id))
             }
             return try JSON.decode(

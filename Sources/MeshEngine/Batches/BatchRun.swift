@@ -7,9 +7,9 @@ internal import Synchronization
 package enum BatchRun {
     package static let kind = "Batch"
     package static let concurrencyDefault = 200
-    /// Of the steps of each state in its view. The list of runs has all rows.
+    /// The most steps of each state that a batch's view shows. The list of runs has all rows.
     static let shownStepsMax = 1_000
-    /// Of the row that this task starts.
+    /// The files of the row that this task starts.
     @TaskLocal static var files: Attachments?
 
     package static var agent: Agent {
@@ -25,7 +25,7 @@ package enum BatchRun {
         let direct = try service.request(for: start, checksInput: false)
         var request = RunRequest(
             agent: start.agent, input: start.input, variables: start.variables,
-            definition: StoredAgent(kind: Self.kind, spec: "{}"), retention: service.settings.retention)
+            definition: StoredAgent(kind: Self.kind, spec: "{}"), retention: .milliseconds(direct.retention))
         (request.owner, request.tokensPerDay, request.tags) = (direct.owner, direct.tokensPerDay, direct.tags)
         (request.budget, request.delay, request.attachments) = (direct.budget, direct.delay, rows.attachments)
         request.tags?.isGuarded = nil

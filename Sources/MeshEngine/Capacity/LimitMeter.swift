@@ -8,6 +8,10 @@ struct LimitMeter: Codable, Sendable {
     static let lease = 15_000.0
     /// The margin allows for requests that are delayed on their way.
     private static let minute = 63_000.0
+    /// The estimate for a first call that sets no limit on its output.
+    private static let outputTokensDefault = 256
+    /// The weights in the moving average of `surplus`.
+    private static let surplusWeights = (old: 0.8, new: 0.2)
 
     private var nextByRequests = 0.0
     private var nextByTokens = 0.0
@@ -25,7 +29,8 @@ struct LimitMeter: Codable, Sendable {
 
     /// Returns the tokens that it has counted.
     mutating func send(_ call: ProviderBudget.Call, at time: Double) -> Double {
-        let tokens = max(1, Double(call.tokens) + (self.surplus ?? Double(call.outputTokens ?? 256)))
+        let surplus = self.surplus ?? Double(call.outputTokens ?? Self.outputTokensDefault)
+        let tokens = max(1, Double(call.tokens) + surplus)
         if let limit = call.limits?.requests { self.nextByRequests = time + Self.minute / Double(limit) }
         if let limit = call.limits?.tokens { self.nextByTokens = time + Self.time(of: tokens, limit: limit) }
         if call.limits?.concurrency != nil { self.slots[call.id] = time + Self.lease }
@@ -36,7 +41,9 @@ struct LimitMeter: Codable, Sendable {
         guard let limit = call.limits?.tokens else { return }
         self.nextByTokens += Self.time(of: Double(used), limit: limit) - Self.time(of: counted, limit: limit)
         let surplus = Double(used) - Double(call.tokens)
-        if used > 0 { self.surplus = (self.surplus ?? surplus) * 0.8 + surplus * 0.2 }
+        if used > 0 {
+            self.surplus = (self.surplus ?? surplus) * Self.surplusWeights.old + surplus * Self.surplusWeights.new
+        }
     }
 
     /// Only a whole number of such requests fits into a minute.

@@ -18,6 +18,8 @@ struct MeshCapacity: ProviderCapacity, MeshService {
 
     static let name = "providers"
     private static let entriesMax = 4_096
+    /// A node records at most this often that an address answers.
+    private static let answerNotePeriod = Duration.seconds(86_400)
 
     let engine: Engine
 
@@ -29,6 +31,15 @@ struct MeshCapacity: ProviderCapacity, MeshService {
 
     func call(_ request: ProviderRequest) -> (any ProviderCall)? {
         self.engine.mesh.supports(.providerWaits) ? PacedCall(request, in: self) : nil
+    }
+
+    func count(_ usage: Usage, of model: String, isPriced: Bool) {
+        let caller = ModelCaller.current
+        let name = model.clipped(to: AgentLimits.modelNameLengthMax)
+        var row = UsageRow(agent: caller.agent, model: name, key: caller.key, usage: usage)
+        if self.engine.mesh.supports(.namespaceBudgets) { row.namespace = caller.namespace }
+        if !isPriced, self.engine.mesh.supports(.unknownPrices) { row.unpriced = true }
+        self.engine.settings.telemetry?.usage.add([row])
     }
 
     func change<Result: Sendable>(_ budget: String, _ body: (inout Budget) -> Result) -> Result {
@@ -54,7 +65,7 @@ struct MeshCapacity: ProviderCapacity, MeshService {
 
     func noteAnswer(of address: String) {
         let isNews = self.engine.providers.withLock { state in
-            if let last = state.answered[address], .now - last < .seconds(86_400) { return false }
+            if let last = state.answered[address], .now - last < Self.answerNotePeriod { return false }
             state.answered[address] = .now
             return true
         }
@@ -73,4 +84,22 @@ struct MeshCapacity: ProviderCapacity, MeshService {
 
 extension Engine {
     package var capacity: any ProviderCapacity { MeshCapacity(engine: self) }
+}
+
+extension ModelCaller {
+    init(_ record: RunRecord) {
+        self.init()
+        (self.agent, self.key) = (record.agent, record.tags?.payer?.id ?? record.owner)
+        (self.namespace, self.priority) = (record.tags?.namespace, record.tags?.priority ?? 0)
+        self.failsFast = record.tags?.failsFast == true
+        // Children have a lane of their own, so that a batch does not hold up its owner's other runs.
+        self.lane = "\(record.parent != nil) \(record.owner ?? "")"
+    }
+
+    /// For a request outside a run.
+    package init(_ caller: Caller, priority: Int = 0) {
+        self.init()
+        (self.key, self.namespace, self.priority) = (caller.id, caller.namespace, priority)
+        self.lane = "false \(caller.id ?? "")"
+    }
 }

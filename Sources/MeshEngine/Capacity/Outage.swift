@@ -13,13 +13,25 @@ struct Outage: Codable, Sendable {
         var refusals = 0
 
         /// For how long the others pause before its next try, since a large request may need a whole window's tokens.
-        var quiet: Double? { [3: 10_000, 5: 60_000][self.refusals] }
+        var quiet: Double? { Outage.quietTimes[self.refusals] }
 
         private enum CodingKeys: String, CodingKey { case since, first, latest, strikes, refusals }
     }
 
     /// With fewer failing calls, each of them probes by itself.
     private static let failingMax = 3
+    /// `History.quiet` by the number of refusals.
+    private static let quietTimes: [Int: Double] = [3: 10_000, 5: 60_000]
+    /// The pause between probes is a part of the time that the provider has been down, within these bounds.
+    private static let probesPerDowntime = 4.0
+    private static let probePauseMin = 500.0
+    private static let probePauseMax = 10_000.0
+    /// For so long a failure shows that the provider is still down.
+    private static let recentFailureTime = 15_000.0
+    /// A request is at fault after so many strikes or refusals, and some more for each point of `luck`.
+    private static let strikesMax = (error: 6, other: 10)
+    private static let strikesPerLuck = 4
+    private static let luckMax = 20
 
     /// The latest failure, unless a request has succeeded since.
     private(set) var trouble: ProviderTrouble?
@@ -37,12 +49,15 @@ struct Outage: Codable, Sendable {
     var isDown: Bool { self.failing.count >= Self.failingMax }
     var next: Double { self.isDown ? self.nextProbe : 0 }
 
-    mutating func send(at time: Double) { self.nextProbe = time + min(10_000, max(500, (time - self.downSince) / 4)) }
+    mutating func send(at time: Double) {
+        let pause = (time - self.downSince) / Self.probesPerDowntime
+        self.nextProbe = time + min(Self.probePauseMax, max(Self.probePauseMin, pause))
+    }
 
     /// A failure must be recent, since the provider may be back although no call has tried it.
     func hasLasted(_ wait: Double, since: Double, at now: Double) -> Bool {
         self.trouble != nil && wait > 0 && now - max(since, self.firstFailure) >= wait
-            && now - self.lastFailure < 15_000
+            && now - self.lastFailure < Self.recentFailureTime
     }
 
     /// After a time without failures and without waiting calls.
@@ -73,7 +88,8 @@ struct Outage: Codable, Sendable {
         }
         if trouble.kind == .error { history.first = history.first ?? sent }
         history.latest = sent
-        let limit = (trouble.kind == .error ? 6 : 10) + 4 * min(self.luck, 20)
+        let strikesMax = trouble.kind == .error ? Self.strikesMax.error : Self.strikesMax.other
+        let limit = strikesMax + Self.strikesPerLuck * min(self.luck, Self.luckMax)
         return (trouble.kind == .limited ? history.refusals : history.strikes) < limit ? history : nil
     }
 }

@@ -11,14 +11,16 @@ struct PacedCall: ProviderCall {
 
     /// The details of the error of a request that keeps failing while others succeed.
     static let blame: JSONValue = ["request_at_fault": true]
+    /// A node's count of its requests without permits starts again after so many milliseconds.
+    private static let trafficPeriod = 60_000.0
 
     private let request: ProviderRequest
     private let capacity: MeshCapacity
     private let step = WaitingStep.current
     private var call: ProviderBudget.Call
     private var history = Outage.History(since: Double(wallClock()))
-    /// Of its own latest failure.
-    private var failure: (reason: String, error: AgentError)?
+    /// This call's latest failure.
+    private var failure: (trouble: ProviderTrouble, error: AgentError)?
     /// The wait in which its run has parked.
     private var resumed: ProviderWaits.Call?
     private var sending: (since: Double, permit: ProviderBudget.Permit?)?
@@ -55,7 +57,19 @@ struct PacedCall: ProviderCall {
         self.call.wait > 0 ? try await self.capacity.hasAnswered(self.request.address) : false
     }
 
+    /// A run keeps a copy of its agent's definition, but follows the `limits` that the same model has there now.
+    private mutating func followLimits() {
+        guard let record = self.step?.attempt.record, record.followsLimits,
+            let model = self.capacity.engine.agent(record.agent)?.model as? any LimitedModel
+        else { return }
+        let same = model.demands.filter { $0.budget == self.request.budget }
+        // Two roles may have one model with different limits.
+        guard let current = same.first, !same.contains(where: { $0.limits == self.call.limits }) else { return }
+        self.call.limits = current.limits
+    }
+
     mutating func admit(after pause: Duration) async throws {
+        self.followLimits()
         if let limit = self.call.limits?.tokens, self.call.tokens > limit {
             throw AgentError(
                 self.request.overflowCode ?? self.request.code,
@@ -66,14 +80,17 @@ struct PacedCall: ProviderCall {
         let now = Double(wallClock())
         self.sending = (now, permit)
         self.capacity.change(self.request.budget) { budget in
-            if now - budget.traffic.since > 60_000 { (budget.traffic.count, budget.traffic.since) = (0, now) }
+            if now - budget.traffic.since > Self.trafficPeriod {
+                (budget.traffic.count, budget.traffic.since) = (0, now)
+            }
             if permit == nil || !budget.needsPermits { budget.traffic.count += 1 }
         }
     }
 
     private mutating func permit(after pause: Duration) async throws -> ProviderBudget.Permit? {
-        let (due, resumed) = (ContinuousClock.now + pause, self.resumed.take())
-        var reason = resumed?.reason ?? (pause > .seconds(1) ? self.failure?.reason : nil)
+        let due = ContinuousClock.now + pause
+        let resumed = self.resumed.take()
+        var reason = resumed?.reason ?? (pause > .seconds(1) ? self.failure?.trouble.reason : nil)
         if reason == nil {
             if pause > .zero { try await Task.sleep(for: pause) }
             let isPaced = self.call.wait > 0 && self.capacity.change(self.request.budget) { $0.needsPermits }
@@ -86,9 +103,10 @@ struct PacedCall: ProviderCall {
         }
         guard let step = self.step, let reason else { return nil }
         await self.leaving?.value
-        let wait = ProviderWaits.Call(
+        var wait = ProviderWaits.Call(
             budget: self.request.budget, gate: self.gate, model: self.request.label, reason: reason,
             limit: self.call.wait, history: self.history)
+        if self.capacity.engine.mesh.supports(.conversations) { wait.words = self.failure?.trouble.words }
         let admission: ProviderBudget.Admission
         do {
             defer { self.leaving = step.leave() }
@@ -110,13 +128,14 @@ struct PacedCall: ProviderCall {
     }
 
     /// Returns `ask` only if the wait would exceed so many milliseconds.
-    private func poll(for limit: Double) async throws -> ProviderBudget.Admission {
+    private mutating func poll(for limit: Double) async throws -> ProviderBudget.Admission {
         let (signal, began) = (Signal(period: .seconds(5)), ContinuousClock.now)
         let subscription = self.capacity.engine.live.subscribe(to: .provider(call: self.call.id)) { _ in signal.fire() }
         defer { withExtendedLifetime(subscription) {} }
         while true {
             let version = signal.version
             let left = limit - Double((ContinuousClock.now - began).wholeMilliseconds)
+            self.followLimits()
             let admission = try await self.ask(within: left)
             guard case .ask(let pause, let expected, _) = admission, expected ?? 0 < left else { return admission }
             let alarm = Task {
@@ -134,7 +153,9 @@ struct PacedCall: ProviderCall {
                 self.request.code, "\(self.request.label): its configured limits are used up",
                 hint: "try again later, raise the limits, or make a durable call")
         case .giveUp(let trouble):
-            var error = self.failure?.error ?? AgentError(trouble.code, "\(self.request.label): \(trouble.cause)")
+            let words = self.step.flatMap { trouble.words(for: $0.attempt.record) }.map { ": \($0)" } ?? ""
+            var error =
+                self.failure?.error ?? AgentError(trouble.code, "\(self.request.label): \(trouble.cause)\(words)")
             error.message += " (it has served no call for \(ProviderWaits.text(ofTime: self.call.wait)))"
             error.hint = "retry the run when the provider is back, or raise the model's 'wait'"
             throw error
@@ -167,6 +188,8 @@ struct PacedCall: ProviderCall {
     }
 
     mutating func failed(_ trouble: ProviderTrouble, with error: AgentError) async throws -> Bool {
+        var trouble = trouble
+        trouble.audience = self.step.map { ProviderTrouble.audience(of: $0.attempt.record) }
         if trouble.kind != .unreachable { self.capacity.noteAnswer(of: self.request.address) }
         guard trouble.pause ?? 0 < self.call.wait, try await self.outlastsOutage(),
             let report = self.report(.failed(trouble))
@@ -184,7 +207,7 @@ struct PacedCall: ProviderCall {
                 error.code, error.message + " (this request keeps failing while others succeed)",
                 hint: "check its input, and the model server's log", details: Self.blame)
         }
-        (self.history, self.failure) = (history, (trouble.reason, error))
+        (self.history, self.failure) = (history, (trouble, error))
         if let refusal = answer.admission { _ = try await self.follow(refusal) }
         return true
     }

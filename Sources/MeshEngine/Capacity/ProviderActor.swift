@@ -1,14 +1,19 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
 internal import MeshStore
 
 /// Keeps a `ProviderBudget`, or the fact that an address has answered.
 struct ProviderActor: CommandActor {
+    /// In milliseconds, from the latest change.
+    private static let budgetLifetime: UInt64 = 86_400_000
+    private static let answerLifetime: UInt64 = 90 * 86_400_000
+
     enum Command: Codable, Sendable {
         case admit(ProviderBudget.Call, Outage.History, within: Double, ProviderBudget.Traffic?)
         case report(ProviderBudget.Report, ProviderBudget.Traffic?)
         case renew(ProviderBudget.Call)
-        case noteAnswer, hasAnswered, readOutage, expire
+        case noteAnswer, hasAnswered, readOutage, readTrouble, expire
     }
 
     struct Answer: Codable, Sendable {
@@ -21,7 +26,7 @@ struct ProviderActor: CommandActor {
 
     func isRead(_ command: Command) -> Bool {
         switch command {
-        case .hasAnswered, .readOutage: true
+        case .hasAnswered, .readOutage, .readTrouble: true
         case .admit, .report, .renew, .noteAnswer, .expire: false
         }
     }
@@ -35,9 +40,10 @@ struct ProviderActor: CommandActor {
         case .expire: return turn.removeState()
         case .hasAnswered: return turn.reply(turn.state["answered"] != nil)
         case .readOutage: return turn.reply(budget.outageReason)
+        case .readTrouble: return turn.reply(budget.lastTrouble)
         case .noteAnswer:
             turn.store(true, as: "answered")
-            turn.setTimer("expire", after: 90 * 86_400_000, Command.expire)
+            turn.setTimer("expire", after: Self.answerLifetime, Command.expire)
             return turn.reply(answer)
         case .renew(let call): budget.renew(call, at: now)
         case .admit(let call, let history, let limit, let traffic):
@@ -55,7 +61,7 @@ struct ProviderActor: CommandActor {
             turn.answer.notices.append(Notice(to: node, service: MeshCapacity.name, body: Array(turn.runID.utf8)))
         }
         turn.store(budget, as: "budget")
-        turn.setTimer("expire", after: 86_400_000, Command.expire)
+        turn.setTimer("expire", after: Self.budgetLifetime, Command.expire)
         turn.reply(answer)
     }
 }

@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshRuns
 
 /// Decides when the calls to one endpoint, key and model may send their requests. Times are in milliseconds.
@@ -58,6 +59,13 @@ struct ProviderBudget: Codable, Sendable {
     /// A permit is given so long before its time, so that the way to this actor costs no capacity.
     private static let horizon = 300.0
     private static let lineMax = 256
+    /// A call that is late in asking again still counts for those behind it, and later loses its place.
+    private static let lateness = (counted: 500.0, kept: 10_000.0)
+    /// For how long all calls need permits after one has waited for the provider, and after a failure or a pause.
+    private static let permitTime = (afterWait: 60_000.0, afterTrouble: 30_000.0)
+    /// A call asks again so long before its expected time, which is within the horizon, or else after the pause.
+    private static let askAhead = ProviderBudget.horizon * 0.8
+    private static let askPauseMax = 2_000.0
 
     private var line: [Place] = []
     private var round = 0
@@ -66,6 +74,9 @@ struct ProviderBudget: Codable, Sendable {
     private var meters: [String: LimitMeter] = [:]
     /// From then on, calls without limits need no permit.
     private var freeFrom = 0.0
+
+    /// The latest failure, which may have passed.
+    private(set) var lastTrouble: ProviderTrouble?
 
     /// Nil unless the provider is down.
     var outageReason: String? { self.outage.isDown ? self.outage.trouble?.reason : nil }
@@ -86,21 +97,21 @@ struct ProviderBudget: Codable, Sendable {
         var place = self.line.remove(at: index)
         if let refusal = self.refusal(of: call, history, at: now) { return refusal }
         var future = self
-        for other in self.line[..<index] where other.due + 500 > now {
+        for other in self.line[..<index] where other.due + Self.lateness.counted > now {
             guard let own = future.earliestByLimits(other.call, at: now) else { continue }
             // One namespace's limits must not hold up the others.
             let shared = future.earliestByProvider(other.call, at: now)
             _ = future.send(other.call, at: max(own, shared), isPaced: own <= shared)
         }
         let (own, shared) = (future.earliestByLimits(call, at: now), future.earliestByProvider(call, at: now))
-        if shared > now { self.freeFrom = max(self.freeFrom, now + 60_000) }
+        if shared > now { self.freeFrom = max(self.freeFrom, now + Self.permitTime.afterWait) }
         let expected = own.map { max($0, shared) - now }
         if let expected, expected <= Self.horizon {
             self.round = max(self.round, place.round)
             let time = max(self.earliestByLimits(call, at: now) ?? now, self.earliestByProvider(call, at: now))
             return .send(self.send(call, at: time, isPaced: true), after: time - now)
         }
-        let pause = min(2_000, (expected ?? .infinity) - Self.horizon * 0.8)
+        let pause = min(Self.askPauseMax, (expected ?? .infinity) - Self.askAhead)
         place.due = now + min(pause, limit)
         if expected ?? 0 < limit, index < Self.lineMax {
             self.line = self.line[..<index] + [place] + self.line[index...].prefix(Self.lineMax - index)
@@ -122,8 +133,10 @@ struct ProviderBudget: Codable, Sendable {
             self.outage.succeed(report.history, sent: report.sent)
             (used, refusal) = (tokens, pause.map { ($0, true) })
         case .failed(let trouble):
+            self.lastTrouble = trouble
             history = self.outage.fail(call.id, report.history, trouble, sent: report.sent, at: now)
-            (used, self.freeFrom) = (0, max(self.freeFrom, now + 30_000))
+            used = 0
+            self.freeFrom = max(self.freeFrom, now + Self.permitTime.afterTrouble)
             if trouble.kind == .limited, report.history.refusals < 2 || history?.refusals == report.history.refusals {
                 refusal = (trouble.pause, false)
             }
@@ -133,7 +146,8 @@ struct ProviderBudget: Codable, Sendable {
             pace.refuse(
                 sent: permit?.at ?? report.sent, isPaced: permit != nil && call.wait > 0, wasServed: refusal.wasServed,
                 pause: refusal.pause, at: now)
-            (self.pace, self.freeFrom) = (pace, max(self.freeFrom, pace.next + 30_000))
+            self.pace = pace
+            self.freeFrom = max(self.freeFrom, pace.next + Self.permitTime.afterTrouble)
         }
         self.add(traffic)
         guard let namespace = call.limits?.namespace, let permit else { return history }
@@ -163,10 +177,10 @@ struct ProviderBudget: Codable, Sendable {
 
     private mutating func expire(at now: Double) {
         if now >= self.freeFrom {
-            self.pace = nil
+            (self.pace, self.lastTrouble) = (nil, nil)
             self.outage.rest()
         }
-        self.line.removeAll { $0.due + 10_000 < now }
+        self.line.removeAll { $0.due + Self.lateness.kept < now }
         for (namespace, meter) in self.meters { self.meters[namespace]?.slots = meter.slots.filter { $0.value > now } }
     }
 
@@ -201,4 +215,10 @@ struct ProviderBudget: Codable, Sendable {
 
 extension ProviderTrouble {
     var reason: String { self.kind == .limited ? "its rate limit" : "an outage (\(self.cause))" }
+
+    static func audience(of record: RunRecord) -> String {
+        digest(record.agent, record.owner ?? "", record.tags?.user ?? "")
+    }
+
+    func words(for record: RunRecord) -> String? { self.audience == Self.audience(of: record) ? self.words : nil }
 }

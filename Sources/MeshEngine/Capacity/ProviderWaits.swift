@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
 package import MeshStore
 
 /// The steps of a run that wait for a model's provider. This is a stored format, like `JournalEntry`.
@@ -14,8 +15,10 @@ package struct ProviderWaits: Codable, Sendable {
         /// The model's `wait` in milliseconds.
         var limit: Double
         var history: Outage.History
+        /// What the provider has said last.
+        var words: String?
 
-        private enum CodingKeys: String, CodingKey { case budget, gate, model, reason, limit, history }
+        private enum CodingKeys: String, CodingKey { case budget, gate, model, reason, limit, history, words }
     }
 
     /// No agent's name has a tilde.
@@ -39,6 +42,7 @@ package struct ProviderWaits: Codable, Sendable {
         return "the provider of \(call.model), because of \(call.reason), for \(waited) so far"
             + (call.limit > 0
                 ? "; it fails after \(Self.text(ofTime: call.limit)) in which no call is served" : "")
+            + (call.words.map { "; its last error was: \($0)" } ?? "")
     }
 
     static func text(ofTime milliseconds: Double) -> String {
@@ -46,11 +50,14 @@ package struct ProviderWaits: Codable, Sendable {
     }
 
     /// For a reader. A run records its reason when it joins the queue, and an outage may have begun since.
-    package mutating func addOutage(through actors: ActorClient) async {
-        guard let (key, call) = self.oldest else { return }
-        let outage = try? await ActorClient(mesh: actors.mesh, timeout: .seconds(1)).call(
-            SystemPath.provider(call.budget), ProviderActor.Command.readOutage, as: String?.self)
-        if let reason = outage?.answer { self.calls[key]?.reason = reason }
+    package static func addOutage(to record: inout RunRecord, through actors: ActorClient) async {
+        guard let (key, call) = record.open?.providers?.oldest else { return }
+        let (client, path) = (ActorClient(mesh: actors.mesh, timeout: .seconds(1)), SystemPath.provider(call.budget))
+        let outage = try? await client.call(path, ProviderActor.Command.readOutage, as: String?.self)
+        if let reason = outage?.answer { record.open?.providers?.calls[key]?.reason = reason }
+        guard actors.mesh.supports(.conversations) else { return }
+        let trouble = try? await client.call(path, ProviderActor.Command.readTrouble, as: ProviderTrouble?.self)
+        if let words = trouble?.answer?.words(for: record) { record.open?.providers?.calls[key]?.words = words }
     }
 
     /// Nil ends the step's wait.

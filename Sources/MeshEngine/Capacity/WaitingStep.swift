@@ -11,7 +11,7 @@ struct WaitingStep: Sendable {
         var mayRestart: Bool
     }
 
-    /// Of one run at one gate. Its further calls wait behind these, and are not recorded.
+    /// The most calls of one run that wait at one gate. Its further calls wait behind these, and are not recorded.
     private static let callsMax = 8
 
     @TaskLocal static var current: WaitingStep?
@@ -30,11 +30,14 @@ struct WaitingStep: Sendable {
     /// Returns when the gate has admitted the run. `leave` must follow, also after an error.
     func enter(_ call: ProviderWaits.Call, isRecorded: Bool) async throws {
         let place = Place(key: self.key, gate: call.gate, mayRestart: !self.isOnce && !self.wasServed)
-        self.attempt.change { ($0.changed, _) = (.now, $0.throttled.append(place)) }
+        self.attempt.change { state in
+            state.changed = .now
+            state.waits.throttled.append(place)
+        }
         if !isRecorded {
             try await self.until {
                 self.attempt.state.withLock {
-                    $0.throttled.prefix { $0.key != self.key }.count { $0.gate == call.gate }
+                    $0.waits.throttled.prefix { $0.key != self.key }.count { $0.gate == call.gate }
                 } < Self.callsMax
             }
             try await self.attempt.commit(.awaitProvider(attempt: self.attempt.number, key: self.key, call))
@@ -46,8 +49,8 @@ struct WaitingStep: Sendable {
     /// The request does not wait for this commit.
     func leave() -> Task<Void, Never> {
         self.attempt.change { state in
-            if let index = state.throttled.firstIndex(where: { $0.key == self.key }) {
-                state.throttled.remove(at: index)
+            if let index = state.waits.throttled.firstIndex(where: { $0.key == self.key }) {
+                state.waits.throttled.remove(at: index)
             }
             state.changed = .now
         }

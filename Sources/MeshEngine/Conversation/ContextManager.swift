@@ -14,6 +14,11 @@ package struct ContextManager: Sendable {
     /// What a summarizer reads, as a percentage of its room, and in bytes if that is unknown.
     private static let summaryInput = (share: 30, bytes: 48_000)
     private static let summaryBytesMin = 120
+    private static let summaryWordsMax = 300
+    private static let bytesPerWord = 8
+    private static let summaryTriesMax = 6
+    /// An estimate for one entry in the index of a cut.
+    private static let indexEntryBytes = 100
 
     private let model: any ChatModel
     private let turn: Turn
@@ -28,6 +33,12 @@ package struct ContextManager: Sendable {
     package func ask(_ template: ChatRequest, about transcript: inout Transcript, in step: ModelStep) async throws
         -> (answer: ChatReply, reply: ModelStep.Reply)
     {
+        guard transcript.own.reduce(0, { $0 + $1.chat.content.utf8.count }) <= AgentLimits.conversationBytesMax else {
+            throw AgentError(
+                .tooLarge, "the messages of this chat have more than \(AgentLimits.conversationBytesMax >> 20) MiB",
+                hint: "let its tools return less, such as the name of a file, or give parts of the task to other agents"
+            )
+        }
         var template = template
         (template.providerKey, template.cacheKey) = (try await self.turn.attempt.providerKey(), self.turn.cacheKey)
         (transcript.executedStep, transcript.skills) = (step.key, self.turn.notes.skills)
@@ -57,7 +68,7 @@ package struct ContextManager: Sendable {
         let mayRecall =
             self.mayRecall && self.turn.isUpgraded && 1..<Self.toolsMax ~= template.tools.count
             && !template.tools.contains { $0.name == RecallTool.name }
-        let learned = transcript.refusedWeight.map { $0 * 9 / 10 }
+        let learned = transcript.refusedWeight.map { Self.room(afterRefusalOf: $0) }
         var view = Transcript.View(room: self.model.room(for: template) ?? learned, mayRecall: mayRecall)
         var refusal: AgentError?
         for _ in 0...Self.refusalsMax {
@@ -78,7 +89,7 @@ package struct ContextManager: Sendable {
                 return (answer, reply)
             } catch let error as AgentError where error.has(.modelContextLength) {
                 (refusal, transcript.refusedWeight) = (error, request.weight)
-                view.room = min(self.model.room(for: template) ?? .max, request.weight * 9 / 10)
+                view.room = min(self.model.room(for: template) ?? .max, Self.room(afterRefusalOf: request.weight))
                 step.restart(because: "the conversation exceeds the model's context, so its oldest parts are left out")
             }
         }
@@ -105,7 +116,7 @@ package struct ContextManager: Sendable {
             let cut = transcript.cut(toFit: free, in: view)
             let isShorter = cut.resultBytesMax ?? .max < transcript.cut?.resultBytesMax ?? .max
             if isShorter || !transcript.covered(by: cut).isEmpty { break }
-            if wasRefused, cut.summary.utf8.count + cut.index.count * 100 > free / 2 { break }
+            if wasRefused, cut.summary.utf8.count + cut.index.count * Self.indexEntryBytes > free / 2 { break }
             guard wasRefused, free > 0 else { return nil }
             free /= 2
         }
@@ -161,7 +172,7 @@ package struct ContextManager: Sendable {
             """
         // A small model follows what comes after the conversation much better than what comes before it.
         let task = """
-            Write the summary in at most \(min(300, bytesMax / 8)) words. \
+            Write the summary in at most \(min(Self.summaryWordsMax, bytesMax / Self.bytesPerWord)) words. \
             \(transcript.summary.isEmpty ? "Give" : "Begin with all facts of the summary so far. Then add") the facts that \
             the user has stated, what was done with which result, and what remains. Copy names, numbers and ids exactly. \
             Leave out general knowledge.
@@ -171,7 +182,7 @@ package struct ContextManager: Sendable {
         let known = self.model.room(for: request) ?? room
         var inputMax = known.map { $0 * Self.summaryInput.share / 100 } ?? Self.summaryInput.bytes
         var problem = "it was empty"
-        for _ in 0..<6 {
+        for _ in 0..<Self.summaryTriesMax {
             let text = transcript.text(toSummarize: covered, bytesMax: inputMax)
             request.messages = [
                 ChatMessage(.system, instruction),
@@ -192,4 +203,7 @@ package struct ContextManager: Sendable {
         StepActivity.current?.warn("there is no new summary: \(problem)")
         return nil
     }
+
+    /// The model is taken to have room for nine tenths of a request that it has refused.
+    private static func room(afterRefusalOf weight: Int) -> Int { weight * 9 / 10 }
 }

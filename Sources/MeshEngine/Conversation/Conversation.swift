@@ -27,7 +27,8 @@ package struct Conversation: Sendable {
         var (position, left) = (min(end, self.count), count)
         for gap in (self.gate.gaps ?? []).reversed() where gap.from < position {
             guard left > position - gap.to else { break }
-            (left, position) = (left - max(0, position - gap.to), gap.from)
+            left -= max(0, position - gap.to)
+            position = gap.from
         }
         return max(0, position - left)
     }

@@ -13,7 +13,7 @@ package struct Exchange: Codable, Sendable {
         private enum CodingKeys: String, CodingKey { case before, after }
     }
 
-    /// Of the questions and answers that a large exchange also keeps in its entry.
+    /// The size limit for the questions and answers that a large exchange also keeps in its entry.
     private static let outlineBytesMax = 16 << 10
 
     /// Nil in an entry of 0.3.0, and in the note of a rewind.
@@ -79,7 +79,7 @@ package struct ExchangeMessage: Codable, Sendable {
     package var place = Place(exchange: 0, message: 0)
     package var chat: ChatMessage
     package var mark: Mark?
-    /// Of a message that has steered the exchange's run: its own run.
+    /// The message's own run, if the message has steered the exchange's run.
     package var run: String?
     /// In milliseconds since 1970.
     package var time: UInt64?

@@ -14,7 +14,7 @@ struct ExchangeBuilder {
         var isCopied = false
     }
 
-    /// Of a result in a list of calls.
+    /// The size limit for a result in a list of calls.
     private static let listedBytesMax = 1_000
     private static let unknownOutcome =
         "Error: the call was stopped before its result was known. It may have taken effect."
@@ -202,6 +202,7 @@ struct ExchangeBuilder {
         guard let step else { return "Error: the call was not executed." }
         guard let end = step.end, end.error != .canceled else { return Self.unknownOutcome }
         if let error = end.error { return "Error: \(error)" }
+        guard !end.isAbridged else { return "[The call has completed. Its result is too large to keep.]" }
         // Another system's agent answers in the last of its steps.
         if step.start.node == nil, step.start.kind == .tool, end.result?.value["state"] != nil {
             let last = (steps.last { $0.start.kind == .remoteAgent } ?? step).end?.result?.value

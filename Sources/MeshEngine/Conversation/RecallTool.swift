@@ -30,6 +30,8 @@ package struct RecallTool: Sendable {
     private static let contextBytes = 160
     private static let matchesPerPassage = 4
     private static let exchangesPerRead = 16
+    private static let queryWordsMax = 16
+    private static let skippedMatchesMax = 10_000
 
     private let transcript: Transcript
     private let turn: Turn
@@ -85,9 +87,11 @@ package struct RecallTool: Sendable {
 
     /// Looks for the query as it is, and otherwise for texts that have all of its words, and then any of them.
     private func search(_ query: String, skipping skipped: Int) async throws -> String {
-        let words = query.split(whereSeparator: \.isWhitespace).prefix(16).map { Self.folded(String($0)) }
+        let words = query.split(whereSeparator: \.isWhitespace).prefix(Self.queryWordsMax).map {
+            Self.folded(String($0))
+        }
         var matches: [[String]] = [[], [], []]
-        let wanted = min(skipped, 10_000) + self.pageBytes / Self.contextBytes + 1
+        let wanted = min(skipped, Self.skippedMatchesMax) + self.pageBytes / Self.contextBytes + 1
         try await self.visit { passage in
             guard !passage.isShown else { return true }
             let text = Self.folded(passage.text)

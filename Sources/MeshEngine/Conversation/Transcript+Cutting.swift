@@ -39,7 +39,9 @@ extension Transcript {
             let (whole, resultCount) = (weight(last), max(1, last.count - 1))
             let each = (left - last[0].chat.weight) / resultCount
             if whole <= free * Share.newest / 100 {
-                (cut.end, left, newestLeft) = (last[0].place, left - whole, newestLeft - whole)
+                cut.end = last[0].place
+                left -= whole
+                newestLeft -= whole
                 if self.cut?.end == cut.end { cut.resultBytesMax = self.cut?.resultBytesMax }
             } else if each >= Self.resultBytesMin {
                 (cut.end, cut.resultBytesMax, left, isClosed) = (last[0].place, each, 0, true)
@@ -52,7 +54,10 @@ extension Transcript {
         var talkLeft = talk.count == rounds.count ? max(left, free * Share.talk / 100) : free * Share.talk / 100
         for (position, messages) in Dictionary(grouping: talk, by: \.place.exchange).sorted(by: { $0.key > $1.key }) {
             guard case let cost = weight(messages), cost <= max(talkLeft, newestLeft) else { break }
-            (cut.talkStart, talkLeft, left, newestLeft) = (position, talkLeft - cost, left - cost, 0)
+            cut.talkStart = position
+            talkLeft -= cost
+            left -= cost
+            newestLeft = 0
         }
         for round in rounds.reversed() where !isClosed {
             let (place, isKept) = (round[0].place, round[0].isTalk && round[0].place.exchange < self.position)

@@ -54,12 +54,16 @@ package struct Transcript: Sendable {
         guard !messages.isEmpty else { return }
         var index = 0
         for message in messages {
-            if message.role == .user, index > 0 { (self.position, index) = (self.position + 1, 0) }
+            if message.role == .user, index > 0 {
+                self.position += 1
+                index = 0
+            }
             self.earlier.append(ExchangeMessage(message))
             self.earlier[self.earlier.count - 1].place = Place(exchange: self.position, message: index)
             index += 1
         }
-        (self.position, self.isSessions) = (self.position + 1, false)
+        self.position += 1
+        self.isSessions = false
     }
 
     /// Keeps the last whole exchanges that fit, at an estimated four bytes for each token.
@@ -68,7 +72,7 @@ package struct Transcript: Sendable {
         let excess = self.earlier.filter(self.shows).reversed().first { message in
             let calls = (message.chat.toolCalls ?? []).reduce(0) { $0 + $1.arguments.utf8.count }
             bytes += message.chat.content.utf8.count + calls
-            return bytes > 4 * tokens
+            return bytes > AgentLimits.bytesPerToken * tokens
         }
         guard let last = excess?.place.exchange else { return }
         self.earlier.removeAll { $0.place.exchange <= last }

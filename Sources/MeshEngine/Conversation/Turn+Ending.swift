@@ -5,7 +5,7 @@ internal import Synchronization
 
 // What an attempt hands to the session, and to the runs that have steered it, when it finishes the run.
 extension Turn {
-    /// Of the files that one run adds to its session. Of further ones, the session keeps the names.
+    /// The size limit for the files that one run adds to its session. The session keeps only the names of further ones.
     private static let fileBytesMax = 64 << 20
     /// A longer output reaches each steering run as a blob, since all of them get it in one turn.
     private static let joinedOutputBytesMax = 4 << 10
@@ -19,7 +19,8 @@ extension Turn {
         if !notes.calls.isEmpty || !notes.steered.isEmpty || end.status != .completed || self.attempt.hasUsedWorkspace {
             try await self.attempt.refreshOrAbandon()
         }
-        let (history, streamed) = self.attempt.state.withLock { ($0.history, $0.partialText?.text) }
+        let history = try await self.attempt.values.historyWithCalls()
+        let streamed = self.attempt.state.withLock { $0.partialText?.text }
         let final = history.record.open.flatMap { $0.stop ?? $0.undoing ?? $0.closing } ?? end
         let isAnswered = end.status == .completed
         let partialText = !isAnswered && final.status == .canceled ? streamed : nil
@@ -113,7 +114,8 @@ extension Turn {
         for _ in runs {
             var copy = RunEnd(status: end.status, output: output)
             if output.bytes.count > Self.joinedOutputBytesMax {
-                (copy.blob, copy.output) = (try await self.attempt.actors.store(output: output), nil)
+                copy.blob = try await self.attempt.actors.store(output: output)
+                copy.output = nil
             }
             copies.append(copy)
         }
@@ -146,20 +148,31 @@ private struct RetriedExchanges {
 
     /// The retry's rounds that the session lacks, and those of the replaced exchange that the retry has not copied.
     func merging(_ rounds: [ExchangeBuilder.Round]) -> [ExchangeMessage] {
-        func identity(_ round: [ExchangeMessage]) -> [String] {
-            round[0].run.map { [$0] } ?? (round[0].chat.toolCalls ?? []).flatMap { [$0.id, $0.name, $0.arguments] }
-        }
-        let stored = Dictionary(self.others.flatMap(\.messages.rounds).map { (identity($0), $0) }) { $1 }
-        let copied = Set(rounds.filter(\.isCopied).map { identity($0.messages) })
-        let dropped = (self.last?.exchange.messages.rounds ?? []).filter {
-            !identity($0).isEmpty && !copied.contains(identity($0))
+        let stored = Dictionary(
+            self.others.flatMap(\.messages.rounds).flatMap { round in Self.identities(of: round).map { ($0, round) } }
+        ) { $1 }
+        let copied = Set(rounds.filter(\.isCopied).flatMap { Self.identities(of: $0.messages) })
+        let dropped = (self.last?.exchange.messages.rounds ?? []).filter { round in
+            let identities = Self.identities(of: round)
+            return !identities.isEmpty && copied.isDisjoint(with: identities)
         }
         // A copied round is new if one of its tools has executed again, with another result.
         let new = rounds.filter { round in
-            !round.isCopied
-                || stored[identity(round.messages)]?.map(\.chat.content) != round.messages.map(\.chat.content)
+            let contents = round.messages.map(\.chat.content)
+            let isStored = Self.identities(of: round.messages).contains { stored[$0]?.map(\.chat.content) == contents }
+            return !round.isCopied || !isStored
         }
         let split = new.firstIndex { !$0.isCopied } ?? new.endIndex
         return new[..<split].flatMap(\.messages) + dropped.joined() + new[split...].flatMap(\.messages)
+    }
+
+    /// Two rounds are the same if they share one of these. The session renames a call whose id another call of the
+    /// exchange has, so a round is also known by the time of the model's answer.
+    private static func identities(of round: [ExchangeMessage]) -> [[String]] {
+        if let run = round[0].run { return [[run]] }
+        guard let calls = round[0].chat.toolCalls, !calls.isEmpty else { return [] }
+        let byID = calls.flatMap { [$0.id, $0.name, $0.arguments] }
+        guard let time = round[0].time else { return [byID] }
+        return [byID, [String(time)] + calls.flatMap { [$0.name, $0.arguments] }]
     }
 }

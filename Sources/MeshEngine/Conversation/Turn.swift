@@ -77,7 +77,8 @@ package struct Turn: Sendable {
 
     /// Notes a tool call before it begins, and again with its result.
     package func note(_ call: ToolCall, result: ChatMessage? = nil, at key: String) {
-        self.note { $0.calls[key] = (call, result) }
+        // Only a session needs the result.
+        self.note { $0.calls[key] = (call, self.attempt.session == nil ? nil : result) }
     }
 
     /// No cut removes these instructions once the model has loaded them.
@@ -90,6 +91,7 @@ package struct Turn: Sendable {
         guard let question = self.attempt.history.question(at: key) else { return false }
         return question.prompt == Secrets.redactor.redact(prompt) && question.approvers == approvers?.names
             && (question.excludesOwner == true) == (approvers?.excludesOwner == true)
+            && question.isForEndUser == approvers?.endUser
     }
 
     package func warn(_ message: String) async { await self.attempt.warn(message) }
@@ -200,6 +202,20 @@ package struct Turn: Sendable {
         let command = GateActor.Command.replace(run: self.attempt.id, position: entry.position, change)
         _ = try await self.attempt.actors.call(path, command, entries: [bytes], as: Ignored.self)
         return exchange
+    }
+
+    /// The questions and answers of the last exchanges, without tool calls.
+    package func talk(ofLast count: Int) async throws -> [ChatMessage] {
+        if let given = try await self.attempt.caseConversation() { return given.lastExchanges(count) }
+        guard let end = self.attempt.record.open?.gates.history, end > 0,
+            let conversation = try await self.conversation()
+        else { return [] }
+        var messages: [ChatMessage] = []
+        for entry in try await conversation.entries(in: conversation.start(ofLast: count, before: end)..<end).entries {
+            let exchange = try await conversation.load(entry, withWork: false)
+            messages += exchange.messages.filter { $0.isTalk && $0.mark == nil }.map(\.chat)
+        }
+        return messages
     }
 
     /// The messages of the last exchanges, as released functions get them: without cuts and notes, and of a worker's

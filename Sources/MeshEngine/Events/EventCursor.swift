@@ -14,7 +14,7 @@ struct EventCursor: Equatable, Sendable {
     struct Step: Equatable, Sendable {
         /// The position of the next item in the `LiveStep`.
         var item = 0
-        /// Of the text that was delivered and not withdrawn.
+        /// The length of the text that was delivered and not withdrawn.
         var bytes = 0
     }
 

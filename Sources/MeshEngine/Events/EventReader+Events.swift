@@ -62,7 +62,8 @@ extension EventReader {
         case .asked(let question):
             // The question of a descendant is an event of each run up to the root, as their status is.
             self.add(
-                .inputRequired, JSONValue(encoding: question), step: question.run == history.id ? question.step : nil,
+                .inputRequired, JSONValue(encoding: history.asked[question.id] ?? question),
+                step: question.run == history.id ? question.step : nil,
                 in: history)
         case .settled: break
         case .finished(let end):

@@ -8,6 +8,10 @@ internal import MeshStore
 /// One loop owns all state. It starts fetches, each of which waits for news from one source, and applies their results
 /// one at a time. A slow consumer delays only the next fetches.
 struct EventReader {
+    /// The pauses before another fetch of a run that was not found, and of chunks whose node did not answer.
+    private static let missingRunPause = Duration.milliseconds(50)
+    private static let failedFetchPause = Duration.milliseconds(200)
+
     struct Run {
         /// The entries whose events were delivered. Nil until the run is found.
         var history: RunHistory?
@@ -78,7 +82,7 @@ struct EventReader {
             if !run.isFetching, run.pending.isEmpty {
                 self.runs[id]?.isFetching = true
                 fetches.append { [watch = run.watch, index = run.history?.count ?? 0, isMissing = run.wasMissed] in
-                    try await isMissing ? Task.sleep(for: .milliseconds(50)) : watch.wait()
+                    try await isMissing ? Task.sleep(for: Self.missingRunPause) : watch.wait()
                     return try await Self.fetch(journalOf: id, from: index, watch)
                 }
             }
@@ -110,7 +114,7 @@ struct EventReader {
                 timeout: LiveStep.pollPeriod * 2)
             return try JSON.decode(from: body)
         } catch {
-            try await Task.sleep(for: .milliseconds(200))
+            try await Task.sleep(for: Self.failedFetchPause)
             return nil
         }
     }

@@ -63,6 +63,8 @@ final class LiveStep: Sendable {
     /// Small chunks take far more memory than their text.
     private static let itemsMax = 1_000_000
     private static let pageBytesMax = 64 << 10
+    /// What an item counts beside its content: a progress against the buffer's limit, and any item in a page.
+    private static let overheadBytes = (progress: 32, inPage: 16)
 
     private let state = Mutex(State())
     private let signal = Signal(period: pollPeriod)
@@ -95,7 +97,7 @@ final class LiveStep: Sendable {
     /// Progress is not journaled, so what exceeds the buffer is dropped.
     func add(progress: JSONValue) {
         let progress = Secrets.redactor.redact(progress)
-        let bytes = 32 + progress.json.utf8.count
+        let bytes = Self.overheadBytes.progress + progress.json.utf8.count
         guard bytes <= Self.pageBytesMax else { return }
         self.change { state in
             state.flush(all: false)
@@ -138,7 +140,8 @@ final class LiveStep: Sendable {
             let rest = state.items.dropFirst(first - state.first)
             var bytes = 0
             let items = rest.prefix { item in
-                defer { bytes += 16 + ((item.text ?? item.reasoning ?? item.progress?.json)?.utf8.count ?? 0) }
+                let content = item.text ?? item.reasoning ?? item.progress?.json
+                defer { bytes += Self.overheadBytes.inPage + (content?.utf8.count ?? 0) }
                 return bytes < Self.pageBytesMax
             }
             return Page(first: first, items: Array(items), isEnded: state.isEnded && items.count == rest.count)

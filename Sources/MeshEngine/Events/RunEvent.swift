@@ -52,7 +52,8 @@ public struct RunEvents: Sendable {
         var (next, cursor) = (String?.some(self.id), self.cursor)
         while let id = next {
             var reader = EventReader(service: self.service, root: id, cursor: cursor)
-            try await reader.read { batch in
+            try await reader.read { all in
+                let batch = self.service.caller.browser == nil ? all : all.filter { $0.isForBrowser(following: id) }
                 guard self.followed ?? id != id else { return try await deliver(batch) }
                 try await deliver(
                     batch.map {

@@ -13,6 +13,7 @@ final class RunWatch: Sendable {
     private let seen = Mutex<Int?>(nil)
     /// What the last notice brought.
     private let snapshot: Lines.Box
+    private let room = ValueRoom.ofAnswer()
 
     init(_ id: String, topic: Topic, actors: ActorClient, service: RunService, period: Duration) {
         let (signal, snapshot) = (Signal(period: period), Lines.Box())
@@ -45,7 +46,8 @@ final class RunWatch: Sendable {
         self.seen.withLock { $0 = self.signal.version }
         let lines = self.snapshot.lines.withLock { exchange(&$0, with: []) }
         let page = try await self.actors.journal(
-            of: self.id, from: index, startingWith: Array(lines.prefix(1) + lines.dropFirst(1 + index)), detail: .shown)
+            of: self.id, from: index, startingWith: Array(lines.prefix(1) + lines.dropFirst(1 + index)), detail: .shown,
+            within: self.room)
         let node = self.actors.mesh.localNode.description
         if let open = page?.record.open, !open.watchers.contains(node) {
             _ = try await self.actors.call(

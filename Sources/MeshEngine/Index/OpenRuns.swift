@@ -12,14 +12,24 @@ package struct OpenRuns: PartitionQuery {
 
     package static let serviceName = "open-runs"
 
-    package init() {}
+    /// Only the descendants of this run count.
+    private var ancestor: String?
+
+    package init(below ancestor: String? = nil) { self.ancestor = ancestor }
 
     package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> [Count] {
         var counts: [Count] = []
-        try await mesh.forEachEntry(prefix: RunIndex.openPrefix, in: partition, pageSize: 1_024) { _, value in
-            let entry = try JSON.decode(IndexEntry.self, from: value)
-            counts.append(
-                Count(agent: entry.agent, version: entry.version, open: 1, stalled: entry.isStalled == true ? 1 : 0))
+        for prefix in RunIndex.Shelf.allCases.map({ $0.prefix(of: RunIndex.openList) }) {
+            try await mesh.forEachEntry(prefix: prefix, in: partition, pageSize: 1_024) { _, value in
+                let entry = try JSON.decode(IndexEntry.self, from: value)
+                if let ancestor = self.ancestor, entry.parent != ancestor,
+                    entry.above?.contains(RunParent.mark(ofAncestor: ancestor)) != true
+                {
+                    return
+                }
+                let stalled = entry.isStalled == true ? 1 : 0
+                counts.append(Count(agent: entry.agent, version: entry.version, open: 1, stalled: stalled))
+            }
         }
         return self.merge([counts])
     }

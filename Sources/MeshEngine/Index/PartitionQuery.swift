@@ -8,8 +8,15 @@ package protocol PartitionQuery: Codable, Sendable {
 
     static var serviceName: String { get }
 
+    /// Nil for all.
+    var partitions: Set<UInt16>? { get }
+
     func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> Result
     func merge(_ results: [Result]) -> Result
+}
+
+extension PartitionQuery {
+    package var partitions: Set<UInt16>? { nil }
 }
 
 /// Answers one kind of `PartitionQuery`.
@@ -53,7 +60,7 @@ extension Engine {
     /// Asks each member once, and again for the partitions whose leader was changing.
     package func gather<Query: PartitionQuery>(_ query: Query) async throws -> Query.Result {
         guard self.mesh.supports(.partitionKeys) else { return query.merge([]) }
-        var missing = Set((0..<self.mesh.placement.partitions).map(UInt16.init))
+        var missing = query.partitions ?? Set((0..<self.mesh.placement.partitions).map(UInt16.init))
         var (results, backoff) = ([Query.Result](), PollBackoff(for: Self.gatherTimeout))
         // A frozen member is left out after a short time. A large result gets more in the next round.
         var timeout = Duration.seconds(2)

@@ -15,7 +15,7 @@ package struct RunChange: Codable, Comparable, Sendable {
 package struct RunChangeList: Codable, Sendable {
     /// Latest first.
     package var changes: [RunChange] = []
-    /// Of all pages, without the runs that are sequels of others.
+    /// The number of runs on all pages, without those that are sequels of others.
     package var total = 0
 }
 
@@ -34,19 +34,17 @@ package struct RunChanges: PartitionQuery {
     }
 
     package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> RunChangeList {
-        let (prefix, terms) = ("i/\(RunIndex(filter: self.filter, count: 0).list)/", self.filter.terms)
-        var (list, start) = (RunChangeList(), prefix)
-        while true {
-            let entries = try await mesh.entries(prefix: prefix, from: start, limit: Self.readMax, in: partition)
-            for stored in entries {
-                let entry = try RunIndex.entry(in: stored.value)
-                guard self.filter.matches(entry, terms: terms) else { continue }
+        let terms = self.filter.terms
+        var list = RunChangeList()
+        for prefix in RunIndex(filter: self.filter, count: 0).prefixes {
+            try await mesh.forEachEntry(prefix: prefix, in: partition, pageSize: Self.readMax) { _, value in
+                let entry = try RunIndex.entry(in: value)
+                guard self.filter.matches(entry, terms: terms) else { return }
                 self.add(RunChange(at: entry.changed ?? 0, run: entry.run), isSequel: entry.isSequel == true, to: &list)
+                if list.changes.count > self.count + Self.readMax { list = self.merge([list]) }
             }
-            list = self.merge([list])
-            guard entries.count == Self.readMax, let last = entries.last else { return list }
-            start = String(decoding: last.key, as: UTF8.self) + "\0"
         }
+        return self.merge([list])
     }
 
     package func add(_ change: RunChange, isSequel: Bool, to list: inout RunChangeList) {

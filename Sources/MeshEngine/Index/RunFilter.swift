@@ -12,10 +12,11 @@ public struct RunFilter: Codable, Equatable, Sendable {
     public var user: String?
     /// A run's id, or `noParent`.
     public var parent: String?
-    /// Of that run; see `RunRecord`.
+    /// The parent's `RunRecord.hasChildList`.
     package var hasChildList: Bool?
     package var namespace: String?
-    /// Of its creation, in milliseconds since 1970. `until` is the first time that does not match.
+    /// The range of a run's time of creation, in milliseconds since 1970. `until` is the first time that does not
+    /// match.
     public var since: UInt64?
     public var until: UInt64?
     public var isStalled: Bool?

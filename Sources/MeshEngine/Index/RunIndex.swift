@@ -23,9 +23,11 @@ package struct IndexEntry: Codable, Equatable, Sendable {
     var isSequel: Bool?
     /// As in `RunFilter`. Nil in an entry that 0.2.0 has written.
     var parent: String?
+    /// Only of an open run; see `RunParent`.
+    var above: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case run, agent, session, end, owner, status, version, isStalled, terms, changed, isSequel, parent
+        case run, agent, session, end, owner, status, version, isStalled, terms, changed, isSequel, parent, above
     }
 
     /// A digest for each label, one for the user, and one for the namespace, whose list is the longest.
@@ -37,7 +39,7 @@ package struct IndexEntry: Codable, Equatable, Sendable {
 
 /// Finds runs in the keys of their partitions.
 ///
-/// A run has one key in each list that it belongs to: `i/LIST/POSITION`. Positions sort newest first. The value is
+/// A run has one key in each list that it belongs to: `SHELF/LIST/POSITION`. Positions sort newest first. The value is
 /// its `IndexEntry`. In the list of all runs, a line feed and a `WordSketch` may follow.
 package struct RunIndex: PartitionQuery {
     package struct Match: Codable, Sendable {
@@ -46,14 +48,30 @@ package struct RunIndex: PartitionQuery {
         package var isPending: Bool?
     }
 
+    /// Children have lists of their own, so that no number of them stands between the top-level runs.
+    enum Shelf: String, CaseIterable {
+        /// It also has the children that have no `RunSummary`.
+        case main = "i"
+        case children = "ic"
+
+        func prefix(of list: String) -> String { "\(self.rawValue)/\(list)/" }
+    }
+
     package typealias Page = IndexPage<Match>
 
     /// One listing reads no more runs than this.
     package static let candidatesMax = 1_024
     package static let serviceName = "run-index"
-    static let openPrefix = "i/\(Self.list(end: nil))/"
+    static let openList = Self.list(end: nil)
     /// Orders the runs that one node starts within a millisecond.
     private static let sequence = Atomic<UInt64>(0)
+    /// A position has the time in its high bits, and the sequence number in these low ones.
+    private static let sequenceBits: UInt64 = 20
+    private static let sequenceMask: UInt64 = 0xF_FFFF
+    /// A later time in a filter counts as this one, so that it fits into a position.
+    private static let timeMax: UInt64 = 1 << 43
+    /// A partition is read for a multiple of its share of the wanted matches, and a few more.
+    private static let readAhead = (factor: 3, extra: 4)
 
     var filter: RunFilter
     var after: String?
@@ -66,14 +84,15 @@ package struct RunIndex: PartitionQuery {
 
     /// A new run's position, without its id.
     static func order(at created: UInt64) -> String {
-        hexadecimal(~(created << 20 | Self.sequence.wrappingAdd(1, ordering: .relaxed).newValue & 0xF_FFFF))
+        let number = Self.sequence.wrappingAdd(1, ordering: .relaxed).newValue
+        return hexadecimal(~(created << Self.sequenceBits | number & Self.sequenceMask))
     }
 
     package static func isPosition(_ text: String) -> Bool {
         text.utf8.count <= 256 && UInt64(text.prefix(16), radix: 16) != nil && text.dropFirst(16).first == "-"
     }
 
-    static func keys(of entry: IndexEntry, order: String) -> [String] {
+    static func keys(of entry: IndexEntry, order: String, on shelf: Shelf) -> [String] {
         let lists: [String?] =
             [
                 "all", Self.list(agent: entry.agent), Self.list(end: entry.end), entry.session.map(Self.list(session:)),
@@ -81,12 +100,12 @@ package struct RunIndex: PartitionQuery {
                 entry.status == .running ? nil : entry.status.map(Self.list(end:)),
                 entry.isStalled.map { _ in "stalled" },
             ] + (entry.terms ?? []).map(Self.list(term:))
-        let position = "/\(order)-\(entry.run)"
-        return lists.compactMap { list in list.map { "i/" + $0 + position } }
+        let position = "\(order)-\(entry.run)"
+        return lists.compactMap { list in list.map { shelf.prefix(of: $0) + position } }
     }
 
     static func value(_ entry: [UInt8], at key: String, sketch: WordSketch?) -> [UInt8] {
-        guard let sketch, key.hasPrefix("i/all/") else { return entry }
+        guard let sketch, Shelf.allCases.contains(where: { key.hasPrefix($0.prefix(of: "all")) }) else { return entry }
         return entry + [0x0A] + sketch.bytes
     }
 
@@ -118,11 +137,22 @@ package struct RunIndex: PartitionQuery {
             ?? (status == nil ? "all" : Self.list(end: status))
     }
 
+    /// Those of the keys that may match.
+    var prefixes: [String] {
+        (self.filter.parent == RunFilter.noParent ? [.main] : Shelf.allCases).map { $0.prefix(of: self.list) }
+    }
+
     package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> Page {
-        let (prefix, limit) = ("i/\(self.list)/", 8 + 2 * self.count / mesh.placement.partitions)
+        var pages: [Page] = []
+        for prefix in self.prefixes { pages.append(try await self.read(prefix, in: partition, of: mesh)) }
+        return self.merge(pages)
+    }
+
+    private func read(_ prefix: String, in partition: Partition, of mesh: any PartitionedMesh) async throws -> Page {
+        let limit = Self.readAhead.extra + Self.readAhead.factor * self.count / mesh.placement.partitions
         // Positions begin with the inverse of the time.
-        let newest = self.filter.until.map { hexadecimal(~(min($0, 1 << 43) << 20)) + "." } ?? ""
-        let oldest = self.filter.since.map { hexadecimal(~(min($0, 1 << 43) << 20)) + "." }
+        let newest = self.filter.until.map { hexadecimal(~(min($0, Self.timeMax) << Self.sequenceBits)) + "." } ?? ""
+        let oldest = self.filter.since.map { hexadecimal(~(min($0, Self.timeMax) << Self.sequenceBits)) + "." }
         let start = max(newest, self.after.map { $0 + "\0" } ?? "")
         let entries = try await mesh.entries(prefix: prefix, from: prefix + start, limit: limit, in: partition)
         var page = Page()
@@ -145,12 +175,15 @@ package struct RunIndex: PartitionQuery {
 }
 
 extension RunRecord {
+    var shelf: RunIndex.Shelf { self.parent != nil && self.summary != nil ? .children : .main }
+
     func indexEntry(of run: String) -> IndexEntry {
         var entry = self.oldIndexEntry(of: run)
         entry.status = self.open.map { self.attempts == 0 ? .pending : $0.questions == nil ? .running : .inputRequired }
         (entry.version, entry.isStalled) = (self.code?.name, self.open?.stall.map { _ in true })
         entry.terms = self.tags.map { IndexEntry.terms(labels: $0.labels, user: $0.user, namespace: $0.namespace) }
         entry.parent = self.parent?.run ?? RunFilter.noParent
+        if self.open != nil { entry.above = self.parent?.above }
         if self.hasChildList == true, let parent = self.parent { entry.terms = (entry.terms ?? []) + [parent.run] }
         (entry.changed, entry.isSequel) = (self.changed, self.isSequel ? true : nil)
         return entry

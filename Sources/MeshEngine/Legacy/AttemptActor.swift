@@ -69,6 +69,7 @@ struct AttemptActor: SharedHandler {
 extension RunMachine {
     /// A message that has found no node for so long is given up.
     private static let dispatchLife: UInt64 = 7 * 86_400_000
+    private static let redispatch = (milliseconds: 500, doublingsMax: 5, hashFactor: 37)
 
     mutating func askAttemptActor(after milliseconds: UInt64) {
         guard let open = self.record.open, let definition = self.turn.state[RunActor.definitionKey] else { return }
@@ -86,7 +87,9 @@ extension RunMachine {
         guard let open = self.record.open, open.dispatch == dispatch, !open.isParked else { return }
         guard open.claim == nil else { return self.dispatchAgain() }
         // From half a second to half a minute, spread so that a backlog does not return all at once.
-        let spread = UInt64(self.turn.runID.utf8.reduce(0) { $0 + Int($1) } * 37 % 500)
-        self.dispatch(after: self.engine.mesh.supports(.dispatcher) ? 0 : (500 + spread) << min(open.dispatch - 1, 5))
+        let hash = self.turn.runID.utf8.reduce(0) { $0 + Int($1) } * Self.redispatch.hashFactor
+        let first = UInt64(Self.redispatch.milliseconds + hash % Self.redispatch.milliseconds)
+        let pause = first << min(open.dispatch - 1, Self.redispatch.doublingsMax)
+        self.dispatch(after: self.engine.mesh.supports(.dispatcher) ? 0 : pause)
     }
 }

@@ -40,7 +40,13 @@ package enum MeshFeature: String {
     case newerFields = "definitions with this field"
     // Need protocol 10.
     case conversations = "steering, titles and rewinds"
-    case workspaces
+    case workspaces, patientWebhooks
+    case browsers = "tokens for browsers"
+    case keyUpdates = "changes of a key's limits"
+    case summaries, currentLimits, deletedNames, sessionExpiry, troubles
+    case countedBudgets = "budgets of steps or descendants"
+    case queuePauses = "paused queues"
+    case diskReports = "reports of the disk's use"
 
     fileprivate var needsThirdRunFormat: Bool {
         [
@@ -55,8 +61,12 @@ package enum MeshFeature: String {
 
 extension MeshClient {
     package func supports(_ feature: MeshFeature) -> Bool {
-        if feature == .conversations || feature == .workspaces { return self.usesFourthRunFormat }
-        return feature.needsThirdRunFormat ? self.usesThirdRunFormat : self.usesPartitionKeys
+        switch feature {
+        case .conversations, .workspaces, .patientWebhooks, .browsers, .keyUpdates, .summaries, .currentLimits,
+            .deletedNames, .sessionExpiry, .troubles, .countedBudgets, .queuePauses, .diskReports:
+            self.usesFourthRunFormat
+        default: feature.needsThirdRunFormat ? self.usesThirdRunFormat : self.usesPartitionKeys
+        }
     }
 
     package func require(_ feature: MeshFeature) throws(MeshError) {

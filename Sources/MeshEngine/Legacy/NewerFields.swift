@@ -21,14 +21,25 @@ enum NewerFields {
 
     /// Those that 0.3.0 lacks too.
     private static let conversationPaths = [
-        "Agent": places.map { "model.\($0).context_tokens" } + ["skills", "tools.*.workspace"]
+        "Agent": places.map { "model.\($0).context_tokens" } + [
+            "skills", "tools.*.workspace", "tools.*.strict", "tools.*.filter", "tools.*.config.filter",
+            "knowledge.filter", "memory.copy_to", "memory.semantic.embeddings.price", "retention",
+        ],
+        "RAGPipeline": ["embeddings.price"], "Model": ["aliases"], "Flow": ["retention"], "Workflow": ["retention"],
     ]
 
     static func firstOfConversations(in document: JSONValue, ofKind kind: String) -> String? {
+        if document["run_retention_ms"] ?? document["session_retention_ms"] != nil { return "a retention" }
         for tool in document["spec"]?["tools"]?.array ?? [] {
             if tool["type"] == "builtin", tool["builtin"] ?? tool["name"] == "workspace" { return "the tool workspace" }
             if tool["requires_approval"]?.string != nil { return "an expression in requires_approval" }
         }
+        for channel in (document["spec"] ?? document)["channels"]?.array ?? [] {
+            if channel["type"] == "slack" { return "a Slack channel" }
+            let rule = ["events", "when", "session", "user", "labels"].first { channel[$0] != nil }
+            if let rule { return "a channel with '\(rule)'" }
+        }
+        if ["Agent", "Flow", "Workflow"].contains(kind), self.asksEndUser(document) { return "end_user" }
         return self.first(of: self.conversationPaths[kind], in: document)
     }
 
@@ -36,6 +47,11 @@ enum NewerFields {
         let tools = (document["spec"]?["tools"]?.array ?? []).filter { $0["type"] == "builtin" }
         if tools.contains(where: { $0["builtin"] ?? $0["name"] == "run_code" }) { return "the tool run_code" }
         return self.first(of: self.paths[kind], in: document)
+    }
+
+    /// Questions stand at any depth of a flow.
+    private static func asksEndUser(_ value: JSONValue) -> Bool {
+        value["end_user"]?.bool != nil || (value.array ?? value.object?.values ?? []).contains(where: self.asksEndUser)
     }
 
     private static func first(of paths: [String]?, in document: JSONValue) -> String? {

@@ -60,7 +60,11 @@ package struct RequestPool: Sendable {
     private var lists: [String: (before: String?, item: String)] = [:]
     /// By the id of the value as it was sent.
     private var packed: [String: Entry] = [:]
+    /// The list that each field of a body has had last. An agent's next request mostly continues it.
+    private var latest: [String: (elements: [JSONValue], id: String)] = [:]
     private var additions: [Addition] = []
+    /// About as many as it has been given.
+    private(set) var bytes = 0
 
     package static func id(of bytes: [UInt8]) -> String { String(sipHash24(bytes, key: (0, 0)), radix: 36) }
 
@@ -92,7 +96,7 @@ package struct RequestPool: Sendable {
         var result = JSONObject()
         for (name, value) in body {
             if let elements = value.array, !elements.isEmpty {
-                result[name] = self.list(.list, of: elements.map { self.entry(for: $0, pieces) })
+                result[name] = self.list(of: elements, in: name, pieces)
             } else if value.json.utf8.count >= Self.sharedBytesMin {
                 result[name] = self.list(.single, of: [self.entry(for: value, pieces)])
             } else {
@@ -124,8 +128,10 @@ package struct RequestPool: Sendable {
     }
 
     private mutating func entry(for value: JSONValue, _ pieces: (String) -> [Piece]) -> Entry {
-        let id = Self.id(of: JSON.encode(value))
+        let bytes = JSON.encode(value)
+        let id = Self.id(of: bytes)
         if let known = self.packed[id] { return known }
+        self.bytes += bytes.count
         let entry = Self.entry(self.pack(Secrets.redactor.redact(value), pieces))
         self.packed[id] = entry
         return entry
@@ -176,8 +182,32 @@ package struct RequestPool: Sendable {
         return pieces + [String(decoding: bytes[start...], as: UTF8.self)]
     }
 
-    private mutating func list(_ mark: Mark, of entries: [Entry]) -> JSONValue {
-        var (list, rest) = (String?.none, entries[...])
+    /// Encodes and hashes only the elements that follow the field's latest list.
+    private mutating func list(of elements: [JSONValue], in field: String, _ pieces: (String) -> [Piece]) -> JSONValue {
+        let known = self.latest[field].flatMap { elements.starts(with: $0.elements, by: Self.isSame) ? $0 : nil }
+        let entries = elements.dropFirst(known?.elements.count ?? 0).map { self.entry(for: $0, pieces) }
+        let list = self.list(.list, of: entries, after: known?.id)
+        self.latest[field] = Mark.of(list).map { (elements, $0.argument.text) }
+        return list
+    }
+
+    /// Unlike `==`, this is true only for values with the same encoding.
+    private static func isSame(_ one: JSONValue, _ other: JSONValue) -> Bool {
+        switch (one, other) {
+        case (.string(let one), .string(let other)): self.hasSameBytes(one, other)
+        case (.array(let one), .array(let other)): one.elementsEqual(other, by: self.isSame)
+        case (.object(let one), .object(let other)):
+            one.elementsEqual(other) { self.hasSameBytes($0.key, $1.key) && self.isSame($0.value, $1.value) }
+        default: JSON.encode(one) == JSON.encode(other)
+        }
+    }
+
+    private static func hasSameBytes(_ one: String, _ other: String) -> Bool {
+        one == other && (one.utf8Span.isKnownASCII || one.utf8.elementsEqual(other.utf8))
+    }
+
+    private mutating func list(_ mark: Mark, of entries: [Entry], after start: String? = nil) -> JSONValue {
+        var (list, rest) = (start, entries[...])
         while let first = rest.first, case let next = Self.id(after: list, first.id), self.lists[next] != nil,
             self.values[first.id] != nil
         {

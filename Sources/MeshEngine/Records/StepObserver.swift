@@ -17,6 +17,7 @@ final class StepObserver: Sendable {
 
     /// Larger arguments may repeat earlier ones, as a growing list of messages does.
     private static let plainBytesMax = 512
+    private static let poolBytesMax = 32 << 20
     private static let depthMax = 2 * AgentLimits.valueDepthMax
 
     private let state = Mutex(State())
@@ -55,13 +56,15 @@ final class StepObserver: Sendable {
             attempt.service.settings.isEphemeral
             ? nil : WaitingStep(attempt: attempt, key: start.key, isOnce: start.once == true)
         var end = await StepActivity.$current.withValue(activity) {
-            await WaitingStep.$current.withValue(step) { await body() }
+            await ModelCaller.$current.withValue(ModelCaller(attempt.record)) {
+                await WaitingStep.$current.withValue(step) { await body() }
+            }
         }
         if activity.notes.isUnpriced, attempt.record.open?.costs.budget?.cost != nil {
             activity.warn("budget.cost does not count this step, since its model has no price")
         }
         let notes = activity.notes
-        if end.usage != nil { end.model = notes.model?.clipped(to: 128) }
+        if end.usage != nil { end.model = notes.model?.clipped(to: AgentLimits.modelNameLengthMax) }
         // A worker that calls a model itself may count tokens without a cost.
         if let usage = end.usage, notes.isUnpriced || (notes.provider == nil && usage.cost == 0 && usage != Usage()),
             attempt.service.engine.mesh.supports(.unknownPrices)
@@ -71,7 +74,7 @@ final class StepObserver: Sendable {
         if start.undo == true, end.error == nil { end.undo = true }
         if notes.finishReason == "length" { end.isTruncated = true }
         if !notes.warnings.isEmpty {
-            end.warnings = notes.warnings.map { Secrets.redactor.redact($0).clipped(to: 512) }
+            end.warnings = notes.warnings.map { Secrets.redactor.redact($0).clipped(to: AgentLimits.noteLengthMax) }
         }
         if start.isUnrecorded != true, !attempt.service.settings.isEphemeral {
             end.record = self.record(notes, error: end.error, of: attempt)
@@ -106,7 +109,8 @@ final class StepObserver: Sendable {
 
     private func add(_ request: StepActivity.Request, to record: inout StepRecord, of attempt: Attempt) {
         let state = self.state.withLock { $0 }
-        let own = attempt.state.withLock { state in
+        let own: [ChatFile] = attempt.state.withLock { state in
+            guard !request.files.isEmpty else { return [] }
             let found = Array(state.findings.values) + state.history.steps.values.compactMap { $0.end?.findings }
             let own = [state.history.record.attachments] + found.map(\.attachments)
             return own.flatMap { $0?.files ?? [] }
@@ -132,7 +136,8 @@ final class StepObserver: Sendable {
         let steps = attempt.state.withLock { $0.history.steps }
         let (packed, additions) = self.pool.withLock { stored in
             var pool = stored.take() ?? RequestPool(steps.values.lazy.compactMap { $0.end?.decodedRecord })
-            defer { stored = pool }
+            // A new pool stores again what it needs.
+            defer { stored = pool.bytes > Self.poolBytesMax ? RequestPool() : pool }
             return pool.add(body, pieces: pieces)
         }
         if !additions.isEmpty { record.additions = (record.additions ?? []) + additions }

@@ -12,26 +12,26 @@ extension Attempt {
         var isRepeated = false
         var warning: String?
         let (known, stall, isReplaying) = self.state.withLock { state -> (RunHistory.Step?, RunStall?, Bool) in
-            if state.order?.isExact == true, case let known = state.history.steps[start.key]?.start,
-                let stall = state.replay?.swaps.stall(at: start, known: known)
+            if state.replay.order?.isExact == true, case let known = state.history.steps[start.key]?.start,
+                let stall = state.replay.check?.swaps.stall(at: start, known: known)
             {
                 return (nil, stall, true)
             }
-            guard let known = state.history.steps[start.key] else { return (nil, nil, state.replay != nil) }
-            let (start, prompt) = state.copied.earlierForm(
+            guard let known = state.history.steps[start.key] else { return (nil, nil, state.replay.check != nil) }
+            let (start, prompt) = state.replay.copied.earlierForm(
                 of: start, prompt: prompt, like: known.start, in: state.history,
-                isChanged: state.replay?.isChanged == true)
-            switch StepMatch(start, prompt: prompt, with: known, in: state.history, check: state.replay) {
+                isChanged: state.replay.check?.isChanged == true)
+            switch StepMatch(start, prompt: prompt, with: known, in: state.history, check: state.replay.check) {
             case .same(let difference):
                 // A loop of such steps must leave room for other warnings.
                 if (state.warnings ?? state.history.record.warnings ?? []).count < RunWarning.countMax / 2 {
                     warning = difference
                 }
-                state.replay?.match(known)
-                return (known, nil, state.held > 0)
+                state.replay.check?.match(known)
+                return (known, nil, state.replay.held > 0)
             case .replaces:
                 state.history.forget(start.key)
-                replaced = state.order
+                replaced = state.replay.order
                 isRepeated = known.hasEffect && known.start.once != true
                 return (nil, nil, true)
             case .differs(let stall): return (nil, stall, true)
@@ -50,21 +50,23 @@ extension Attempt {
             return known
         }
         if let stall = try await self.awaitReplay(before: start) { try await self.stall(stall, at: start.key) }
-        self.state.withLock { $0.replay?.noteNewStep() }
+        self.state.withLock { $0.replay.check?.noteNewStep() }
         return nil
     }
 
     /// Returns nil once the replay has asked for the steps that come before this one, or else why it has not.
     func awaitReplay(before start: StepStart, atMost limit: Duration? = nil) async throws -> RunStall? {
-        guard self.state.withLock({ $0.replay?.timeout(for: start) }) != nil else { return nil }
-        self.state.withLock { $0.held += 1 }
-        defer { self.change { $0.held -= 1 } }
+        guard self.state.withLock({ $0.replay.check?.timeout(for: start) }) != nil else { return nil }
+        self.state.withLock { $0.replay.held += 1 }
+        defer { self.change { $0.replay.held -= 1 } }
         let since = ContinuousClock.now
         while true {
             let version = self.inbox.signal.version
             let outcome = self.state.withLock { state -> RunStall?? in
-                guard let replay = state.replay, let timeout = replay.timeout(for: start) else { return .some(nil) }
-                if let stall = state.stall { return stall }
+                guard let replay = state.replay.check, let timeout = replay.timeout(for: start) else {
+                    return .some(nil)
+                }
+                if let stall = state.replay.stall { return stall }
                 let isOverdue = .now - max(since, replay.progress) >= min(timeout, limit ?? timeout)
                 return isOverdue ? .some(replay.stall(at: start)) : nil
             }
@@ -77,9 +79,9 @@ extension Attempt {
     /// Whether the run takes the patch: true unless it has passed this place before. The answer is recorded.
     func isPatched(_ key: String) async throws -> JSONValue {
         let start = StepStart(key: key, kind: .patch)
-        if let result = self.recordedResult(of: key) { return result }
+        if let result = try await self.recordedResult(of: key) { return result }
         // It has passed the place if its main branch has further steps. Other branches may only be behind.
-        var isNew = self.state.withLock { $0.replay?.timeout(for: start) } != ReplayCheck.timeouts.own
+        var isNew = self.state.withLock { $0.replay.check?.timeout(for: start) } != ReplayCheck.timeouts.own
         if isNew { isNew = try await self.awaitReplay(before: start, atMost: ReplayCheck.timeouts.own) == nil }
         guard self.record.open?.undoing == nil else { return false }
         if self.isDryRun { return .bool(isNew) }
@@ -109,8 +111,8 @@ extension Attempt {
         var stall = stall
         stall.request = key
         self.change { state in
-            state.stall = state.stall ?? stall
-            if let key { state.stoppedKeys.append(key) }
+            state.replay.stall = state.replay.stall ?? stall
+            if let key { state.replay.stoppedKeys.append(key) }
         }
     }
 

@@ -51,8 +51,8 @@ final class OutcomeOrder: Sendable {
     func announce(_ key: String, of attempt: Attempt) async throws {
         if self.state.withLock({ $0.listed.contains(key) || $0.possible.allSatisfy { $0 == key } }) { return }
         // Nothing would wake a run that parked now.
-        attempt.change { $0.held += 1 }
-        defer { attempt.change { ($0.held, $0.changed) = ($0.held - 1, .now) } }
+        attempt.change { $0.replay.held += 1 }
+        defer { attempt.change { $0.releaseHold() } }
         var backoff = PollBackoff(for: .seconds(60))
         repeat {
             // The first read may have begun before the step ended.

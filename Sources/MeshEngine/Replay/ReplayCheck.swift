@@ -52,6 +52,9 @@ struct ReplayCheck: Sendable {
     /// An earlier execution has come further.
     var isBehind: Bool { self.reached < self.lastExecuted }
 
+    /// The node has answered a recorded step late, so the function has not been silent.
+    mutating func noteProgress() { self.progress = .now }
+
     mutating func noteNewStep() { (self.reached, self.lastExecuted) = (max(self.reached, 1), 0) }
 
     mutating func match(_ step: RunHistory.Step) {

@@ -8,7 +8,8 @@ internal import MeshStore
 package struct ReplayNote: Sendable {
     package static let key = "%note"
 
-    /// Objects. The node reads only `after`, the key of the outcome before it, and `needs`, the steps that it concerns.
+    /// Objects. The node reads only `after`, the key of the outcome before it, `needs`, the steps that it concerns,
+    /// and `requires`, a feature without which a worker must not get the run.
     package var events: [JSONValue] { self.end.result?.value.array ?? [] }
     package var end: StepEnd
     /// In the journal.

@@ -16,14 +16,16 @@ struct StallReport {
     let attempt: Attempt
 
     func completing(_ stall: RunStall) async -> RunStall {
-        let (history, worker, isChanged) = self.attempt.state.withLock { ($0.history, $0.worker, $0.replay?.isChanged) }
+        let (history, worker, isChanged) = self.attempt.state.withLock {
+            ($0.history, $0.worker, $0.replay.check?.isChanged)
+        }
         // Guardrails apply when a step is read, which the engine cannot do.
         let isShown =
             !self.attempt.observer.isOff
             && history.steps.values.allSatisfy { $0.start.isUnrecorded != true && $0.start.guardrails == nil }
         let description = await self.description(of: stall.request, by: worker)
         var stall = stall
-        stall.location = description?.location?.clipped(to: 512) ?? stall.location
+        stall.location = description?.location?.clipped(to: AgentLimits.noteLengthMax) ?? stall.location
         if isChanged == false, stall.step != nil, worker?.versions[history.agent]?.source != nil {
             stall.hint = Self.sameCodeHint
         }
@@ -45,10 +47,10 @@ struct StallReport {
         let frame = NodeFrame.describe(key: key, wantsInput: self.attempt.service.settings.recordsArguments)
         guard (try? await worker.send(JSON.encode(frame))) != nil else { return nil }
         var backoff = PollBackoff(for: Self.answerTimeout)
-        while self.attempt.state.withLock({ $0.description == nil && !$0.hasReturned && !$0.isOver }),
+        while self.attempt.state.withLock({ $0.replay.description == nil && !$0.hasReturned && !$0.isOver }),
             (try? await backoff.wait()) == true
         {}
-        return self.attempt.state.withLock { $0.description }
+        return self.attempt.state.withLock { $0.replay.description }
     }
 
     private func input(of step: RunHistory.Step, in history: RunHistory) async -> JSONValue? {

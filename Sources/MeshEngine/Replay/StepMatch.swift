@@ -4,6 +4,8 @@ internal import MeshWorkers
 
 /// How the step that a function asks for compares with the one that the journal has under its key.
 enum StepMatch {
+    private static let quotedLengthMax = 120
+
     /// With a warning if it differs in a way that does not stall the run.
     case same(warning: String?)
     /// The recorded step gives way, and the step is executed anew.
@@ -70,11 +72,15 @@ enum StepMatch {
     private static func title(_ step: StepStart) -> String { step.kind.rawValue + (step.name.map { " '\($0)'" } ?? "") }
 
     private static func quoted(_ prompt: String) -> String {
-        JSONValue.string(prompt.count > 120 ? prompt.prefix(120) + "..." : prompt).json
+        let isLong = prompt.count > Self.quotedLengthMax
+        return JSONValue.string(isLong ? prompt.prefix(Self.quotedLengthMax) + "..." : prompt).json
     }
 }
 
 extension StepStart {
+    /// What a worker sends is cut to these lengths.
+    private static let lengthsMax = (kind: 64, name: 128, digest: 64)
+
     init(_ step: StepIdentity) {
         self.init(key: step.key, kind: step.kind, name: step.name, digest: step.inputDigest)
         self.input = step.input
@@ -82,15 +88,15 @@ extension StepStart {
 
     init(_ frame: WorkerFrame.Step, key: String) {
         self.init(
-            key: key, kind: frame.kind.map { StepKind(String($0.prefix(64))) } ?? .step,
-            name: frame.name.map { String($0.prefix(128)) },
-            digest: frame.digest.map { String($0.prefix(64)) }, values: frame.values,
+            key: key, kind: frame.kind.map { StepKind(String($0.prefix(Self.lengthsMax.kind))) } ?? .step,
+            name: frame.name.map { String($0.prefix(Self.lengthsMax.name)) },
+            digest: frame.digest.map { String($0.prefix(Self.lengthsMax.digest)) }, values: frame.values,
             of: frame.of.map { String($0.prefix(WorkerFrame.keyBytesMax)) }, undo: frame.undo == true ? true : nil)
         self.earlierDigests = frame.earlier ?? []
     }
 
     init(_ frame: WorkerFrame.Chat, key: String) {
-        self.init(key: key, kind: .model, digest: frame.digest.map { String($0.prefix(64)) })
+        self.init(key: key, kind: .model, digest: frame.digest.map { String($0.prefix(Self.lengthsMax.digest)) })
         self.earlierDigests = frame.earlier ?? []
         self.input = .array(frame.messages)
     }

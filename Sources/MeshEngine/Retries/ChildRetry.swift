@@ -21,7 +21,7 @@ package enum ChildRetry: Sendable {
         switch retry {
         case .held(let child):
             (start.child, start.earlierChild) = (child.new, nil)
-            attempt.state.withLock { $0.children[child.step] = child.new }
+            attempt.state.withLock { $0.children.ids[child.step] = child.new }
             try await attempt.begin(start, .retriedChild(child))
         case .ended(let end):
             start.isWait = true

@@ -77,7 +77,8 @@ package struct EarlierSteps: Codable, Sendable {
         self.distinct = Set(names).union(inherited?.distinct ?? []).sorted()
     }
 
-    /// Of the steps that ended with or after the first unkept one. None unless a task has taken a further step since.
+    /// The names of the steps that ended with or after the first unkept one. None unless a task has taken a further
+    /// step since.
     private static func names(in run: RunHistory, after unkept: [StepStart]) -> Set<String> {
         let gap = unkept.compactMap { run.steps[$0.key]?.position }.min() ?? .max
         let late = run.steps.values.filter { $0.position ?? .max >= gap }.map(\.start).filter {

@@ -5,7 +5,7 @@ package import MeshStore
 
 /// Writes steps of one run into the journal of another, which is on hold. A repeated copy adds only what is missing.
 package struct JournalCopy {
-    /// Of the entries in one command.
+    /// The limits for the entries in one command.
     package static let batchMax = (count: 100, bytes: 400 << 10)
 
     private let history: RunHistory
@@ -33,7 +33,9 @@ package struct JournalCopy {
         func flush() async throws {
             _ = try await self.actors.call(
                 SystemPath.run(self.run), RunActor.Command.copy(from: length), entries: lines, as: Ignored.self)
-            (lines, bytes, length) = ([], 0, length + lines.count)
+            bytes = 0
+            length += lines.count
+            lines = []
         }
         for entry in groups.sorted(by: { $0.index < $1.index }).flatMap(\.entries) {
             let line = JSON.encode(entry)

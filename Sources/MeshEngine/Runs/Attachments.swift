@@ -13,7 +13,7 @@ package struct Attachments: Codable, Sendable {
     package var files: [ChatFile]
     /// How many of the first files belong to earlier messages that the caller has supplied.
     package var earlier: Int?
-    /// Of a batch, in place of files.
+    /// The rows of a batch, in place of files.
     @Boxed var rows: BatchRows? = nil
 
     package init(blob: Blob? = nil, files: [ChatFile], earlier: Int? = nil) {
@@ -27,7 +27,7 @@ package struct Attachments: Codable, Sendable {
 
 /// A file of a run's input or of a tool's result, as the API shows it.
 public struct RunFile: Codable, Sendable {
-    /// Of a request, and of a tool's result. As base64 they fit a request's body.
+    /// The size limit for the files of a request, and of a tool's result. As base64 they fit a request's body.
     public static let bytesMax = 20 << 20
     package static let countMax = 20
     package static let limits = "\(countMax) files with \(bytesMax >> 20) MiB in all"

@@ -33,6 +33,31 @@ public struct ChildCounts: Codable, Equatable, Sendable, CustomStringConvertible
         }
     }
 
+    mutating func countStart() {
+        self.total += 1
+        self.open += 1
+    }
+
+    mutating func forgetStarts(_ count: Int) {
+        self.total -= count
+        self.open -= count
+    }
+
+    mutating func countEnd(with error: AgentError?) {
+        self.open -= 1
+        guard let error else {
+            self.completed += 1
+            return
+        }
+        if error == .canceled || error.has(.childCanceled) { self.canceled += 1 } else { self.failed += 1 }
+    }
+
+    /// Their parent has ended.
+    mutating func cancelOpen() {
+        self.canceled += self.open
+        self.open = 0
+    }
+
     /// Ends the step of a child that was canceled.
     static func cancelError(of agent: String) -> AgentError {
         AgentError(.childCanceled, "the run of \(agent) was canceled")

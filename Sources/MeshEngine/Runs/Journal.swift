@@ -30,7 +30,7 @@ package struct AttemptStart: Codable, Sendable {
     private enum CodingKeys: String, CodingKey { case number, host, node, wasParked }
 }
 
-package struct StepStart: Codable, Sendable {
+package struct StepStart: Boxable, Codable, Sendable {
     /// How a replay treats a step that a retry has copied.
     package enum Copy: String, Codable, Sendable {
         case exact
@@ -45,29 +45,43 @@ package struct StepStart: Codable, Sendable {
     package var key: String
     package var kind: StepKind
     package var name: String?
-    /// Of the step's input, to detect code that has diverged.
-    package var digest: String?
-    /// A hash of what a worker's concurrent step is given or has captured. Only a retry compares it.
-    var item: String?
-    /// Grows in the order in which a worker asks for steps. A short step enters the journal only when it ends.
-    package var turn: Int?
-    /// Of a `client` tool.
-    package var arguments: JSONValue?
     package var purpose: StepPurpose?
-    /// The id of the run that is this step.
-    package var child: String?
-    /// In a retry: the child of the earlier run. Unless the step has ended, that is retried when the step is reached.
-    package var earlierChild: String?
-    /// The child is left out of this run's events.
-    var isHidden: Bool?
-    /// The run actor ends this step, so it outlives the attempt that began it.
-    package var isWait: Bool?
+    /// The arguments of a `client` tool.
+    package var arguments: JSONValue?
     /// The node of the worker that executes it.
     package var node: String?
-    /// Of a step that a retry has copied: the node that has executed it.
-    package var ranOn: String?
-    /// Its chunks are JSON values; see `ChunkText`.
-    package var values: Bool?
+    /// Set by the run actor, in milliseconds since 1970.
+    var at: UInt64 = 0
+
+    // MARK: What a replay compares
+
+    /// A digest of the step's input, to detect code that has diverged.
+    package var digest: String?
+    /// Not stored: its digest with the id of each earlier run in place of this run's.
+    var earlierDigests: [String] = []
+    /// Not stored: what the step is given, if the node knows it, for the report of a stall.
+    var input: JSONValue?
+
+    // MARK: Order
+
+    /// Grows in the order in which a worker asks for steps. A short step enters the journal only when it ends.
+    package var turn: Int?
+    /// Other steps were in progress when it began.
+    package var isBeside: Bool?
+    /// The function has seen the outcomes before it in the journal's order.
+    package var isOrdered: Bool?
+    /// The node has taken it on the way to answering a worker's frame, so the worker never asks for it.
+    var isInner: Bool?
+
+    // MARK: Children and waits
+
+    /// The id of the run that is this step.
+    package var child: String?
+    /// The run actor ends this step, so it outlives the attempt that began it.
+    package var isWait: Bool?
+
+    // MARK: Effects
+
     /// The key of the step's first try.
     package var of: String?
     /// In a retry: what stands for the first try's key in its idempotency key, usually its key in an earlier run.
@@ -78,23 +92,27 @@ package struct StepStart: Codable, Sendable {
     var undo: Bool?
     /// It executes at most once.
     package var once: Bool?
-    /// Not stored: its digest with the id of each earlier run in place of this run's.
-    var earlierDigests: [String] = []
-    /// Other steps were in progress when it began.
-    package var isBeside: Bool?
-    /// The node has taken it on the way to answering a worker's frame, so the worker never asks for it.
-    var isInner: Bool?
-    /// The function has seen the outcomes before it in the journal's order.
-    package var isOrdered: Bool?
+
+    // MARK: Retries
+
     package var copy: Copy?
+    /// A hash of what a worker's concurrent step is given or has captured. Only a retry compares it.
+    var item: String?
+    /// In a retry: the child of the earlier run. Unless the step has ended, that is retried when the step is reached.
+    package var earlierChild: String?
+    /// The node that has executed the step, if a retry has copied it.
+    package var ranOn: String?
+
+    // MARK: What readers see
+
+    /// Its chunks are JSON values; see `ChunkText`.
+    package var values: Bool?
+    /// The child is left out of this run's events.
+    var isHidden: Bool?
     /// Its agent has turned recording off.
     package var isUnrecorded: Bool?
     /// The agent's `spec.guardrails`, in the first steps only. They apply to what all steps show.
     package var guardrails: RawJSON?
-    /// Set by the run actor, in milliseconds since 1970.
-    var at: UInt64 = 0
-    /// Not stored: what the step is given, if the node knows it, for the report of a stall.
-    var input: JSONValue?
 
     package init(
         key: String, kind: StepKind, name: String? = nil, digest: String? = nil, arguments: JSONValue? = nil,
@@ -114,16 +132,16 @@ package struct StepStart: Codable, Sendable {
 }
 
 package struct StepEnd: Codable, Sendable {
-    var key: String
+    package var key: String
     package var result: RawJSON?
-    @Rare package var error: AgentError? = nil
+    @Boxed package var error: AgentError? = nil
     /// All chunks that were not withdrawn.
     package var text: String?
     /// The position in the live buffer at which `text` begins, if chunks were withdrawn before it.
     package var firstItem: Int?
     /// The position there after the last progress, which a reader fetches before it passes this end.
     var progressEnd: Int?
-    @Rare package var usage: Usage? = nil
+    @Boxed package var usage: Usage? = nil
     /// The model that `usage` belongs to, if it is known.
     package var model: String?
     /// A model's answer ended at its token limit.
@@ -141,13 +159,15 @@ package struct StepEnd: Codable, Sendable {
     /// A `StepRecord`. Only those who show it or add to it parse it.
     package var record: RawJSON?
     /// Holds the result, the text, the files, the changes and the record if they are large.
-    @Rare var blob: Blob? = nil
-    @Rare package var findings: Findings? = nil
+    @Boxed var blob: Blob? = nil
+    @Boxed package var findings: Findings? = nil
     /// The step has succeeded, and must be undone if the run is stopped.
     package var undo: Bool?
     /// Only of a child.
-    @Rare package var effects: ChildEffects? = nil
+    @Boxed package var effects: ChildEffects? = nil
     var at: UInt64 = 0
+    /// Not stored: its reader has left out the values that `blob` would hold; see `ValueRoom`.
+    package var isAbridged = false
 
     package init(
         key: String, result: RawJSON? = nil, error: AgentError? = nil, usage: Usage? = nil, token: String? = nil,
@@ -169,27 +189,27 @@ package struct RunEnd: Codable, Sendable {
     var output: RawJSON?
     /// The output is the text of this step, and is not stored twice.
     var outputStep: String?
-    @Rare package var error: AgentError? = nil
+    @Boxed package var error: AgentError? = nil
     /// The key of the step whose error the function has passed on.
     package var failedStep: String?
     /// Holds a large output.
-    @Rare var blob: Blob? = nil
+    @Boxed var blob: Blob? = nil
     /// For the run actor to hand on, and not stored: the parent's copy of a large output, and the changes to `/state`.
-    @Rare var parentBlob: Blob? = nil
+    @Boxed var parentBlob: Blob? = nil
     var files: [FileChange]?
     /// Likewise, the session's copy of the files in the exchange.
-    @Rare var sessionBlob: Blob? = nil
+    @Boxed var sessionBlob: Blob? = nil
     /// Likewise, what the session needs to know about the exchange, and the ends of the runs that have steered this one.
-    @Rare var change: EntryChange? = nil
+    @Boxed var change: EntryChange? = nil
     var joined: [RunEnd]?
     /// Likewise, what the parent's step inherits.
-    @Rare var findings: Findings? = nil
+    @Boxed var findings: Findings? = nil
     /// Likewise, that the parent's attempt gets the output directly.
     var isHandedOver: Bool?
     /// Likewise, the files that the session has from now on.
-    @Rare var sessionFiles: SnapshotHold? = nil
+    @Boxed var sessionFiles: SnapshotHold? = nil
     /// What has changed in a session's workspace after the run's last step.
-    @Rare var workspace: WorkspaceChange? = nil
+    @Boxed var workspace: WorkspaceChange? = nil
     package var at: UInt64 = 0
 
     private enum CodingKeys: String, CodingKey {

@@ -70,7 +70,7 @@ extension ActorClient {
     ) async throws -> (answer: Answer, entries: [[UInt8]]) {
         let path = SystemPath.run(id)
         var command = command
-        var line = RunActor.Command.handover.encode(command, isTaken: self.mesh.leads(actor: path))
+        var line = JSON.encode(command)
         if line.count > AgentLimits.inlineBytesMax, self.mesh.isDurable {
             command = try await self.storingLargeValues(of: command, hasParent: hasParent)
             line = JSON.encode(command)
@@ -83,16 +83,15 @@ extension ActorClient {
                 failed: { isLasting in
                     if isLasting || !self.mesh.leads(actor: path) { permit?.release() }
                 })
-            if Answer.self == RunActor.Verdict.self, !reply.contains(0x0A),
-                let verdict = try RunActor.Verdict.handover.decode(reply) as? Answer
-            {
-                return (verdict, [])
-            }
             return try Lines.answer(Answer.self, in: reply)
         } catch let error as MeshError where error.code == .conflict {
             if case .start(let request) = command { request.blobs.forEach(self.discard) }
             throw error
         }
+    }
+
+    package func loadingLargeValues(of end: StepEnd) async throws -> StepEnd {
+        if case .ended(let whole) = try await self.loadingLargeValues(of: .ended(end), .all) { whole } else { end }
     }
 
     func loadingLargeValues(of entry: JournalEntry, _ detail: JournalDetail) async throws -> JournalEntry {

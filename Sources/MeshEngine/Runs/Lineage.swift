@@ -36,7 +36,8 @@ package struct Lineage: Codable, Sendable {
     /// The runs that may have executed its copied steps, the first one first.
     package var earlier: [String]?
     package var steps: EarlierSteps?
-    /// Of a child that starts again in a retry. It names new slots in place of the run's id, which a restore may change.
+    /// The seed of a child that starts again in a retry. It names new slots in place of the run's id, which a restore
+    /// may change.
     var seed: String?
 
     package init(origin: String? = nil, continuedFrom: String? = nil, identity: String? = nil) {

@@ -26,7 +26,8 @@ extension RunView {
             guard seen[state + group, default: 0] > limit else { return true }
             var rest = omitted[group] ?? OmittedSteps(kind: step.kind, name: step.name)
             rest.counts[state, default: 0] += 1
-            (rest.usage, rest.ended) = (rest.usage + step.usage, [rest.ended, step.ended].compactMap(\.self).max())
+            rest.usage = rest.usage + step.usage
+            rest.ended = [rest.ended, step.ended].compactMap(\.self).max()
             omitted[group] = rest
             return false
         }

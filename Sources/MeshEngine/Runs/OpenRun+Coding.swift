@@ -1,7 +1,7 @@
 // The stored format is one flat object. Older releases read it too, and leave out the keys that they do not know.
 extension OpenRun: Codable {
     private enum CodingKeys: String, CodingKey {
-        case providers, throttled, closing, joined
+        case providers, throttled, closing, joined, hasNewGates, formerGate, wasPaused
         case gates, admitted, history, timeout, watchers, dispatch, isScheduled, due, claim, failures, isParked
         case wasParked, stall, waits, sleepEnd, place, canceledWaits, questions, timeoutDue, timeoutLeft, budget
         case spent, needsWorker, stop, usage, unreported, isUnpriced, waitStarts, stallStep, stallTried, trial
@@ -10,7 +10,7 @@ extension OpenRun: Codable {
     }
 
     package init(from decoder: any Decoder) throws {
-        if !HandoverCheck.isDecoding { RunMetrics.countDecodedRecords(1) }
+        RunMetrics.countDecodedRecords(1)
         let fields = try decoder.container(keyedBy: CodingKeys.self)
         func required<Value: Decodable>(_ key: CodingKeys) throws -> Value {
             try fields.decode(Value.self, forKey: key)
@@ -20,8 +20,9 @@ extension OpenRun: Codable {
         }
         func flag(_ key: CodingKeys) throws -> Bool { try optional(key) ?? false }
         self.gates = try Gates(
-            all: required(.gates), admitted: required(.admitted), history: required(.history), absence: optional(.place)
-        )
+            all: required(.gates), admitted: required(.admitted), history: required(.history),
+            absence: optional(.place),
+            hasChanged: optional(.hasNewGates), former: optional(.formerGate))
         (self.watchers, self.dispatch, self.failures) = try (
             required(.watchers), required(.dispatch), required(.failures)
         )
@@ -53,6 +54,7 @@ extension OpenRun: Codable {
         (self.isScheduled, self.needsWorker) = try (flag(.isScheduled), flag(.needsWorker))
         (self.waitsForVersion, self.hasUndo) = try (flag(.waitsForVersion), flag(.hasUndo))
         (self.providers, self.waits.throttled) = try (optional(.providers), optional(.throttled) ?? [])
+        self.waits.wasPaused = try optional(.wasPaused)
         (self.closing, self.joined) = try (optional(.closing), optional(.joined))
         self.unsettled.keys = try optional(.unsettled) ?? []
         (self.questions, self.unreceived) = try (optional(.questions), optional(.unreceived))
@@ -91,6 +93,8 @@ extension OpenRun: Codable {
         try put(.admitted, gates.admitted)
         try put(.history, gates.history)
         try put(.place, gates.absence)
+        try put(.hasNewGates, gates.hasChanged)
+        try put(.formerGate, gates.former)
         try put(.waits, waits.byKey)
         try put(.sleepEnd, waits.sleepEnd)
         try put(.waitStarts, waits.starts)
@@ -129,6 +133,7 @@ extension OpenRun: Codable {
         try flag(.hasUndo, self.hasUndo)
         try put(.providers, self.providers)
         try list(.throttled, waits.throttled)
+        try put(.wasPaused, waits.wasPaused)
         try list(.unsettled, self.unsettled.keys)
     }
 }

@@ -39,6 +39,11 @@ package struct OpenRun: Sendable {
         package var history = 0
         /// Nil while it holds its slot in `max_concurrency`, or has never had one.
         var absence: Absence?
+        /// Its agent's limits have changed, so its ancestors may hold gates that it does not know of.
+        var hasChanged: Bool?
+        /// The path of the slot that it had under an earlier `concurrency_key`. It keeps that slot, so that the runs that
+        /// wait there do not move on before all runs in progress are counted under the new key.
+        var former: String?
 
         var next: Gate? { self.all.dropFirst(self.admitted).first }
         /// That of `max_concurrency`.
@@ -67,6 +72,8 @@ package struct OpenRun: Sendable {
         var canceled: [String] = []
         /// Those whose child waits for a provider.
         var throttled: [String] = []
+        /// The run is a child that has met a paused queue, and has not begun yet.
+        var wasPaused: Bool?
         /// Those that wait for a signal, in order.
         var receivers: [RunRecord.Receiver] = []
         /// When the sleeps and questions began, if the run is traced.
@@ -93,7 +100,7 @@ package struct OpenRun: Sendable {
     var phase = Phase.gated
     package var ending: Ending?
     /// How it ends once an attempt has built its exchange. That attempt executes nothing else.
-    @Rare var closing: RunEnd? = nil
+    @Boxed var closing: RunEnd? = nil
     /// The runs whose steering messages it has recorded. Never empty.
     var joined: [String]?
     package var stall: Stall?

@@ -12,7 +12,7 @@ package struct RunActor: CommandActor {
         /// Answers an `Admission`, and the snapshot if it has recorded the request's claim.
         case start(RunRequest)
         /// Answers the `RunRecord`, or null, and the journal from an index.
-        case read(from: Int?)
+        case read(from: Int?, bytes: Int? = nil)
         case watch(node: String)
         /// Ends the step of an open question.
         case answer(StepEnd, audit: AuditEntry? = nil)
@@ -64,7 +64,7 @@ package struct RunActor: CommandActor {
         /// The exchange for the session follows as an entry.
         case finish(attempt: Int, end: RunEnd, next: RunRequest? = nil)
 
-        // Of steering.
+        // These commands are for steering.
         /// Answers whether this turn may take the run's message.
         case join(turn: String)
         /// The turn that has taken the message has ended like this.
@@ -85,6 +85,10 @@ package struct RunActor: CommandActor {
         case asked(Question)
         case settled(questions: [String])
         case spent(Usage)
+        /// A descendant has begun this much.
+        case counted(StepCount)
+        /// Its agent's `rate` or `max_concurrency` may have changed.
+        case reviewLimits
         case timedOut, clockRanOut, delayEnded
         case stopOverdue
         case retryStalled
@@ -149,8 +153,6 @@ package struct RunActor: CommandActor {
     /// Its one read is short, and the commands of steps should not be decoded twice.
     var readBytesMax: Int { 64 }
 
-    func command(in line: [UInt8]) throws -> Command { try Command.handover.decode(line) }
-
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
     func demand(of command: Command) -> MessageDemand {
@@ -164,8 +166,8 @@ package struct RunActor: CommandActor {
     }
 
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
-        if case .read(let index) = command {
-            let lines = turn.snapshot(from: index, bytesMax: SegmentedLog.pageBytesMax)
+        if case .read(let index, let bytes) = command {
+            let lines = turn.snapshot(from: index, bytesMax: bytes ?? SegmentedLog.pageBytesMax)
             turn.answer.reply = Lines.join(line: lines[0], lines.dropFirst())
             return
         }
@@ -173,7 +175,7 @@ package struct RunActor: CommandActor {
             turn.tell(SystemPath.run(run), Command.leftOut(gate: gate, history: history))
             return turn.reply(true)
         }
-        if let record = try turn.takeRecord() {
+        if let record = try turn.load(Self.recordKey, as: RunRecord.self) {
             var run = RunMachine(record, turn, self.engine)
             try run.handle(command)
             turn = run.commit()
@@ -196,7 +198,9 @@ package struct RunActor: CommandActor {
     }
 
     func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError) {
-        guard let dispatch = Int(reference), let record = try turn.takeRecord() else { return }
+        guard let dispatch = Int(reference), let record = try turn.load(Self.recordKey, as: RunRecord.self) else {
+            return
+        }
         var run = RunMachine(record, turn, self.engine)
         run.attemptActorAnswered(dispatch: dispatch)
         turn = run.commit()
@@ -211,10 +215,10 @@ extension ActorTurn {
         return String(self.path.description[start...])
     }
 
-    /// The record as the previous turn has left it.
-    fileprivate func takeRecord() throws(MeshError) -> RunRecord? {
-        guard let bytes = self.state[RunActor.recordKey] else { return nil }
-        do { return try RunRecord.handover.decode(bytes) } catch { return try self.load(RunActor.recordKey) }
+    /// The stored record, and the entries of the journal from `index`.
+    func snapshot(from index: Int? = 0, bytesMax: Int) -> [[UInt8]] {
+        guard let record = self.state[RunActor.recordKey] else { return [RawJSON.null.bytes] }
+        return [record] + SegmentedLog.page(from: index, in: self.state, bytesMax: bytesMax)
     }
 
     mutating func leave(

@@ -28,8 +28,10 @@ struct RunClock: Codable, Sendable {
 }
 
 extension OpenRun {
-    /// It waits for a provider, or a descendant does.
-    package var isThrottled: Bool { self.providers != nil || !self.waits.throttled.isEmpty }
+    /// It waits for a provider or in a paused queue, or a descendant does.
+    package var isThrottled: Bool {
+        self.providers != nil || !self.waits.throttled.isEmpty || self.waits.wasPaused == true
+    }
 
     /// The clock stands still while the run waits in a queue, for a person or for a provider.
     mutating func updateClock(in turn: inout ActorTurn) {

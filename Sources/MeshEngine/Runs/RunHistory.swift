@@ -10,11 +10,11 @@ public struct RunHistory: Sendable {
         /// The index of `start` in the journal.
         package var index: Int
         var attempt: AttemptStart?
-        @Rare package var end: StepEnd? = nil
+        @Boxed package var end: StepEnd? = nil
         /// The index of its first end in the journal.
         package var position: Int?
         /// The first end of a wait whose signal was given back. The function may have seen it.
-        @Rare package var received: StepEnd? = nil
+        @Boxed package var received: StepEnd? = nil
 
         package var node: String { self.start.node ?? self.start.ranOn ?? self.attempt?.node ?? "" }
     }
@@ -40,6 +40,9 @@ public struct RunHistory: Sendable {
     @Boxed package private(set) var end: RunEnd?
 
     package let concealment: Concealment?
+    var isForBrowser = false
+    /// Entries were skipped, so the record's summary stands in for what they would add up to.
+    private(set) var isPartial = false
 
     package init(id: String, record: RunRecord, concealment: Concealment? = nil) {
         (self.id, self.concealment) = (id, concealment)
@@ -48,8 +51,26 @@ public struct RunHistory: Sendable {
 
     mutating func update(_ record: RunRecord) { self.record = self.concealment?.applied(to: record) ?? record }
 
+    private func shown(_ entry: JournalEntry) -> JournalEntry {
+        let entry = self.isForBrowser ? entry.forBrowser(in: self) : entry
+        return self.concealment?.applied(to: entry, in: self) ?? entry
+    }
+
+    /// The next entry has this index. It needs a record with a summary.
+    package mutating func skip(to index: Int) {
+        (self.count, self.isPartial) = (index, true)
+        guard let number = self.record.summary?.attempt else { return }
+        let node = self.record.summary?.moves?.last { $0.index < index }?.node ?? self.attempt?.node
+        self.attempt = AttemptStart(number: number, host: "", node: node ?? "")
+    }
+
+    /// Gives an end that `isAbridged` its values back.
+    package mutating func restore(_ end: StepEnd) {
+        if case .ended(let end) = self.shown(.ended(end)) { self.steps[end.key]?.end = end }
+    }
+
     package mutating func apply(_ entry: JournalEntry) {
-        switch self.concealment?.applied(to: entry, in: self) ?? entry {
+        switch self.shown(entry) {
         case .accepted(let input, let variables, _):
             (self.input, self.variables) = (input.value, variables?.value.object?.dictionary ?? [:])
         case .attempt(let attempt):
@@ -112,7 +133,7 @@ public struct RunHistory: Sendable {
 
     public var agent: String { self.record.agent }
 
-    /// Of a run that has ended.
+    /// The run's duration, once it has ended.
     public var milliseconds: Int? { self.end.map { Int(clamping: $0.at - min($0.at, self.record.created)) } }
 
     /// The events after this cursor are what has happened since, and the chunks of the steps that were in progress.
@@ -132,14 +153,22 @@ public struct RunHistory: Sendable {
     }
 
     public var view: RunView {
-        let steps = self.orderedSteps.map(self.view)
+        let view = self.view(ofStepsIn: 0..<Int.max)
+        return view.rows == nil ? view : view.abridged(to: BatchRun.shownStepsMax)
+    }
+
+    /// With only the steps that begin in these entries.
+    package func view(ofStepsIn range: Range<Int>) -> RunView {
+        let ordered = self.orderedSteps
+        let steps = ordered.filter { range.contains($0.index) }.map(self.view)
         var view = RunView(
             id: self.id, agent: self.record.agent, session: self.record.session, owner: self.record.owner,
             status: self.status, input: Secrets.lastRedactor.redact(self.input), output: self.output,
-            error: self.end?.error, usage: steps.reduce(Usage()) { $0 + $1.usage }, attempts: self.attempt?.number ?? 0,
+            error: self.end?.error, usage: ordered.reduce(Usage()) { $0 + ($1.end?.usage ?? Usage()) },
+            attempts: self.attempt?.number ?? 0,
             parent: self.record.parent?.run, question: self.questions.first, questions: self.questions, steps: steps,
             created: wallTime(self.record.created),
-            ended: self.end.map { wallTime($0.at) }, waitingFor: self.end == nil ? self.waitingFor : nil,
+            ended: self.end.map { wallTime($0.at) }, waitingFor: self.end == nil ? WaitingText(run: self).text : nil,
             traceID: self.record.trace?.id)
         let (tags, lineage, open) = (self.record.tags, self.record.lineage, self.end == nil ? self.record.open : nil)
         (view.labels, view.priority, view.user) = (tags?.labels ?? [:], tags?.priority ?? 0, tags?.user)
@@ -151,13 +180,18 @@ public struct RunHistory: Sendable {
         if self.status == .failed || self.status == .canceled { view.retriedAs = lineage?.next }
         view.joined = self.record.joined
         view.undoing = open?.undoing.map { _ in true }
-        view.unpriced = steps.lazy.compactMap(\.unpriced).first
+        view.unpriced = ordered.lazy.compactMap { $0.end?.isUnpriced }.first
         view.children = ChildCounts(of: self)
         if self.attempt != nil { view.progress = self.record.reported?.value }
         self.addFindings(to: &view)
         view.withheld = self.concealment == .values ? true : nil
+        if self.isForBrowser { (view.waitingFor, view.stalled, view.warnings) = (nil, nil, nil) }
         view.rows = self.record.rows?.count
-        return view.rows == nil ? view : view.abridged(to: BatchRun.shownStepsMax)
+        guard self.isPartial, let summary = self.record.summary else { return view }
+        view.usage = summary.end?.usage ?? self.record.open.map { summary.usage(of: $0.costs) } ?? Usage()
+        view.unpriced = summary.end?.isUnpriced ?? self.record.open?.costs.isUnpriced
+        (view.children, view.attempts) = (summary.children ?? ChildCounts(), summary.attempt ?? 0)
+        return view
     }
 
     package func view(of step: Step) -> StepView {
@@ -176,67 +210,6 @@ public struct RunHistory: Sendable {
             copied: step.start.copy.map { _ in true })
     }
 
-    private var waitingFor: String? {
-        guard let open = self.record.open else { return nil }
-        if open.hold != nil { return "the copy of its journal" }
-        if let turn = self.record.joined { return "the end of run \(turn), which has taken its message" }
-        if case .delayed = open.phase { return "the end of its delay, at \(wallTime(open.delayEnd ?? 0))" }
-        if let gate = open.awaitedGate { return gate.awaited }
-        if let stall = open.stall?.reason {
-            let code = self.record.writer?.name.map { "a worker of version \($0)" } ?? "the code that began it"
-            let other =
-                open.undoing == nil
-                ? "continue on the new code with 'meshnode runs retry \(self.id) --accept-changes', which executes a renamed step again"
-                : "end it without the undo with 'meshnode runs cancel \(self.id)'"
-            if let hint = open.stall?.report?.hint {
-                return "code that matches its journal: \(stall); \(hint). Then \(other)"
-            }
-            return "code that matches its journal: \(stall). Start \(code), or \(other)"
-        }
-        if open.claim != nil || open.isParked, let text = open.providers?.text {
-            return text + (open.isParked ? " (parked)" : "")
-        }
-        guard open.claim != nil || open.isParked else {
-            if open.waitsForVersion, self.record.attempts > 0, let version = self.record.code?.name {
-                return "a worker of \(self.record.agent) at version \(version) with a free slot ('meshnode workers')"
-            }
-            if open.needsWorker {
-                return "a worker of \(self.record.agent) with a free slot ('meshnode workers')"
-            }
-            return "a node to execute it ('meshnode explain \(SystemPath.attempt(self.record.agent, self.id))')"
-        }
-        let all = self.openSteps.compactMap { self.steps[$0] }.filter { $0.start.kind != .body }
-        // Of many steps, the rare ones say most: the one question beside 200 children.
-        let groups =
-            all.count <= 3
-            ? all.map { [$0] }
-            : Dictionary(grouping: all) { [$0.start.kind.rawValue, $0.start.name] }.values.sorted {
-                ($0.count, $0[0].index) < ($1.count, $1[0].index)
-            }
-        var steps = groups.prefix(3).map { group in
-            let step = group[0]
-            if group.count > 1 {
-                return step.start.child != nil
-                    ? "\(group.count) runs of \(step.start.name ?? "")"
-                    : "\(group.count) steps (\(step.start.name ?? step.start.kind.rawValue))"
-            }
-            if step.start.kind == .question {
-                return "an answer to question \(RunMachine.question(at: step.start.key, of: self.id))"
-            }
-            if step.start.kind == .signal {
-                let others = open.unreceived.map { " (it has signals for \($0.joined(separator: ", ")))" } ?? ""
-                return "the signal \(step.start.name ?? "")\(others)"
-            }
-            if let child = step.start.child { return "run \(child) of \(step.start.name ?? "")" }
-            let name = step.start.name.map { " (\($0))" } ?? ""
-            return "step \(step.start.key)\(name)"
-                + (step.start.isWait == true ? "" : " on \(step.node)")
-        }
-        if groups.count > 3 { steps.append("and \(groups.dropFirst(3).joined().count) more") }
-        guard !steps.isEmpty else { return "attempt \(self.record.attempts) on \(open.claim?.node ?? "")" }
-        return steps.joined(separator: ", ") + (open.isParked ? " (parked)" : "")
-    }
-
     /// In seconds since 1970.
     package var createdAt: Int { Int(clamping: self.record.created / 1_000) }
     /// When its status last changed. A run of the old index has only the times of its start, its steps and its end.
@@ -245,56 +218,4 @@ public struct RunHistory: Sendable {
             ?? self.record.created
     }
 
-}
-
-extension ActorClient {
-    package func record(of id: String) async throws -> RunRecord? {
-        try await self.read(id, from: nil)?.record
-    }
-
-    /// A run's record, and the first page of its journal from `index`. `snapshot` is such an answer, if there is one.
-    private func read(_ id: String, from index: Int?, snapshot: [[UInt8]] = []) async throws
-        -> (record: RunRecord, lines: [[UInt8]])?
-    {
-        var lines = snapshot
-        if lines.isEmpty {
-            let command = JSON.encode(RunActor.Command.read(from: index))
-            lines = Lines.split(try await self.send(command, to: SystemPath.run(id)))
-        }
-        guard lines.first != RawJSON.null.bytes else { return nil }
-        return (try RunRecord.handover.decode(lines.first ?? []), Array(lines.dropFirst()))
-    }
-
-    /// A run's record, and its journal from `index` up to the length that the record gives. Nil if there is no such run.
-    ///
-    /// - Parameter snapshot: the record and some entries from `index`, in place of the first read.
-    package func journal(
-        of id: String, from index: Int, startingWith snapshot: [[UInt8]] = [], detail: JournalDetail = .all
-    ) async throws -> (record: RunRecord, entries: [JournalEntry])? {
-        let path = SystemPath.run(id)
-        guard let (record, first) = try await self.read(id, from: index, snapshot: snapshot) else { return nil }
-        var lines = first
-        while index + lines.count < record.journal.count {
-            let page = try await self.page(of: record.journal, at: path, from: index + lines.count)
-            guard !page.isEmpty else { return nil }
-            lines += page.prefix(record.journal.count - index - lines.count)
-        }
-        var entries: [JournalEntry] = []
-        for line in lines {
-            entries.append(try await self.loadingLargeValues(of: JournalEntry.handover.decode(line), detail))
-        }
-        return (record, entries)
-    }
-
-    /// Nil if there is no such run.
-    package func history(of id: String, startingWith snapshot: [[UInt8]] = [], detail: JournalDetail = .all)
-        async throws
-        -> RunHistory?
-    {
-        guard let (record, entries) = try await self.journal(of: id, from: 0, startingWith: snapshot, detail: detail)
-        else { return nil }
-        var history = RunHistory(id: id, record: record)
-        for entry in entries { history.apply(entry) }
-        return history
-    }
 }

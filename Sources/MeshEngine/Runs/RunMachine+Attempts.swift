@@ -6,6 +6,11 @@ internal import MeshWorkers
 
 // The commands of attempts. All but a claim are fenced by the attempt's number.
 extension RunMachine {
+    /// Milliseconds until a run that is held back is dispatched again.
+    private static let heldBackPause: UInt64 = 1_000
+    /// A stalled run that the dispatcher offers to new workers is retried so many times less often.
+    private static let workerStallFactor = 10
+
     mutating func handleAttempt(_ command: RunActor.Command) -> RunActor.Verdict {
         let verdict = self.carryOut(command)
         if case .accepted = verdict { self.extendLease(by: self.settings.lease.wholeMilliseconds) }
@@ -39,7 +44,7 @@ extension RunMachine {
             return self.release(reason)
         case .claim(let dispatch, let token, let host, let node, let code):
             guard !self.isHeldBack else {
-                if self.record.open?.dispatch == dispatch { self.dispatch(after: 1_000) }
+                if self.record.open?.dispatch == dispatch { self.dispatch(after: Self.heldBackPause) }
                 return .stale
             }
             return self.claim(dispatch: dispatch, RunRecord.Claim(token: token, host: host, node: node, code: code))
@@ -50,13 +55,19 @@ extension RunMachine {
         case .end(let attempt, let step) where self.isCurrent(attempt):
             self.end(step)
         case .record(let attempt, let ordinal, var start, let end, let milliseconds) where self.isCurrent(attempt):
+            var isNew = false
             if self.record.open?.changeClaim({ $0.admit(ordinal) }) == true {
                 start.at = self.turn.now - min(self.turn.now, milliseconds)
                 self.record.open?.changeClaim { $0.steps.append(start.key) }
                 self.append(.began(start))
                 self.noteProgress(start)
+                if start.kind == .agent, let error = end.error {
+                    self.record.summary?.countChild(endingWith: error, hasRun: false)
+                }
+                isNew = true
             }
             self.end(end)
+            if isNew { self.count(start, isChild: false) }
             if start.kind == .steer, end.error == nil { self.noteSteering(start.key) }
             // The next step would execute before it is begun, so this is where the attempt hears of a stop.
             if self.record.open?.stop != nil { return .declined }
@@ -84,10 +95,10 @@ extension RunMachine {
         return self.accepted
     }
 
-    /// A bulk cancel is about to reach the run, so it must not begin.
+    /// A bulk cancel is about to reach the run, or its queue is paused, so it must not begin.
     var isHeldBack: Bool {
         self.record.attempts == 0 && self.record.open?.undoing == nil
-            && self.engine.holds.contains(self.record, of: self.turn.runID)
+            && (self.engine.holds.contains(self.record, of: self.turn.runID) || self.engine.isPaused(self.record.agent))
     }
 
     /// The attempt's code has got past the journal, so the run now belongs to its version.
@@ -107,7 +118,7 @@ extension RunMachine {
         self.record.open?.stall = OpenRun.Stall(
             reason: reason, step: step, since: open.claim?.at, tried: tried.suffix(RunWork.triesMax))
         // Another node may run the code that wrote the journal. A new worker is tried at once, by the dispatcher.
-        let pause = self.settings.stallPause * (open.needsWorker && open.isScheduled ? 10 : 1)
+        let pause = self.settings.stallPause * (open.needsWorker && open.isScheduled ? Self.workerStallFactor : 1)
         self.turn.setTimer("stall", after: pause.wholeMilliseconds, RunActor.Command.retryStalled)
     }
 
@@ -176,6 +187,12 @@ extension RunMachine {
         else {
             return self.accepted
         }
+        self.count(step, isChild: step.kind == .agent && wait != nil)
+        guard self.record.open?.stop == nil else { return .declined }
+        // The step of a call that was refused executes only to record the error.
+        if step.kind == .agent, wait == nil {
+            self.record.summary?.countChild(endingWith: AgentError(.notAvailable, ""), hasRun: false)
+        }
         var (step, question) = (step, Question?.none)
         step.at = self.turn.now
         switch wait {
@@ -191,6 +208,7 @@ extension RunMachine {
                 run: self.turn.runID, agent: self.record.agent, step: step.key,
                 deadline: timeout.map { wallTime(self.turn.now + $0) })
             question?.approvers = approvers?.names
+            question?.isForEndUser = approvers?.endUser
             if approvers?.excludesOwner == true { question?.excludesOwner = true }
             guard let timeout else { break }
             let error = AgentError(.questionExpired, "nobody answered within \(Duration.milliseconds(timeout))")
@@ -284,7 +302,7 @@ extension RunMachine {
     static func timer(ofSleep key: String) -> String { "sleep-" + digest(key) }
 
     mutating func endWait(_ step: StepEnd) {
-        guard self.record.open?.waits.byKey.removeValue(forKey: step.key) != nil else { return }
+        guard let wait = self.record.open?.waits.byKey.removeValue(forKey: step.key) else { return }
         self.record.open?.waits.receivers.removeAll { $0.key == step.key }
         self.record.open?.waits.throttled.removeAll { $0 == step.key }
         var step = step
@@ -297,6 +315,7 @@ extension RunMachine {
             step = StepEnd(key: step.key, error: .canceled, usage: step.usage)
             step.effects = effects
         }
+        if wait.child != nil { self.record.summary?.countChild(endingWith: step.error, hasRun: true) }
         step = self.recordEnd(of: step)
         self.reportWait(step)
         let isOnlyChange = self.record.open?.questions == nil && self.record.open?.stop == nil

@@ -8,6 +8,11 @@ extension RunMachine {
     private static let shortSleepMax: UInt64 = 10_000
 
     mutating func enterNextGate() {
+        if let gates = self.record.open?.gates, gates.admitted == gates.sessions.count, self.record.attempts == 0,
+            let change = LimitChange(of: self.record, in: self.engine)
+        {
+            self.record.open?.gates = change.gates
+        }
         guard let open = self.record.open else { return }
         // Only now is the user certain, since a run may get that of its session.
         let gate = open.awaitedGate?.keyed(
@@ -34,11 +39,35 @@ extension RunMachine {
             if open.isParked { self.dispatch() }
             return
         }
-        guard open.awaitedGate?.path == path else { return }
+        guard open.awaitedGate?.path == path else {
+            // The run has left a limit that has changed, and this admission is of a place that it had there.
+            let gate = Gate(path: path, capacity: 1)
+            if open.gates.hasChanged == true, !gate.isSession, !self.enteredGates.contains(where: { $0.path == path }) {
+                self.turn.leave(gate)
+            }
+            return
+        }
+        // The gate may belong to limits that the agent has no more.
+        if open.awaitedGate?.isSession == false, self.record.attempts == 0, self.reviewLimits() == .enterGate { return }
         let visible = min(history, self.record.history ?? history)
         if open.gates.admitted == 0 { self.record.open?.gates.history = visible }
         self.record.open?.gates.admitted += 1
         self.enterNextGate()
+    }
+
+    @discardableResult
+    mutating func reviewLimits() -> LimitChange.Next {
+        guard let change = LimitChange(of: self.record, in: self.engine), var open = self.record.open else {
+            return .nothing
+        }
+        let next = change.apply(to: &open, in: &self.turn)
+        self.record.open = open
+        switch next {
+        case .nothing: break
+        case .enterGate: self.enterNextGate()
+        case .wake: self.wake()
+        }
+        return next
     }
 
     /// A parked run gives up its slot in `max_concurrency` unless it waits for work, or only for a moment.
@@ -54,6 +83,8 @@ extension RunMachine {
         else { return }
         self.record.open?.gates.absence = .released
         self.turn.leave(limit)
+        if let former = open.gates.formerGate { self.turn.leave(former) }
+        self.record.open?.gates.former = nil
     }
 
     /// Makes the run wait for an attempt. Any earlier attempt is stale from now on.
@@ -81,6 +112,7 @@ extension RunMachine {
 
     /// Tells the attempt that something has changed, or gets one for a parked run. `end` is all that has changed.
     mutating func wake(with end: StepEnd? = nil) {
+        if self.record.open?.isParked == true { self.reviewLimits() }
         guard let open = self.record.open else { return }
         switch open.phase {
         case .held, .delayed, .gated, .queued: break

@@ -45,6 +45,25 @@ extension RunMachine {
         self.spent(usage)
     }
 
+    /// Counts a step of this run against every budget that it is under. What an undo does is free.
+    mutating func count(_ step: StepStart, isChild: Bool) {
+        guard self.record.parent?.counters != nil || self.record.open?.costs.budget?.counts == true,
+            self.record.open?.ending == nil, ![.body, .note, .patch, .timeout, .cut].contains(step.kind)
+        else { return }
+        let count = StepCount(steps: 1, descendants: isChild ? 1 : 0)
+        for run in self.record.parent?.counters ?? [] where SystemPath.isSegment(run) {
+            self.turn.tell(SystemPath.run(run), RunActor.Command.counted(count))
+        }
+        self.counted(count)
+    }
+
+    mutating func counted(_ count: StepCount) {
+        guard let budget = self.record.open?.costs.budget, budget.counts else { return }
+        let total = (self.record.summary?.begun ?? StepCount()) + count
+        self.record.summary?.begun = total
+        if let error = budget.error(for: total) { self.stop(RunEnd(status: .failed, error: error)) }
+    }
+
     mutating func tellParent(_ command: RunActor.Command) {
         guard let parent = self.record.parent, SystemPath.isSegment(parent.run) else { return }
         self.turn.tell(SystemPath.run(parent.run), command)

@@ -41,6 +41,7 @@ extension RunRecord {
 extension RunMachine {
     private static let holdTimeout: UInt64 = 600_000
     private static let returnedKey = "returned"
+    private static let copiedKey = "copied"
 
     /// The turn's entry has the signals that it must receive again.
     mutating func hold(for fork: RunFork) {
@@ -58,7 +59,23 @@ extension RunMachine {
                 throw MeshError(.invalidArgument, "a copied entry cannot be read", accepted: .yes)
             }
             self.append(entry)
+            self.countCopiedChild(in: entry)
         }
+    }
+
+    /// The state has the keys of the copied children whose ends have not come yet.
+    private mutating func countCopiedChild(in entry: JournalEntry) {
+        var open = (try? self.turn.load(Self.copiedKey, as: [String].self)) ?? []
+        switch entry {
+        case .began(let start) where start.kind == .agent && start.isWait == true:
+            guard self.record.open?.waits.byKey[start.key] == nil else { return }
+            open.append(start.key)
+        case .ended(let end) where open.contains(end.key):
+            open.removeAll { $0 == end.key }
+            self.record.summary?.countChild(endingWith: end.error, hasRun: true)
+        default: return
+        }
+        self.turn.state[Self.copiedKey] = open.isEmpty || self.record.summary == nil ? nil : JSON.encode(open)
     }
 
     /// A run that is still open ends as canceled. Its steps are not undone, since the retry has them.
@@ -87,6 +104,10 @@ extension RunMachine {
         guard let fork = self.record.open?.hold else { return }
         self.record.open?.phase = .gated
         self.turn.cancelTimer("hold")
+        // These are retried when the function reaches them, and are counted then.
+        let deferred = (try? self.turn.load(Self.copiedKey, as: [String].self))?.count ?? 0
+        self.record.summary?.children?.forgetStarts(deferred)
+        self.turn.state[Self.copiedKey] = nil
         for child in fork.children {
             self.turn.tell(
                 SystemPath.run(child.old), RunActor.Command.handOver(to: child.new, progress: child.progress))
@@ -124,6 +145,7 @@ extension RunMachine {
             self.record.parent, open.watchers, self.record.keyMarker
         )
         (request.budget, request.spent, request.usage) = (open.costs.budget, open.costs.spent, open.costs.usage)
+        request.begun = self.record.summary?.begun
         if request.parent != nil, let due = open.timeout?.due { request.timeout = due - min(due, self.turn.now) }
         if request.parent != nil, let clock = open.clock { request.ownTimeout = clock.left(at: self.turn.now) }
         self.setNext(next)
@@ -147,7 +169,8 @@ extension RunMachine {
         guard self.record.lineage?.next != nil else { return }
         // A successor reports again when it ends, and when its questions change. Only a start's webhook follows a retry.
         if self.record.lineage?.latest == run {
-            self.notifyWebhooks(format: self.record.continuation == nil ? RunWebhook.runFormat : nil)
+            self.notifyWebhooks(
+                formats: self.record.continuation == nil ? [RunWebhook.runFormat, RunWebhook.slackFormat] : nil)
         }
         self.record.lineage?.latest = run
         self.record.lineage?.isOpen = isOpen ? true : nil

@@ -50,7 +50,9 @@ extension RunMachine {
         guard let open = self.record.open else { return nil }
         guard let cause = open.undoing ?? self.causeOfUndo(end) else {
             guard end.status == .completed else { return self.record.lineage?.undone.map { _ in .undone } }
-            return open.hasUndo && self.record.undo != nil ? .undoable(run: self.turn.runID) : nil
+            // The parent's undo must also name a step that was interrupted, although the function went on.
+            let hasEffects = open.hasUndo || !open.unsettled.keys.isEmpty
+            return hasEffects && self.record.undo != nil ? .undoable(run: self.turn.runID) : nil
         }
         let failure = open.undoing == nil || end.error == .canceled ? nil : end.error
         if open.undoing != nil {

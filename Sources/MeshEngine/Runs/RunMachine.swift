@@ -10,7 +10,7 @@ internal import MeshWorkspaces
 /// dispatcher, a wait, or a timer.
 package struct RunMachine {
     private static let watchersMax = 16
-    /// Of the journal in an answer to a claim. The attempt reads the rest.
+    /// The size limit for the journal in an answer to a claim. The attempt reads the rest.
     private static let snapshotBytesMax = 256 << 10
 
     var record: RunRecord
@@ -19,7 +19,7 @@ package struct RunMachine {
     /// What the turn began with. Nil for a new run.
     private let before: RunRecord?
     private var isDeleted = false
-    /// Of a run that has ended in this turn.
+    /// The words of the run, if it has ended in this turn.
     private var sketch: WordSketch?
     /// The reply goes on with a snapshot of the run as the turn leaves it.
     private var repliesWithSnapshot = false
@@ -74,6 +74,10 @@ package struct RunMachine {
             sampler: engine.settings.telemetry?.sampler)
         (record.owner, record.tokensPerDay) = (request.owner, request.tokensPerDay)
         if isScheduled, !engine.settings.isEphemeral { record.order = RunIndex.order(at: turn.now) }
+        if engine.mesh.supports(.summaries) || request.budget?.counts == true {
+            record.summary = RunSummary(
+                bytes: request.attachments?.blob?.size ?? 0, earlierUsage: request.usage, begun: request.begun)
+        }
         var run = RunMachine(record, turn, engine, isNew: true)
         run.isForeseen = isForeseen
         if !isForeseen { run.turn.store(request.definition, as: RunActor.definitionKey) }
@@ -113,17 +117,14 @@ package struct RunMachine {
 
     /// The snapshot that a start with a claim and a time of creation will leave.
     static func foresee(_ request: RunRequest, as run: String, _ engine: Engine) throws(MeshError) -> [[UInt8]] {
-        let decoded = request.isAsDecoded ? nil : try? JSON.decode(RunRequest.self, from: JSON.encode(request))
         let turn = try self.start(
-            decoded ?? request, ActorTurn(path: SystemPath.run(run), now: wallClock()), engine, isForeseen: true)
+            request, ActorTurn(path: SystemPath.run(run), now: wallClock()), engine, isForeseen: true)
         return [turn.state[RunActor.recordKey] ?? []] + SegmentedLog.page(from: 0, in: turn.state)
     }
 
-    /// The record and the first entries of the journal, as a `read` would answer. The caller reads the entries again.
+    /// The record and the first entries of the journal, as a `read` would answer.
     private static func launchSnapshot(of turn: ActorTurn) -> [[UInt8]] {
-        let lines = turn.snapshot(bytesMax: Self.snapshotBytesMax)
-        lines.dropFirst().forEach(JournalEntry.handover.share)
-        return lines
+        turn.snapshot(bytesMax: Self.snapshotBytesMax)
     }
 
     mutating func handle(_ command: RunActor.Command) throws(MeshError) {
@@ -162,7 +163,7 @@ package struct RunMachine {
         case .webhooks(let put, let remove): try self.changeWebhooks(put: put, remove: remove)
         case .fail(let error): self.stop(RunEnd(status: .failed, error: error))
         case .delete: try self.delete()
-        case .expired: if self.record.lineage?.isOpen != true { try self.delete() }
+        case .expired: if self.record.lineage?.isOpen != true { try self.expire() }
         case .claim, .claimClosing:
             let verdict = self.handleAttempt(command)
             let definition = verdict == .stale ? nil : self.turn.state[RunActor.definitionKey]
@@ -170,7 +171,7 @@ package struct RunMachine {
             self.turn.reply(verdict, entries: definition.flatMap { self.repliesWithSnapshot ? [$0] : nil } ?? [])
         case .renew, .release, .begin, .end, .record, .cancelWait, .awaitProvider, .returnSignal, .park, .finish:
             let verdict = self.handleAttempt(command)
-            self.turn.answer.reply = RunActor.Verdict.handover.encode(verdict)
+            self.turn.reply(verdict)
         case .admitted(let gate, _, _) where gate.hasSuffix(ProviderWaits.gateSuffix):
             if self.record.open?.providers?.admit(by: gate) == true { self.wake() }
         case .admitted(let gate, let history, let user):
@@ -203,8 +204,14 @@ package struct RunMachine {
         case .asked(let question): self.asked(question)
         case .settled(let questions): self.settled(questions)
         case .spent(let usage): self.spent(usage)
+        case .counted(let count): self.counted(count)
+        case .reviewLimits:
+            self.reviewLimits()
+            self.releaseSlot()
         case .timedOut:
             guard let open = self.record.open, open.questions == nil, let timeout = open.timeout else { return }
+            // The pause has begun after the run's last turn. This turn ends by stopping its clock.
+            if self.isPausedChild, self.record.parent?.hasDefaultTimeout == true { return self.startTimeout() }
             self.timeOut(after: timeout.limit)
         case .clockRanOut:
             guard let clock = self.record.open?.clock, clock.since != nil else { return }
@@ -230,18 +237,21 @@ package struct RunMachine {
 
     /// Stores the record and what is derived from it, and notifies the watchers if the journal has grown.
     consuming func commit() -> ActorTurn {
-        if !self.isForeseen { self.updateIndex() }
+        if !self.isForeseen {
+            var record = self.record
+            RunKeys(before: self.before, isDeleted: self.isDeleted, sketch: self.sketch)
+                .write(of: &record, in: &self.turn)
+            self.record.changed = record.changed
+        }
         guard !self.isDeleted else { return self.turn }
         self.updateClock()
-        // Only the caller of a root waits for its status.
-        let bringsEnd = self.record.open == nil && self.record.parent == nil && self.before?.open?.isScheduled == true
-        let stored = RunRecord.handover.encode(self.record, isTaken: self.record.open != nil || bringsEnd)
+        let stored = JSON.encode(self.record)
         if self.turn.state[RunActor.recordKey] != stored { self.turn.state[RunActor.recordKey] = stored }
         if self.repliesWithSnapshot {
             self.turn.answer.reply = Lines.join(line: self.turn.answer.reply, Self.launchSnapshot(of: self.turn))
         }
         if !self.isForeseen, case let work = self.record.work, work != self.before?.work {
-            let (run, bytes) = (self.turn.runID, work.map { RunWork.handover.encode($0) })
+            let (run, bytes) = (self.turn.runID, work.map { JSON.encode($0) })
             self.turn.write(bytes, toPartition: RunWork.prefix + run)
             self.turn.answer.notices.append(
                 Notice(
@@ -255,6 +265,8 @@ package struct RunMachine {
         let hasSettled = self.record.open == nil || self.record.open?.questions != before.open?.questions
         if hasSettled { self.notifyWebhooks() }
         if hasSettled, self.record.open != nil { self.tellOrigin(isOpen: true) }
+        // Only the caller of a root waits for its status.
+        let bringsEnd = self.record.open == nil && self.record.parent == nil && before.open?.isScheduled == true
         for (index, node) in (before.open?.watchers ?? []).enumerated() {
             self.turn.notify(node, of: .journal(self.turn.runID))
             guard hasSettled else { continue }
@@ -266,7 +278,16 @@ package struct RunMachine {
         return self.turn
     }
 
+    private var isPausedChild: Bool {
+        guard self.record.parent != nil, self.record.attempts == 0, case .queued = self.record.open?.phase else {
+            return false
+        }
+        return self.engine.isPaused(self.record.agent)
+    }
+
     private mutating func updateClock() {
+        if self.isPausedChild { self.record.open?.waits.wasPaused = true }
+        if self.record.attempts > 0 { self.record.open?.waits.wasPaused = nil }
         if let parent = self.record.parent, let isThrottled = self.record.open?.isThrottled,
             isThrottled != (self.before?.open?.isThrottled ?? false)
         {
@@ -282,9 +303,9 @@ package struct RunMachine {
             self.record.workspace = self.record.workspace ?? change.start ?? change.before
             self.turn.hold(change.packs, in: change.after.store, as: self.turn.runID)
         }
-        // The caller of a root reads its journal at the end, and an attempt reads its beginning.
-        let isTaken = self.record.parent == nil || self.record.journal.count < 2
-        let line = JournalEntry.handover.encode(entry, isTaken: isTaken)
+        let line = JSON.encode(entry)
+        let index = self.record.journal.count
+        self.record.summary?.note(entry, at: index, bytes: line.count)
         self.record.journal.append(line, blob: entry.blob, attached: entry.attached, in: &self.turn)
     }
 
@@ -402,6 +423,8 @@ package struct RunMachine {
         if self.record.order != nil {
             self.sketch = WordSketch(accepted: self.turn.state[SegmentedLog.key(0)], end: end)
         }
+        self.record.summary?.close(with: end, costs: open.costs)
+        if !self.record.isTrial { self.engine.troubles.count(end.status, of: self.record.agent) }
         if end.outputStep != nil { end.output = nil }
         (end.parentBlob, end.files, end.sessionBlob, end.findings, end.isHandedOver) = (nil, nil, nil, nil, nil)
         (end.change, end.joined, end.sessionFiles) = (nil, nil, nil)
@@ -416,9 +439,10 @@ package struct RunMachine {
     /// The gates in which the run has a place, or waits for one.
     var enteredGates: [Gate] {
         guard let gates = self.record.open?.gates else { return [] }
-        return gates.all.prefix(gates.admitted + 1).filter { gate in
+        let entered = gates.all.prefix(gates.admitted + 1).filter { gate in
             gate.isSession || (gate.rate == nil ? gates.absence != .released : self.record.attempts == 0)
         }
+        return entered + (gates.formerGate.map { [$0] } ?? [])
     }
 
     private mutating func tellParent(
@@ -450,6 +474,14 @@ package struct RunMachine {
         self.tellParent(.waitEnded(step, isKnown: isKnown))
     }
 
+    /// A retention that was raised meanwhile keeps the run for the difference.
+    private mutating func expire() throws(MeshError) {
+        let retention = self.engine.retention(of: self.record).wholeMilliseconds
+        guard retention > self.record.retention else { return try self.delete() }
+        self.turn.setTimer("expiry", after: retention - self.record.retention, RunActor.Command.expired)
+        self.record.retention = retention
+    }
+
     mutating func delete() throws(MeshError) {
         guard self.record.open == nil else {
             throw MeshError(
@@ -468,26 +500,5 @@ package struct RunMachine {
         self.turn.cancelTimer("expiry")
         self.turn.removeState()
         self.isDeleted = true
-    }
-
-    private mutating func updateIndex() {
-        guard let order = self.record.order else { return }
-        if !self.isDeleted, self.before?.isIndexed(like: self.record) == true { return }
-        let old = self.before?.indexEntry(of: self.turn.runID)
-        var new = self.isDeleted ? nil : self.record.indexEntry(of: self.turn.runID)
-        if old?.status != new?.status || old?.end != new?.end {
-            self.record.changed = self.turn.now
-            new?.changed = self.turn.now
-        }
-        guard old != new else { return }
-        if old == nil || new == nil {
-            self.turn.write(new.map { _ in [0x31] }, toPartition: RunIDs.prefix + self.turn.runID)
-        }
-        let (keys, value) = (new.map { RunIndex.keys(of: $0, order: order) } ?? [], new.map { JSON.encode($0) })
-        for key in old.map({ RunIndex.keys(of: $0, order: order) }) ?? [] where !keys.contains(key) {
-            self.turn.write(nil, toPartition: key)
-        }
-        guard let value else { return }
-        for key in keys { self.turn.write(RunIndex.value(value, at: key, sketch: self.sketch), toPartition: key) }
     }
 }

@@ -5,7 +5,7 @@ package import MeshWorkers
 package import MeshWorkspaces
 
 /// A run actor's state apart from its journal. This is a stored format, like `JournalEntry`.
-package struct RunRecord: Codable, Sendable {
+package struct RunRecord: Boxable, Codable, Sendable {
     /// What ends a step that outlives its attempt. It is stored as the child's id, or as an empty text.
     package enum Wait: Codable, Equatable, Sendable {
         case child(String)
@@ -45,7 +45,7 @@ package struct RunRecord: Codable, Sendable {
         var begun: [Int] = []
         /// Until then the attempt may begin steps without asking, so only its own node can give it up.
         var leaseEnd: UInt64?
-        /// Of its worker.
+        /// The version of its worker.
         var code: WorkerVersion?
         var at: UInt64?
         /// Its node is stopping, so it does not count as a failure.
@@ -70,60 +70,78 @@ package struct RunRecord: Codable, Sendable {
         }
     }
 
+    // MARK: The request
+
     package var agent: String
     package var session: String?
-    @Rare package var parent: RunParent? = nil
+    @Boxed package var parent: RunParent? = nil
     var fingerprint: String
+    var digitsDigest: String?
     package var created: UInt64
     var retention: UInt64
+    @Boxed package var tags: RunTags? = nil
+    @Boxed package var attachments: Attachments? = nil
+    @Boxed package var keyMarker: KeyMarker? = nil
+    @Boxed var trace: RunTrace? = nil
+    package var undo: UndoMode?
+    package var isDetached: Bool?
+    /// For this and `tokensPerDay`, see `RunRequest`.
+    package var owner: String?
+    var tokensPerDay: Int?
+
+    // MARK: Progress
+
     package var status = RunStatus.pending
     var attempts = 0
     var journal = SegmentedLog()
+    @Boxed package var open: OpenRun?
+    @Boxed var summary: RunSummary? = nil
+    /// The latest progress of its function.
+    var reported: RawJSON?
+    package var warnings: [RunWarning]?
+    /// The files that it has begun with, once it has used them. The run is a holder in that snapshot's store.
+    @Boxed package var workspace: Snapshot? = nil
+
+    // MARK: The index
+
     /// The run's place in `RunIndex`, or in the old index.
     var order: String?
     var slot: Int?
-    @Rare var trace: RunTrace? = nil
-    @Boxed package var open: OpenRun?
-    /// See `RunRequest`.
-    package var owner: String?
-    var tokensPerDay: Int?
-    @Rare package var keyMarker: KeyMarker? = nil
-    @Rare package var attachments: Attachments? = nil
-    var digitsDigest: String?
-    @Rare package var tags: RunTags? = nil
-    package var isDetached: Bool?
-    /// Of the worker that has last recorded a step, or else of the contract that accepted the run.
-    @Rare package var code: WorkerVersion? = nil
-    /// Of the worker that recorded the copied steps, until the run records one of its own.
-    @Rare var copiedCode: WorkerVersion? = nil
-    @Rare package var lineage: Lineage? = nil
-    package var undo: UndoMode?
-    /// Of a run that has ended, for its retry.
-    @Rare package var budget: Budget? = nil
-    package var timeout: UInt64?
     /// When its status last changed. Nil for a run of the old index.
     var changed: UInt64?
+    /// `RunIndex` lists it under its parent, and all of its children under it. Runs of 0.2.0 have no such lists.
+    package var hasChildList: Bool?
+
+    // MARK: Versions
+
+    /// The version of the worker that has last recorded a step, or else of the contract that accepted the run.
+    @Boxed package var code: WorkerVersion? = nil
+    /// The version of the worker that recorded the copied steps, until the run records one of its own.
+    @Boxed var copiedCode: WorkerVersion? = nil
+    /// `code` is what its parent's worker serves.
+    var inheritsCode: Bool?
+
+    // MARK: The session
+
     /// The number of its session's exchanges that it sees, once it has ended or if it is a retry.
     package var history: Int?
     /// A fork that adds nothing to its session, which has the earlier run's answer.
     package var isAside: Bool?
-    package var warnings: [RunWarning]?
-    /// Of a run that has ended: how many signals of each name it has neither received nor passed on.
-    var unreceived: [String: Int]?
-    /// `code` is what its parent's worker serves.
-    var inheritsCode: Bool?
-    /// `RunIndex` lists it under its parent, and all of its children under it. Runs of 0.2.0 have no such lists.
-    package var hasChildList: Bool?
     /// The turn that has taken its steering message, or is about to.
     package var joined: String?
-    /// The latest progress of its function.
-    var reported: RawJSON?
-    /// The files that it has begun with, once it has used them. The run is a holder in that snapshot's store.
-    @Rare package var workspace: Snapshot? = nil
+
+    // MARK: Retries and continuations
+
+    @Boxed package var lineage: Lineage? = nil
+    /// The budget of a run that has ended, for its retry.
+    @Boxed package var budget: Budget? = nil
+    package var timeout: UInt64?
+    /// How many signals of each name the run had neither received nor passed on when it ended.
+    var unreceived: [String: Int]?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
-        case hasChildList, reported, joined, workspace
+        case hasChildList, reported, joined, workspace, summary
         case open, owner, tokensPerDay, keyMarker, attachments, digitsDigest, tags, isDetached, code, copiedCode
         case lineage, undo, budget, timeout, changed, history, isAside, warnings, unreceived, inheritsCode
     }
@@ -152,6 +170,9 @@ package struct RunRecord: Codable, Sendable {
 }
 
 extension RunRecord {
+    /// A batch and a flow's side branch have their agent's name, but not its limits. A trial has those of its draft.
+    var followsLimits: Bool { self.rows == nil && self.isDetached != true && !self.isTrial && self.undo != .only }
+
     package var isTrial: Bool { self.tags?.labels?[Trial.label] != nil }
 
     /// Its children have the label too, but applied definitions. The run of a case calls the draft as its child.

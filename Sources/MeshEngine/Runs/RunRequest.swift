@@ -7,6 +7,9 @@ package import MeshWorkspaces
 
 /// Everything that starts a run. It waits in mailboxes, so it is a stored format, like `JournalEntry`.
 package struct RunRequest: Codable, Sendable {
+    /// A double always keeps so many digits.
+    private static let doubleDigits = 15
+
     struct LargeInput: Codable, Sendable {
         var blob: Blob
         var fingerprint: String
@@ -27,49 +30,50 @@ package struct RunRequest: Codable, Sendable {
     var ownTimeout: UInt64?
     var delay: UInt64?
     var retention: UInt64
-    @Rare package var parent: RunParent? = nil
-    @Rare package var budget: Budget? = nil
+    @Boxed package var parent: RunParent? = nil
+    @Boxed package var budget: Budget? = nil
     /// The `Caller.id` that started the run or its root, and that caller's budget at the time.
     package var owner: String?
     package var tokensPerDay: Int?
     /// Ids of the nodes to notify of changes.
     package var watchers: [String] = []
     /// In place of `input` and `variables`.
-    @Rare var large: LargeInput? = nil
+    @Boxed var large: LargeInput? = nil
     /// The caller's W3C trace context.
     var traceparent: String?
     var webhooks: [RunWebhook]?
-    @Rare var keyMarker: KeyMarker? = nil
+    @Boxed var keyMarker: KeyMarker? = nil
     /// The first attempt, if the sender has a place for it.
-    @Rare var claim: RunRecord.Claim? = nil
+    @Boxed var claim: RunRecord.Claim? = nil
     /// When the run was created, if that attempt begins before the run actor has answered.
     var created: UInt64?
     /// Another run has started it without becoming its parent.
     var isDetached: Bool?
-    @Rare package var attachments: Attachments? = nil
+    @Boxed package var attachments: Attachments? = nil
     /// The sender computes the fingerprint, so that the run actor need not parse the input.
     package var inputDigest: String?
-    /// Of the numbers that the fingerprint may have rounded. Nil if there are none.
+    /// A digest of the numbers that the fingerprint may have rounded. Nil if there are none.
     private(set) var digitsDigest: String?
-    @Rare package var tags: RunTags? = nil
-    /// Of the contract that has accepted the input.
-    @Rare package var code: WorkerVersion? = nil
+    @Boxed package var tags: RunTags? = nil
+    /// The version of the contract that has accepted the input.
+    @Boxed package var code: WorkerVersion? = nil
     package var waitsForVersion: Bool?
     /// See `RunRecord`.
     var inheritsCode: Bool?
     var hasChildList: Bool?
-    @Rare package var lineage: Lineage? = nil
+    @Boxed package var lineage: Lineage? = nil
     package var undo: UndoMode?
-    @Rare package var fork: RunFork? = nil
-    /// Of the runs that it continues: for their parent, and against their budget.
-    @Rare var usage: Usage? = nil
-    @Rare package var spent: Usage? = nil
+    @Boxed package var fork: RunFork? = nil
+    /// The usage of the runs that it continues: for their parent, and against their budget.
+    @Boxed var usage: Usage? = nil
+    @Boxed package var spent: Usage? = nil
+    var begun: StepCount?
     /// The files of the parent that it shares them with, or those that the run which it retries has begun with.
-    @Rare package var workspace: Snapshot? = nil
+    @Boxed package var workspace: Snapshot? = nil
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, input, variables, definition, gates, timeout, retention, parent, budget, owner
-        case ownTimeout, delay, hasChildList, webhooks, workspace
+        case ownTimeout, delay, hasChildList, webhooks, workspace, begun
         case tokensPerDay, watchers, large, traceparent, keyMarker, claim, created, isDetached, inputDigest
         case attachments, digitsDigest, tags, code, waitsForVersion, lineage, undo, fork, usage, spent, inheritsCode
     }
@@ -97,7 +101,7 @@ package struct RunRequest: Codable, Sendable {
     /// Those with more digits than a double always keeps, in the order of their sorted keys.
     private static func longNumbers(in value: JSONValue) -> [String] {
         switch value {
-        case .numeral(let number) where number.text.utf8.count > 15: [number.text]
+        case .numeral(let number) where number.text.utf8.count > Self.doubleDigits: [number.text]
         case .array(let elements): elements.flatMap(Self.longNumbers)
         case .object(let members):
             members.map { ($0.key, Self.longNumbers(in: $0.value)) }.filter { !$0.1.isEmpty }.sorted { $0.0 < $1.0 }
@@ -115,13 +119,13 @@ package struct RunRequest: Codable, Sendable {
 package struct Gate: Codable, Hashable, Sendable {
     package var path: String
     var capacity: Int
-    /// Of a limit: the run keeps its place however long it waits.
+    /// The run keeps its place in this limit however long it waits.
     var isKept: Bool?
-    /// Of a session: the run fails instead of waiting.
+    /// The run fails instead of waiting for this session.
     var rejects: Bool?
-    /// Of a session: the run that holds it may take this run's message.
+    /// The run that holds this session may take this run's message.
     var steers: Bool?
-    /// Of a limit. The path gets a segment for the run's value when the run enters.
+    /// What a limit counts separately. The path gets a segment for the run's value when the run enters.
     var key: ConcurrencyKey?
     /// The run leaves such a gate when it begins.
     var rate: RunRate?
@@ -161,6 +165,10 @@ package struct RunParent: Codable, Hashable, Sendable {
     /// An ancestor's clock must stand still while the run waits for a provider.
     package var isTimed: Bool?
     package var sharesWorkspace: Bool?
+    /// The ancestors whose budgets limit steps or descendants.
+    var counters: [String]?
+    /// The starts of the ids of the ancestors above `run`.
+    var above: [String]?
 
     package init(run: String, agent: String, step: String, depth: Int, gates: [String], budgets: [String]? = nil) {
         (self.run, self.agent, self.step, self.depth) = (run, agent, step, depth)
@@ -168,6 +176,16 @@ package struct RunParent: Codable, Hashable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case run, agent, step, depth, gates, budgets, hasDefaultTimeout, isTimed, sharesWorkspace
+        case run, agent, step, depth, gates, budgets, hasDefaultTimeout, isTimed, sharesWorkspace, counters, above
+    }
+
+    static func mark(ofAncestor run: String) -> String { String(run.prefix(12)) }
+
+    /// Takes over what a child must know of the runs above it, from its parent's `parent` and budget.
+    package mutating func descend(from parent: RunParent?, budget: Budget?, in mesh: any MeshClient) {
+        guard mesh.supports(.summaries) else { return }
+        let counters = (parent?.counters ?? []) + (budget?.counts == true ? [self.run] : [])
+        self.counters = counters.isEmpty ? nil : counters
+        self.above = parent.map { ($0.above ?? []) + [Self.mark(ofAncestor: $0.run)] }
     }
 }

@@ -33,7 +33,7 @@ package struct SignalQueue: Codable, Sendable {
     static let bytesMax = 512 << 10
 
     var waiting: [RunSignal] = []
-    /// Of the latest signals: a digest of the idempotency key, a space, and one of the signal.
+    /// The latest signals, each as a digest of the idempotency key, a space, and a digest of the signal.
     var tokens: [String] = []
     /// The positions of the latest signals that were received again, by the digest of the step that has them now.
     var positions: [String: Int]?
@@ -70,12 +70,14 @@ enum SignalReceipt: Codable, Sendable {
 }
 
 extension RunMachine {
+    private static let unreceivedNamesMax = 4
+
     private var signals: SignalQueue { (try? self.turn.load(SignalQueue.key)) ?? SignalQueue() }
 
     private mutating func save(_ queue: SignalQueue) {
         self.turn.store(queue, as: SignalQueue.key)
         self.record.open?.unreceived =
-            queue.waiting.isEmpty ? nil : Array(Set(queue.waiting.map(\.name)).sorted().prefix(4))
+            queue.waiting.isEmpty ? nil : Array(Set(queue.waiting.map(\.name)).sorted().prefix(Self.unreceivedNamesMax))
     }
 
     mutating func putBack(_ signal: RunSignal, of key: String) {
@@ -172,7 +174,8 @@ extension RunMachine {
         let own = self.signals
         // The positions are those of another journal.
         (queue.waiting, queue.positions) = (queue.waiting.map { RunSignal(name: $0.name, input: $0.input) }, nil)
-        (queue.waiting, queue.tokens) = (queue.waiting + own.waiting, queue.tokens + own.tokens)
+        queue.waiting += own.waiting
+        queue.tokens += own.tokens
         self.save(queue)
     }
 }

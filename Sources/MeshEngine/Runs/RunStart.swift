@@ -39,8 +39,9 @@ public struct RunStart: Sendable {
     public var budget: Budget?
     /// See `RunTags.payer`.
     package var payer: Payer?
-    /// Its sender may not try again, so a used-up daily budget leaves a failed run to retry, instead of refusing the start.
-    package var isKeptOverBudget = false
+    /// Its sender may not try again, so the start is not refused: a used-up daily budget leaves a failed run to retry,
+    /// and the run waits behind a question of its session.
+    package var isNeverResent = false
     /// Checked and encrypted. They are stored in the turn that starts the run.
     package var webhooks: [RunWebhook]?
     /// With their bytes. The earlier ones belong to messages that the caller supplies.

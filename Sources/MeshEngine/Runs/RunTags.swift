@@ -60,7 +60,7 @@ package struct RunTags: Codable, Equatable, Sendable {
         return tags == RunTags() ? nil : tags
     }
 
-    static func check(_ labels: [String: String]) throws(MeshError) {
+    package static func check(_ labels: [String: String]) throws(MeshError) {
         guard labels.count <= Self.labelsMax else {
             throw MeshError(.invalidArgument, "a run has at most \(Self.labelsMax) labels, not \(labels.count)")
         }

@@ -2,7 +2,21 @@ public import MeshAPI
 public import MeshRuns
 
 /// A run, as the API shows it.
-public struct RunView: Codable, Sendable {
+public struct RunView: Boxable, Codable, Sendable {
+    public struct Page: Codable, Sendable {
+        /// From 1.
+        public var number: Int
+        public var count: Int
+        /// The cursors of steps at which this page and the next one begin.
+        public var after: String
+        @Nullable public var next: String?
+
+        package init(_ page: JournalPage) {
+            (self.number, self.count, self.after) = (page.number, page.count, String(page.range.lowerBound))
+            self._next = Nullable(wrappedValue: page.next)
+        }
+    }
+
     public var id: String
     public var agent: String
     @Nullable public var session: String?
@@ -10,7 +24,7 @@ public struct RunView: Codable, Sendable {
     public var owner: String?
     public var status: RunStatus
     public var input: JSONValue
-    /// Of a canceled run, its partial text.
+    /// The run's output. A canceled run has its partial text here.
     @Nullable public var output: JSONValue?
     @Nullable public var error: AgentError?
     /// Includes the children that have ended.
@@ -40,7 +54,7 @@ public struct RunView: Codable, Sendable {
     public var warnings: [RunWarning]?
     /// Only of a run that has ended with signals that it never received: their numbers by name.
     public var unreceivedSignals: [String: Int]?
-    /// Of the workers that execute it: given, or derived from their source.
+    /// The version of the workers that execute it: given, or derived from their source.
     @Nullable public var version: String?
     /// These two are nil only in the answer of an older node.
     public var labels: [String: String]?
@@ -67,11 +81,16 @@ public struct RunView: Codable, Sendable {
     public var discards: [String]?
     /// Only if the guardrails of a run above it keep its values from this caller.
     public var withheld: Bool?
+    /// Only of one run that waits for its session or a limit: some of the runs that hold the place.
+    public var waitingBehind: [String]?
+    /// Only if one page of its steps was asked for.
+    public var page: Page?
 
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
         case questions, owner, truncated, sources, files, version, labels, priority, user, stalled, undoing, rows
-        case warnings, unpriced, discards, latest, progress, children, withheld, joined
+        case warnings, unpriced, discards, latest, progress, children, withheld, joined, page
+        case waitingBehind = "waiting_behind"
         case unreceivedSignals = "unreceived_signals"
         case forkedFrom = "forked_from"
         case retriedAs = "retried_as"
@@ -80,6 +99,16 @@ public struct RunView: Codable, Sendable {
         case waitingFor = "waiting_for"
         case traceID = "trace_id"
         case omittedSteps = "omitted_steps"
+    }
+
+    /// As a brief listing shows it.
+    package var brief: RunView {
+        var view = self
+        (view.steps, view.omittedSteps, view.sources, view.files, view.truncated) = ([], nil, nil, nil, nil)
+        (view.input, view.output, view.error) = (
+            Preview.of(self.input), self.output.map(Preview.of), self.error.map(Preview.of)
+        )
+        return view
     }
 
     /// For a caller that may see only some questions of the run.
@@ -106,7 +135,7 @@ extension KeyedDecodingContainer {
 public struct StepView: Codable, Sendable {
     public var key: String
     public var kind: String
-    /// Of a tool or an agent.
+    /// The name of the tool or the agent.
     @Nullable public var name: String?
     /// Only of a `client` tool.
     public var arguments: JSONValue?
@@ -139,9 +168,12 @@ extension RunView {
 extension RunView {
     package static let pauseText = "the end of the mesh's pause ('meshnode resume')"
 
-    /// An open run of a paused mesh waits for that above all.
+    /// An open run of a paused mesh or queue waits for that above all.
     package func noting(pauseOf engine: Engine) -> RunView {
         var view = self
+        if self.status == .pending, engine.isPaused(self.agent) {
+            view.waitingFor = "the end of its queue's pause ('meshnode queue resume \(self.agent)')"
+        }
         if engine.mesh.isPaused, !self.status.isFinal { view.waitingFor = Self.pauseText }
         return view
     }

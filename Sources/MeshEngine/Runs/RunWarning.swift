@@ -11,7 +11,7 @@ public struct RunWarning: Codable, Sendable {
     public var message: String
 
     package init(at step: String?, _ message: String) {
-        (self._step, self.message) = (Nullable(wrappedValue: step), message.clipped(to: 512))
+        (self._step, self.message) = (Nullable(wrappedValue: step), message.clipped(to: AgentLimits.noteLengthMax))
     }
 
     init(unreceived counts: [String: Int]) {

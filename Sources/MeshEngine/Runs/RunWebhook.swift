@@ -6,6 +6,8 @@ internal import MeshStore
 public struct RunWebhook: Codable, Equatable, Sendable {
     /// The format of a start's `webhook`, whose body is the run.
     package static let runFormat = "run"
+    /// The format for a run that a Slack message has started. Its `url` holds the thread.
+    package static let slackFormat = "slack"
 
     /// Unique within the run.
     public var id: String
@@ -57,9 +59,9 @@ extension RunMachine {
     }
 
     /// The messages commit with the change of the run, so no node's death loses them.
-    mutating func notifyWebhooks(format: String? = nil) {
+    mutating func notifyWebhooks(formats: [String]? = nil) {
         let webhooks = (try? self.turn.load(Self.webhooksKey, as: [RunWebhook].self)) ?? []
-        for webhook in webhooks where webhook.format == format ?? webhook.format { self.notify(webhook) }
+        for webhook in webhooks where formats?.contains(webhook.format) != false { self.notify(webhook) }
     }
 
     private mutating func notify(_ webhook: RunWebhook) {

@@ -21,7 +21,6 @@ package struct StoredRuns {
     }
 
     private static let prefix = [PartitionKeys.Kind.value.rawValue] + "/meshnode/run/".utf8
-    private static let onceField = Array(#""once":true"#.utf8)
     private static let onceStepsMax = 1_000
 
     package private(set) var open = Sample()
@@ -32,7 +31,7 @@ package struct StoredRuns {
     private var openAgents: Set<String> = []
     /// The names of steps marked `once` in the journals, by agent.
     private var once: [String: Set<String>] = [:]
-    /// Of the run whose keys are being read. Its journal sorts before its record, and its webhooks after.
+    /// The run whose keys are being read. Its journal sorts before its record, and its webhooks after.
     private var current = (id: "", once: Set<String>(), isOpen: false)
 
     package init() {}
@@ -50,12 +49,14 @@ package struct StoredRuns {
         if id != self.current.id { self.current = (id, [], false) }
         switch String(decoding: entry.key[(end + 1)...], as: UTF8.self) {
         case RunActor.recordKey:
+            // Most runs have ended, and decoding their records would take most of the time.
+            guard !self.current.once.isEmpty || value.holds(#""open":"#) || value.holds(#""isOpen":"#) else { return }
             if let record = try? JSON.decode(RunRecord.self, from: value) { self.add(record) }
         case RunMachine.webhooksKey where self.current.isOpen:
             let webhooks = (try? JSON.decode([RunWebhook].self, from: value)) ?? []
             if webhooks.contains(where: { $0.encrypted != nil }) { self.withWebhooks.add(id) }
         default:
-            guard value.firstRange(of: Self.onceField) != nil,
+            guard value.starts(with: #"{"began":"#.utf8), value.holds(#""once":true"#),
                 case .began(let step)? = try? JSON.decode(JournalEntry.self, from: value), step.once == true
             else { return }
             self.current.once.insert(step.name ?? step.key)

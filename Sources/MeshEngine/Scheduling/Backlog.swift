@@ -2,6 +2,9 @@ internal import MeshCore
 
 /// The `RunWork` of the partitions that one node leads.
 struct Backlog {
+    /// A queue is not cleaned up for fewer places of runs that have left it.
+    private static let stalePlacesMin = 64
+
     enum Phase: Equatable {
         /// At a gate.
         case gated
@@ -13,6 +16,8 @@ struct Backlog {
         /// A node has promised an attempt, or has claimed one.
         case hosted(by: NodeID, token: String)
         case stalled
+        /// Until its agent's queue is resumed.
+        case paused
     }
 
     struct Entry {
@@ -31,6 +36,10 @@ struct Backlog {
     /// The runs that need a look from time to time.
     private(set) var watched: Set<String> = []
     private(set) var stalled: Set<String> = []
+    /// By agent.
+    private(set) var paused: [String: Set<String>] = [:]
+    /// How many runs of each agent have each `RunWork.limits`.
+    private(set) var limits: [String: [String?: Int]] = [:]
     /// By agent: the runs that no node executes, and those of them that wait for a worker.
     private(set) var waiting: [String: Int] = [:]
     private(set) var waitingForWorker: [String: Int] = [:]
@@ -108,7 +117,11 @@ struct Backlog {
     }
 
     private mutating func replace(_ run: String, with entry: Entry?) {
-        if let old = self.entries.removeValue(forKey: run) { self.count(old, -1) }
+        if let old = self.entries.removeValue(forKey: run) {
+            self.count(old, -1)
+            if old.phase == .paused { self.paused[old.work.agent]?.remove(run) }
+            if self.paused[old.work.agent]?.isEmpty == true { self.paused[old.work.agent] = nil }
+        }
         self.watched.remove(run)
         self.stalled.remove(run)
         guard let entry else { return }
@@ -119,16 +132,20 @@ struct Backlog {
         case .delayed, .hosted: self.watched.insert(run)
         case .gated: if entry.work.suspectGate != nil { self.watched.insert(run) }
         case .stalled: self.stalled.insert(run)
+        case .paused: self.paused[entry.work.agent, default: []].insert(run)
         case .taken: break
         }
     }
 
     private mutating func count(_ entry: Entry, _ change: Int) {
         func add(to count: inout Int?) { count = (count ?? 0) + change == 0 ? nil : (count ?? 0) + change }
+        add(to: &self.limits[entry.work.agent, default: [:]][entry.work.limits])
+        if self.limits[entry.work.agent]?.isEmpty == true { self.limits[entry.work.agent] = nil }
         if entry.isWaiting {
             add(to: &self.waiting[entry.work.agent])
             self.ages.add(
-                change, to: .init(agent: entry.work.agent, isGated: entry.phase == .gated), since: entry.queuedAt)
+                change, to: .init(agent: entry.work.agent, isGated: entry.phase == .gated || entry.phase == .paused),
+                since: entry.queuedAt)
         }
         if entry.work.needsWorker, entry.phase == .queued || entry.phase == .taken {
             add(to: &self.waitingForWorker[entry.work.agent])
@@ -139,7 +156,9 @@ struct Backlog {
         var queue = self.queues.removeValue(forKey: work.queue) ?? FairQueue()
         queue.add(run, owner: work.owner ?? "", priority: work.priority ?? 0, created: work.created)
         // Runs that end while no worker takes any would otherwise leave their places for ever.
-        if queue.count > 2 * (self.waiting[work.agent] ?? 0) + 64 { queue.keep { self.isQueued($0, in: work.queue) } }
+        if queue.count > 2 * (self.waiting[work.agent] ?? 0) + Self.stalePlacesMin {
+            queue.keep { self.isQueued($0, in: work.queue) }
+        }
         self.queues[work.queue] = queue
     }
 }

@@ -8,6 +8,8 @@ extension Dispatcher {
     private static let silenceMax = Duration.seconds(10)
     private static let keysPerRead = 1_024
     private static let tokensPerRequest = 8_192
+    /// The most gates that one search for cycles starts from.
+    private static let cycleGatesMax = 16
 
     /// Until the task is cancelled.
     func run() async {
@@ -27,12 +29,25 @@ extension Dispatcher {
                 self.change(entry.work.queue) { $0.move(run, from: entry, to: .queued) }
             }
             self.offerStalledRuns()
+            self.resumeQueues()
+            LimitReview(engine: self.engine).lookForChanges()
             guard case let now = ContinuousClock.now, now - checked >= period else { continue }
             checked = now
             let old = watched.filter { now - $0.entry.since >= period }
             self.checkHosts(of: old)
             self.updateGauges()
             self.lookForCycles(from: old.filter { $0.entry.phase == .gated })
+        }
+    }
+
+    private func resumeQueues() {
+        for (agent, runs) in self.shared.state.withLock({ $0.backlog.paused }) where !self.engine.isPaused(agent) {
+            let entries = self.shared.state.withLock { state in
+                runs.compactMap { run in state.backlog.entries[run].map { (run: run, entry: $0) } }
+            }
+            // The oldest comes first, since the queue's task may begin at once.
+            let ordered = entries.sorted { ($0.entry.work.created, $0.run) < ($1.entry.work.created, $1.run) }
+            for (run, entry) in ordered { self.change(entry.work.queue) { $0.move(run, from: entry, to: .queued) } }
         }
     }
 
@@ -48,7 +63,10 @@ extension Dispatcher {
             for partition in gained {
                 group.addTask {
                     guard (try? await self.load(partition)) != nil else { return }
-                    self.shared.state.withLock { $0.led[partition] = current[partition] }
+                    self.shared.state.withLock { state in
+                        state.led[partition] = current[partition]
+                        state.reviewed = [:]
+                    }
                 }
             }
         }
@@ -135,7 +153,7 @@ extension Dispatcher {
         let chosen = runs.sorted { $0.entry.since < $1.entry.since }.filter {
             gates.insert($0.entry.work.suspectGate).inserted
         }
-        .prefix(16)
+        .prefix(Self.cycleGatesMax)
         guard !chosen.isEmpty, !self.shared.state.withLock({ exchange(&$0.isLookingForCycles, with: true) }) else {
             return
         }

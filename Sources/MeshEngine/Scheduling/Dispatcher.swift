@@ -22,6 +22,9 @@ struct Dispatcher: MeshService {
             var isLookingForCycles = false
             /// When this node first saw each worker that is attached, by its instance.
             var arrivals: [String: UInt64] = [:]
+            /// The `Gate.signature` with which each agent's runs were last compared, and the agents for which that goes on.
+            var reviewed: [String: String?] = [:]
+            var reviewing: Set<String> = []
             /// The agents that the gauge of stalled runs has counted.
             var stalledAgents: Set<String> = []
         }
@@ -34,6 +37,8 @@ struct Dispatcher: MeshService {
     private static let pause = Duration.milliseconds(100)
     /// Nodes that are asked for a run before it waits for the best one.
     private static let hostsMax = 3
+    /// Partitions are suggested only while an agent's backlog is below their share divided by this.
+    private static let shortBacklogDivisor = 16.0
 
     let engine: Engine
 
@@ -43,12 +48,15 @@ struct Dispatcher: MeshService {
     /// The body of the notice for a change of a run's work.
     static func notice(of run: String, work: [UInt8]?) -> [UInt8] { Array(run.utf8) + [0x0A] + (work ?? []) }
 
-    func answer(_ request: [UInt8]) async -> [UInt8] { [] }
+    func answer(_ request: [UInt8]) async -> [UInt8] {
+        await LimitReview(engine: self.engine).answer(request)
+        return []
+    }
 
     func receive(notice: [UInt8]) {
         guard let end = notice.firstIndex(of: 0x0A) else { return }
         let (run, rest) = (String(decoding: notice[..<end], as: UTF8.self), notice[(end + 1)...])
-        let work = rest.isEmpty ? nil : try? RunWork.handover.decode(Array(rest))
+        let work = rest.isEmpty ? nil : try? JSON.decode(RunWork.self, from: rest)
         let partition = self.engine.mesh.placement.partition(of: SystemPath.run(run))
         self.change(work?.queue) { $0.set(work, of: run, in: partition, at: wallClock()) }
     }
@@ -67,7 +75,7 @@ struct Dispatcher: MeshService {
         let (count, led) = self.shared.state.withLock { ($0.backlog.waiting[agent] ?? 0, $0.led) }
         let isWorthIt =
             led.count < self.engine.mesh.placement.partitions
-            && Double(count) < self.backlogShare(ofPartitions: led.count) / 16
+            && Double(count) < self.backlogShare(ofPartitions: led.count) / Self.shortBacklogDivisor
         return isWorthIt ? Array(led.keys) : []
     }
 
@@ -103,6 +111,10 @@ struct Dispatcher: MeshService {
                 return next
             }
             guard let (run, entry) = next else { return }
+            guard entry.work.hasBegun || queue.need?.hasBegun == true || !self.engine.isPaused(queue.agent) else {
+                self.change(nil) { $0.move(run, from: entry, to: .paused) }
+                continue
+            }
             let offer = Executor.Offer(
                 run: run, agent: queue.agent, dispatch: entry.work.dispatch, needsWorker: entry.work.needsWorker,
                 need: queue.need, priority: entry.work.priority)

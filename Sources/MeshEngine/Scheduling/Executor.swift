@@ -40,6 +40,8 @@ struct Executor: MeshService {
     /// How long an offer keeps its place in the line for a worker.
     private static let workerWait = Duration.seconds(120)
     private static let requestTimeout = Duration.seconds(10)
+    /// The timeout of an offer, as a multiple of `workerWait` or of `offerWait`.
+    private static let offerMargins = (worker: 1.25, waiting: 2.5, plain: 1.5)
 
     let engine: Engine
 
@@ -67,8 +69,9 @@ struct Executor: MeshService {
     func send(_ offer: Offer, to node: NodeID) async -> Backlog.Phase? {
         var offer = offer
         offer.token = randomID()
+        let margin = offer.waits ? Self.offerMargins.waiting : Self.offerMargins.plain
         let timeout =
-            offer.waits && offer.needsWorker ? Self.workerWait * 1.25 : Self.offerWait * (offer.waits ? 2.5 : 1.5)
+            offer.waits && offer.needsWorker ? Self.workerWait * Self.offerMargins.worker : Self.offerWait * margin
         let isTaken =
             node == self.mesh.localNode
             ? await self.accept(offer) : (try? await self.ask(.offer(offer), on: node, timeout: timeout)) ?? false
@@ -175,10 +178,16 @@ struct Executor: MeshService {
     func mayBeginAtOnce(_ request: RunRequest) -> Bool {
         let queue = RunWork.Queue(agent: request.agent, needsWorker: request.needsWorker, need: request.need)
         return request.gates.isEmpty && request.delay == nil && !self.engine.dispatcher.has(queue)
+            && !self.engine.isPaused(request.agent) && !self.isFlooding(request.agent)
+    }
+
+    /// So many of the agent's attempts wait to start children that further ones would only take the node's room.
+    private func isFlooding(_ agent: String) -> Bool {
+        self.engine.childStarts.length(ofLine: agent) >= self.engine.settings.childStartsMax
     }
 
     private func accept(_ offer: Offer) async -> Bool {
-        guard self.takesRuns else { return false }
+        guard self.takesRuns, !self.isFlooding(offer.agent) else { return false }
         let needsWorker = offer.needsWorker && self.engine.workers != nil
         if needsWorker, offer.waits {
             return await self.acceptWithNextWorker(offer) { !self.engine.dispatcher.isOvertaken(offer) }
@@ -197,7 +206,7 @@ struct Executor: MeshService {
 
     /// Waits until a worker on any node has a free slot.
     func acceptWithNextWorker(_ offer: Offer, keepsWaiting: @escaping @Sendable () -> Bool) async -> Bool {
-        guard let hub = self.engine.workers, self.takesRuns else { return false }
+        guard let hub = self.engine.workers, self.takesRuns, !self.isFlooding(offer.agent) else { return false }
         let (answers, answer) = AsyncStream.makeStream(of: Bool.self)
         self.engine.tasks.spawn {
             defer { answer.finish() }
@@ -264,12 +273,13 @@ struct Executor: MeshService {
     func attempt(in slot: Slot, on channel: WorkerChannel?, _ launch: () async throws -> Launch?) async {
         let actors = self.engine.actors.persistent
         var release = RunActor.Release?.some(.interrupted)
+        let room = ValueRoom(bytes: self.engine.settings.keptValueBytes)
         do {
             guard let launch = try await launch(),
-                let history = try await actors.history(of: slot.run, startingWith: launch.snapshot),
+                let history = try await actors.history(of: slot.run, startingWith: launch.snapshot, within: room),
                 history.record.open?.claim?.token == slot.claim.token
             else { return }
-            let attempt = Attempt(history: history, slot: slot, engine: self.engine)
+            let attempt = Attempt(history: history, slot: slot, engine: self.engine, room: room)
             let loaded = Result { try self.engine.catalog.load(launch.definition) }
             if let agent = try? loaded.get() {
                 let style = launch.definition.kind == WorkerRegistry.kind ? .chats : agent.exchangeStyle

@@ -29,7 +29,8 @@ struct FairQueue {
 
     mutating func add(_ run: String, owner: String, priority: Int, created: UInt64) {
         if self.levels[priority]?.places[owner] == nil { self.levels[priority, default: Level()].owners.append(owner) }
-        (self.lastNumber, self.count) = (self.lastNumber + 1, self.count + 1)
+        self.lastNumber += 1
+        self.count += 1
         let place = Place(created: created, number: self.lastNumber, run: run)
         self.levels[priority]?.places[owner, default: Heap()].insert(place)
     }

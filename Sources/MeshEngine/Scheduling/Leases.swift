@@ -4,7 +4,7 @@ internal import Synchronization
 /// The leases of the runs that this node leads, by its monotonic clock. No change of a wall clock shortens them.
 final class Leases: Sendable {
     private struct State {
-        /// Of the leases that this node has granted, by run.
+        /// When the leases that this node has granted end, by run.
         var ends: [String: ContinuousClock.Instant] = [:]
         var led: [Partition: (term: UInt64, since: ContinuousClock.Instant)] = [:]
         var followed = ContinuousClock.now

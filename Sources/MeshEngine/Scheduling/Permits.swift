@@ -48,6 +48,8 @@ package final class Permits: Sendable {
         return isFree ? Permit(self) : nil
     }
 
+    func length(ofLine key: String) -> Int { self.state.withLock { $0.lines[key]?.count ?? 0 } }
+
     /// For work that must not wait. Others wait for it.
     func force() -> Permit {
         self.state.withLock { $0.used += 1 }

@@ -16,7 +16,11 @@ struct QueueAges {
     /// A queue that has become empty is reported once more, so that its gauges return to zero.
     mutating func report(at now: UInt64) -> [Queue: (runs: Int, seconds: UInt64)] {
         defer { self.counts = self.counts.filter { !$0.value.isEmpty } }
-        let second = now / 1_000
-        return self.counts.mapValues { ($0.values.reduce(0, +), second - $0.keys.reduce(second, min)) }
+        return Dictionary(uniqueKeysWithValues: self.counts.keys.map { ($0, self.waiting(in: $0, at: now)) })
+    }
+
+    func waiting(in queue: Queue, at now: UInt64) -> (runs: Int, seconds: UInt64) {
+        let (counts, second) = (self.counts[queue] ?? [:], now / 1_000)
+        return (counts.values.reduce(0, +), second - counts.keys.reduce(second, min))
     }
 }

@@ -48,12 +48,13 @@ package struct RunWork: Codable, Equatable, Sendable {
     static let prefix = "w/"
     /// Stands for the agent of a run that is closing. No agent has this name, so any node qualifies.
     static let closing = "~closing"
+    static let ownLimits = "own"
     /// A stalled run tries no more kinds of code than this, until a new worker attaches.
     static let triesMax = 16
 
     var agent: String
     var owner: String?
-    /// Of a delayed run, when it became due.
+    /// When the run was created or, if it was delayed, when it became due.
     var created: UInt64
     var dispatch: Int
     var needsWorker: Bool
@@ -61,12 +62,14 @@ package struct RunWork: Codable, Equatable, Sendable {
     var stage: Stage
     package var need: Need?
     var priority: Int?
+    /// The `Gate.signature` of a run that has a `RunSummary`, or `ownLimits`.
+    var limits: String?
 
     var queue: Queue { Queue(agent: self.agent, needsWorker: self.needsWorker, need: self.need) }
     var suspectGate: String? { if case .gated(let path) = self.stage { path } else { nil } }
 
     private enum CodingKeys: String, CodingKey {
-        case agent, owner, created, dispatch, needsWorker, hasBegun, stage, need, priority
+        case agent, owner, created, dispatch, needsWorker, hasBegun, stage, need, priority, limits
     }
 }
 
@@ -82,13 +85,16 @@ extension RunRecord {
             guard let stall = open.stall else { return nil }
             stage = .stalled(since: stall.since ?? 0, tried: stall.tried)
         case .gated, .parked:
-            stage = .gated(suspect: self.parent?.gates.isEmpty == false ? open.awaitedGate?.path : nil)
+            let isSuspect = self.parent.map { !$0.gates.isEmpty || open.gates.hasChanged == true } ?? false
+            stage = .gated(suspect: isSuspect ? open.awaitedGate?.path : nil)
         }
+        let limits = self.followsLimits ? Gate.signature(of: open.gates.all) : RunWork.ownLimits
         return RunWork(
             agent: open.closing == nil ? self.agent : RunWork.closing, owner: self.owner,
             created: open.delayEnd ?? self.created, dispatch: open.dispatch,
             needsWorker: open.needsWorker, hasBegun: self.attempts > 0, stage: stage,
-            need: open.needsWorker ? self.need(open) : nil, priority: self.tags?.priority)
+            need: open.needsWorker ? self.need(open) : nil, priority: self.tags?.priority,
+            limits: self.summary == nil ? nil : limits)
     }
 
     /// A run whose attempts keep ending without a step may be crashing its workers, so it gets less and less company.

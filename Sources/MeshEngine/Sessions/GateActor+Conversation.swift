@@ -48,6 +48,11 @@ extension GateActor.Record {
         (self.gaps ?? []).reversed().reduce(position) { $1.to == $0 ? $1.from : $0 }
     }
 
+    func updateCopy(in turn: inout ActorTurn) {
+        guard self.isCopied == true, let session = SessionPath(turn.path) else { return }
+        turn.tell(session.copy, SessionChange(of: turn.path, owner: self.owner))
+    }
+
     mutating func add(_ entry: [UInt8], _ change: EntryChange?, attached: Blob?, in turn: inout ActorTurn) {
         if let position = change?.replaces, position == self.conversation.count - 1 {
             self.empty(from: position, releasing: change?.releases, rewound: nil, in: &turn)

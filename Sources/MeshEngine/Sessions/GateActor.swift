@@ -18,6 +18,8 @@ package struct GateActor: CommandActor {
             user: EndUser? = nil, owner: String? = nil, rate: RunRate? = nil)
         /// The run leaves the gate of a rate, and counts as a start.
         case began(run: String)
+        /// The agent's limit or rate has changed. A `run` that has begun before it takes a place without waiting.
+        case adjust(capacity: Int, rate: RunRate?, run: String? = nil)
         /// Starts have left the rate's window.
         case refill
         /// The run's exchange follows as an entry, if it adds one to the conversation. `attached` has its files.
@@ -45,8 +47,13 @@ package struct GateActor: CommandActor {
         case openVolume(String)
         /// What the run's agent keeps. The session is deleted if no run enters for `milliseconds` after this one.
         /// Its `episodes` then leave the agent's log too, unless they are `shared` with other sessions.
-        case keep(run: String, milliseconds: UInt64?, episodes: Bool, shared: Bool? = nil)
+        /// Once it is `copied`, each change goes to its `SystemPath.copy`.
+        case keep(run: String, milliseconds: UInt64?, episodes: Bool, shared: Bool? = nil, copied: Bool? = nil)
         case expire
+        /// Deletes a session that has no `keep`, and has not been used for so long.
+        case expireIfIdle(milliseconds: UInt64)
+        /// Its episodes have changed.
+        case updateCopy
     }
 
     /// A stored format, like `JournalEntry`.
@@ -69,19 +76,23 @@ package struct GateActor: CommandActor {
         /// The title that was given to it, and the start of its first message.
         package var title: String?
         package var opening: String?
-        /// Of the runs that have left.
+        /// The usage of the runs that have left.
         var usage: Usage?
         package var user: EndUser?
         /// Since when it has episodes that expire with it. Nil if they outlast it in the agent's log.
         var episodesSince: UInt64?
         /// Its place in the list of sessions.
         var mark: SessionIndex.Mark?
+        package var isCopied: Bool?
+        var use: SessionUse?
+
+        package var owner: String? { self.mark?.owner }
 
         var waitingCount: Int { self.waiting.count + (self.pages?.count ?? 0) + (self.lanes?.count ?? 0) }
 
         private enum CodingKeys: String, CodingKey {
             case capacity, running, waiting, returning, pages, lanes, timeToLive, hasEpisodes, conversation, usage, user
-            case episodesSince, mark, window, gaps, title, opening
+            case episodesSince, mark, window, gaps, title, opening, isCopied, use
         }
     }
 
@@ -91,12 +102,15 @@ package struct GateActor: CommandActor {
     private static let frontMax = 16
     /// Further runs that return join the back.
     private static let returningMax = 4_096
+    private static let admissionsPerTurnMax = 256
 
     /// The pages must fit into the keys that the actor has left: 8 in a session, and 1,000 in a limit.
     let waitingMax: Int
     let pageSize: Int
     /// False while a leader of protocol 7 could take over, which knows no pages.
     let mayUsePages: @Sendable () -> Bool
+    /// Whether it keeps a `SessionUse`.
+    var keepsUse: @Sendable () -> Bool = { false }
 
     static func session(mayUsePages: @escaping @Sendable () -> Bool) -> GateActor {
         GateActor(waitingMax: Self.sessionWaitingMax, pageSize: 640, mayUsePages: mayUsePages)
@@ -110,13 +124,13 @@ package struct GateActor: CommandActor {
         switch command {
         case .read, .readQueue, .listFiles, .readFile: true
         case .enter, .began, .refill, .leave, .clear, .writeFiles, .openVolume, .keep, .expire: false
-        case .replace, .rewind, .rename, .putFiles: false
+        case .replace, .rewind, .rename, .putFiles, .updateCopy, .adjust, .expireIfIdle: false
         }
     }
 
     package func demand(of command: Command) -> MessageDemand {
         switch command {
-        case .clear, .openVolume: .nothing
+        case .clear, .openVolume, .expireIfIdle: .nothing
         case .writeFiles(let changes): changes.allSatisfy { $0.content == nil } ? .nothing : .newWork
         default: .progress
         }
@@ -157,7 +171,7 @@ package struct GateActor: CommandActor {
                 turn.trace(user: user.key)
             }
             if returns != true, self.mayUsePages() { gate.markUsed(by: owner, in: &turn) }
-            // A run that returns has the limit of an older definition.
+            // A run that returns may have the limit of an older definition.
             if returns != true || gate.running.isEmpty { gate.capacity = max(1, capacity) }
             if let rate {
                 gate.window = gate.window ?? RateWindow(rate)
@@ -176,6 +190,10 @@ package struct GateActor: CommandActor {
         case .began(let run):
             if gate.running.contains(run) { gate.window?.countStart(at: turn.now) }
             gate.running.removeAll { $0 == run }
+        case .adjust(let capacity, let rate, let run):
+            gate.capacity = max(1, capacity)
+            if let rate { gate.window?.rate = rate }
+            if let run, !gate.running.contains(run), gate.running.count < Self.returningMax { gate.running.append(run) }
         // A timer that has fired early must be set again.
         case .refill: refill = nil
         case .listFiles: return turn.reply(try FileTable.load(turn))
@@ -187,6 +205,7 @@ package struct GateActor: CommandActor {
             if let user = Self.user(ofFiles: turn.path) { turn.trace(user: user) }
             return try FileTable.openVolume(id, in: &turn)
         case .leave(let run, let files, let usage, let attached, let change, let snapshot):
+            if gate.running.contains(run) { gate.updateCopy(in: &turn) }
             if gate.running.contains(run), let usage { gate.usage = (gate.usage ?? Usage()) + usage }
             if gate.running.contains(run), let files { try FileTable.apply(files, in: &turn) }
             if gate.running.contains(run), let snapshot { try FileTable.adopt(snapshot, in: &turn) }
@@ -210,12 +229,15 @@ package struct GateActor: CommandActor {
             }
         case .rewind(let position, let count, let change, let snapshot):
             let isNew = try gate.rewind(from: position, of: count, change, in: &turn)
+            gate.updateCopy(in: &turn)
             if isNew, let snapshot { try FileTable.adopt(snapshot, in: &turn) }
         case .putFiles(let files, let origin, let old, let count, let owner):
             try gate.put(files, origin: origin, replacing: old, of: count, owner: owner, in: &turn)
+        case .updateCopy: return gate.updateCopy(in: &turn)
         case .rename(let title): gate.title = title
-        case .keep(let run, let milliseconds, let episodes, let shared):
+        case .keep(let run, let milliseconds, let episodes, let shared, let copied):
             guard gate.running.contains(run) else { return }
+            gate.isCopied = copied ?? gate.isCopied
             gate.timeToLive = milliseconds
             guard episodes else { break }
             if shared != false {
@@ -227,9 +249,18 @@ package struct GateActor: CommandActor {
         case .expire:
             guard gate.running.isEmpty, gate.timeToLive != nil else { return }
             return try self.clear(gate, sharedEpisodes: gate.episodesSince != nil, in: &turn)
+        case .expireIfIdle(let milliseconds):
+            let used = max(gate.use?.last ?? 0, gate.mark?.time ?? turn.now)
+            guard gate.running.isEmpty, gate.timeToLive == nil, used + milliseconds <= turn.now else { return }
+            return try self.clear(gate, sharedEpisodes: gate.episodesSince != nil, in: &turn)
         case .clear:
             if let run = gate.running.first { throw .sessionHasOpenRun(run) }
             return try self.clear(gate, sharedEpisodes: true, in: &turn)
+        }
+        if self.keepsUse() {
+            var use = gate.use ?? SessionUse()
+            try use.note(command, in: turn)
+            gate.use = use
         }
         gate.window?.advance(to: turn.now)
         self.admit(&gate, in: &turn)
@@ -269,6 +300,7 @@ package struct GateActor: CommandActor {
             let command = SegmentActor.Command.forget(member: "session", value: session.name, since: gate.episodesSince)
             for log in session.sharedEpisodes(of: gate.user) { turn.tell(log, command) }
         }
+        gate.updateCopy(in: &turn)
         turn.reply(gate.conversation.count > 0)
         Self.remove(gate, in: &turn)
     }
@@ -285,7 +317,8 @@ package struct GateActor: CommandActor {
     private func admit(_ gate: inout Record, in turn: inout ActorTurn) {
         let command = RunActor.Command.admitted(
             gate: turn.path.description, history: gate.conversation.count, user: gate.user?.name)
-        for _ in 0..<min(256, max(0, min(gate.capacity, gate.window?.room ?? .max) - gate.running.count)) {
+        let room = min(gate.capacity, gate.window?.room ?? .max) - gate.running.count
+        for _ in 0..<min(Self.admissionsPerTurnMax, max(0, room)) {
             guard let run = self.next(of: &gate, in: &turn) else { return }
             turn.tell(SystemPath.run(run), command)
             gate.running.append(run)

@@ -69,7 +69,7 @@ package struct QueuePages: Codable, Sendable {
         }
     }
 
-    /// Of the id with its separator.
+    /// The range of the run's id and its separator in the page.
     private func place(of run: String, in number: Int, _ turn: ActorTurn) -> Range<Int>? {
         let id = (turn.state[self.key(number)] ?? []).split(separator: Self.separator).first {
             $0.elementsEqual(run.utf8)

@@ -29,7 +29,7 @@ struct RateWindow: Codable, Sendable {
         private enum CodingKeys: String, CodingKey { case latest, count }
     }
 
-    /// Of runs that have not begun. This and `groupsMax` keep the gate's record small at any rate.
+    /// The most admitted runs that have not begun. This and `groupsMax` keep the gate's record small at any rate.
     static let admittedMax = 256
     private static let groupsMax: UInt64 = 64
 

@@ -17,9 +17,11 @@ package struct SessionEntry: Codable, Sendable {
     /// Its runs that execute or wait.
     var open: Int
     var usage: Usage
+    /// About as many as its messages and files take. Nil if no run has added to it since 0.3.0.
+    var bytes: Int?
 
     private enum CodingKeys: String, CodingKey {
-        case agent, session, owner, user, title, updated, exchanges, open, usage
+        case agent, session, owner, user, title, updated, exchanges, open, usage, bytes
     }
 }
 
@@ -64,8 +66,8 @@ package struct SessionIndex: PartitionQuery {
     package typealias Page = IndexPage<Match>
 
     package static let serviceName = "session-index"
-    fileprivate static let prefix = "se/"
-    /// Of one partition in one round.
+    static let prefix = "se/"
+    /// The most entries that one round reads from one partition.
     private static let readMax = 64
     /// An answer must fit into one message between nodes.
     private static let matchesMax = 256
@@ -87,6 +89,18 @@ package struct SessionIndex: PartitionQuery {
             horizon: all.count == Self.readMax ? all.last?.position : nil)
     }
 
+    /// Calls `body` with each session whose last message came no later than `time`, and with the time of that.
+    static func forEach(
+        usedUntil time: UInt64, in partition: Partition, of mesh: any PartitionedMesh,
+        _ body: (SessionEntry, UInt64) -> Void
+    ) async throws {
+        let start = self.prefix + hexadecimal(~time)
+        try await mesh.forEachEntry(prefix: self.prefix, from: start, in: partition, pageSize: 1_024) { key, value in
+            guard let position = UInt64(key.dropFirst(self.prefix.count).prefix(16), radix: 16) else { return }
+            body(try JSON.decode(SessionEntry.self, from: value), ~position)
+        }
+    }
+
     package func merge(_ pages: [Page]) -> Page { .merging(pages, by: \.position, limit: Self.matchesMax) }
 }
 
@@ -105,7 +119,7 @@ extension GateActor.Record {
         let entry = SessionEntry(
             agent: session.agent, session: session.name, owner: mark.owner, user: self.user?.name,
             title: self.title ?? self.opening, updated: wallTime(mark.time), exchanges: self.exchangeCount,
-            open: self.running.count + self.waitingCount, usage: self.usage ?? Usage())
+            open: self.running.count + self.waitingCount, usage: self.usage ?? Usage(), bytes: self.use?.bytes)
         turn.write(JSON.encode(entry), toPartition: mark.key(of: turn.path))
     }
 

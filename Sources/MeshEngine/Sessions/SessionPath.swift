@@ -1,4 +1,6 @@
+package import MeshAPI
 package import MeshCore
+internal import MeshRuns
 internal import MeshStore
 internal import MeshSupport
 
@@ -17,11 +19,31 @@ package struct SessionPath {
         (self.path, self.agent, self.name, self.ownerDigest) = (path, parts[2], name, parts.dropFirst(4).first)
     }
 
+    /// The actor that keeps the session's copy in an external store.
+    package var copy: ActorPath { SystemPath.copy(self.agent, digest(self.path.description)) }
+
+    /// The actor that writes that copy to a file of this node.
+    package func copy(on node: String) -> ActorPath { SystemPath.copy(self.agent, digest(self.path.description), node) }
+
     /// The logs that have the session's episodes among those of other sessions.
     package func sharedEpisodes(of user: EndUser?) -> [ActorPath] {
         [SystemPath.episodes(of: self.agent, ownerDigest: self.ownerDigest)]
             + (user.map { [SystemPath.episodes(of: self.agent, user: $0)] } ?? [])
     }
+}
+
+/// Tells a `SessionPath.copy` that its session has changed. It waits in mailboxes, so it is a stored format.
+package struct SessionChange: Codable, Sendable {
+    package var session: String
+    package var owner: String?
+    /// How often the store has failed since the change.
+    package var failures = 0
+    /// Only in what the actor passes on to the one on the node that has the store's file.
+    package var store: JSONValue?
+
+    package init(of path: ActorPath, owner: String?) { (self.session, self.owner) = (path.description, owner) }
+
+    private enum CodingKeys: String, CodingKey { case session, owner, failures, store }
 }
 
 extension SystemPath {

@@ -10,7 +10,9 @@ package struct SessionQueue: CallerService {
     func checkSessionTakes(_ start: RunStart, as id: String, at path: ActorPath) async throws {
         let (gate, onBusy) = (try await self.gate(at: path), start.onBusy)
         if let user = gate.user?.name {
-            guard start.user ?? user == user else { throw MeshError.sessionOfAnotherUser }
+            guard start.user ?? (self.caller.browser == nil ? user : nil) == user else {
+                throw MeshError.sessionOfAnotherUser
+            }
             if start.user == nil, self.caller.userTokensPerDay != nil, try await self.service.record(of: id) == nil {
                 try await self.service.budgets.checkBudget(of: user)
             }
@@ -20,7 +22,9 @@ package struct SessionQueue: CallerService {
                 .overloaded, "\(gate.waitingCount) runs already wait for this session",
                 hint: "try again when some have ended", retryAfter: .seconds(5))
         }
-        guard onBusy != .interrupt, let running = gate.running.first, running != id, !gate.waiting.contains(id) else {
+        guard onBusy != .interrupt, !start.isNeverResent, let running = gate.running.first, running != id,
+            !gate.waiting.contains(id)
+        else {
             return
         }
         let open = try await self.service.record(of: running)?.open

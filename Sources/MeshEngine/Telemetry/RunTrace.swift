@@ -28,7 +28,7 @@ struct RunTrace: Codable, Hashable, Sendable {
         self.isSampled = sampler?.samples(self.id, parent: isParentSampled) ?? isParentSampled ?? false
     }
 
-    /// Of a step, or of the run itself.
+    /// The id of a step's span, or of the run's own.
     func span(of step: String?) -> String? {
         guard let span = self.span, let step else { return self.span }
         return String(digest(span, step).prefix(16))

@@ -3,10 +3,12 @@ internal import MeshRuns
 
 /// A span that has ended. Its names follow the OpenTelemetry conventions for generative AI.
 package struct Span: Codable, Sendable {
-    /// Of one text in an attribute, in Unicode scalars.
+    /// The longest text in an attribute, in Unicode scalars.
     private static let textMax = 8_192
-    /// Of a model's input, the last ones are kept.
+    /// The most messages of a model's input in a span. The last ones are kept.
     private static let messagesMax = 32
+    /// What a span and an attribute take beside their texts.
+    private static let overheadBytes = (span: 256, attribute: 64)
 
     package var trace: String
     package var id: String
@@ -36,7 +38,8 @@ package struct Span: Codable, Sendable {
 
     /// Roughly, for the limits of the queue and of a request.
     package var byteCount: Int {
-        self.attributes.reduce(256 + (self.failure?.utf8.count ?? 0)) { $0 + 64 + ($1.value.string?.utf8.count ?? 0) }
+        let own = Self.overheadBytes.span + (self.failure?.utf8.count ?? 0)
+        return self.attributes.reduce(own) { $0 + Self.overheadBytes.attribute + ($1.value.string?.utf8.count ?? 0) }
     }
 
     mutating func set(_ name: String, _ text: String?) {
@@ -102,7 +105,7 @@ package struct Span: Codable, Sendable {
             self.set("gen_ai.tool.call.arguments", notes.toolArguments ?? start.arguments?.json)
             self.set("gen_ai.tool.call.result", end.result?.value.text)
         } else if let model = notes.model, notes.provider != nil {
-            (self.name, self.isClient) = ("chat " + model.clipped(to: 128), true)
+            (self.name, self.isClient) = ("chat " + model.clipped(to: AgentLimits.modelNameLengthMax), true)
             self.set("gen_ai.operation.name", "chat")
             self.set("server.address", notes.host)
             self.attributes["gen_ai.response.finish_reasons"] = notes.finishReason.map { .array([.string($0)]) }

@@ -10,15 +10,11 @@ internal import MeshStore
 /// which is delivered only if its turn commits. So replays and failovers repeat nothing, and a crash may lose a report.
 public final class Telemetry: Sendable {
     /// A run actor's notice.
-    enum Report: HandedOver {
+    enum Report: Codable, Sendable {
         case run(agent: String, status: RunStatus, milliseconds: UInt64)
         case span(Span)
-        /// Of an ephemeral run, whose own messages cannot reach the ledger.
+        /// The usage of an ephemeral run, whose own messages cannot reach the ledger.
         case usage([UsageRow])
-
-        static let handover = Handover<Self>(bytesMax: 16 << 10)
-
-        var asDecoded: Self? { if case .run = self { self } else { nil } }
     }
 
     /// A step that an attempt has executed.
@@ -37,7 +33,7 @@ public final class Telemetry: Sendable {
         func answer(_ request: [UInt8]) async -> [UInt8] { [] }
 
         func receive(notice: [UInt8]) {
-            switch try? Report.handover.decode(notice) {
+            switch try? JSON.decode(Report.self, from: notice) {
             case .run(let agent, let status, let milliseconds):
                 self.telemetry.metrics.countRun(of: agent, status: status, milliseconds: milliseconds)
             case .span(let span): self.telemetry.exporter?.add(span)
@@ -52,7 +48,7 @@ public final class Telemetry: Sendable {
     let metrics = RunMetrics()
     private let node: NodeID
     private let exporter: (any SpanSink)?
-    private let usage: UsageForwarder
+    let usage: UsageForwarder
 
     /// Without an exporter there are only metrics.
     package init(mesh: any MeshClient, exporter: (any SpanSink)?) {
@@ -75,7 +71,7 @@ public final class Telemetry: Sendable {
     var capturesContent: Bool { self.exporter?.capturesContent == true }
 
     func notice(_ report: Report) -> Notice {
-        Notice(to: self.node, service: Self.serviceName, body: Report.handover.encode(report))
+        Notice(to: self.node, service: Self.serviceName, body: JSON.encode(report))
     }
 
     func report(_ step: Step, of attempt: Attempt) {

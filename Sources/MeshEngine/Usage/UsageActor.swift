@@ -57,10 +57,10 @@ package struct UsageActor: CommandActor {
         /// The same, as one row for each interval in which something was used.
         func sums(from: Int, to: Int, split: Split?) -> [UsageRow] {
             guard let split else { return self.sum(from: from, to: to).map { [$0] } ?? [] }
-            let length = split.interval == .hour ? 1 : 24
-            return stride(from: 0, to: 24, by: length).compactMap { start in
+            let length = split.interval == .hour ? 1 : UsageHour.perDay
+            return stride(from: 0, to: UsageHour.perDay, by: length).compactMap { start in
                 var row = self.sum(from: max(from, start), to: min(to, start + length))
-                row?.time = wallTime(UInt64(24 * split.day + start) * UsageHour.milliseconds)
+                row?.time = wallTime(UInt64(UsageHour.perDay * split.day + start) * UsageHour.milliseconds)
                 return row
             }
         }
@@ -128,22 +128,23 @@ package struct UsageActor: CommandActor {
 /// An hour in UTC, the ledger's unit of time.
 package struct UsageHour {
     package static let milliseconds: UInt64 = 3_600_000
+    package static let perDay = 24
 
     /// Since 1970.
     package let number: Int
 
     package init(milliseconds: UInt64) { self.number = Int(milliseconds / Self.milliseconds) }
 
-    var ofDay: Int { self.number % 24 }
-    var ledger: ActorPath { SystemPath.usage(Self.page(ofDay: self.number / 24)) }
+    var ofDay: Int { self.number % Self.perDay }
+    var ledger: ActorPath { SystemPath.usage(Self.page(ofDay: self.number / Self.perDay)) }
 
     func ledger(in partition: Partition, of placement: Placement) -> ActorPath {
-        let name = Self.page(ofDay: self.number / 24) + "."
+        let name = Self.page(ofDay: self.number / Self.perDay) + "."
         return SystemPath.usage(name + (placement.ending(of: SystemPath.usage(name).description, in: partition) ?? ""))
     }
 
     /// The first page of a day is named by its date.
     package static func page(ofDay day: Int) -> String {
-        String(wallTime(UInt64(day) * 24 * Self.milliseconds).prefix(10))
+        String(wallTime(UInt64(day) * UInt64(Self.perDay) * Self.milliseconds).prefix(10))
     }
 }

@@ -3,7 +3,7 @@ internal import MeshCore
 internal import MeshStore
 internal import Synchronization
 
-/// Sums the usage of a node's ephemeral runs in memory, and adds it to the ledger about once a second.
+/// Sums a node's usage outside the steps of durable runs in memory, and adds it to the ledger about once a second.
 final class UsageForwarder: Sendable {
     private static let groupsMax = 10_000
     private static let rowsPerBatch = 128

@@ -51,7 +51,8 @@ public struct UsageQuery: Sendable {
 
     package func group(of row: UsageRow) -> UsageRow {
         var group = UsageRow(
-            agent: self.dimensions.contains(.agent) ? row.agent : nil,
+            // Programs count on every row having an agent.
+            agent: self.dimensions.contains(.agent) ? row.agent ?? "" : nil,
             model: self.dimensions.contains(.model) ? row.model : nil,
             key: self.dimensions.contains(.key) ? row.key : nil)
         (group.namespace, group.time) = (self.dimensions.contains(.namespace) ? row.namespace : nil, row.time)

@@ -47,10 +47,14 @@ public struct UsageRow: Codable, Hashable, Sendable {
 }
 
 extension Usage {
+    private static let reportedTokensMax = 1 << 32
+    private static let reportedCostMax = 1e12
+
     /// Model servers and workers report the amounts, and one absurd amount must not overflow a sum that is kept for a year.
     var bounded: Usage {
         Usage(
-            tokensIn: min(max(0, self.tokensIn), 1 << 32), tokensOut: min(max(0, self.tokensOut), 1 << 32),
-            cost: self.cost.isNaN ? 0 : min(max(0, self.cost), 1e12))
+            tokensIn: min(max(0, self.tokensIn), Self.reportedTokensMax),
+            tokensOut: min(max(0, self.tokensOut), Self.reportedTokensMax),
+            cost: self.cost.isNaN ? 0 : min(max(0, self.cost), Self.reportedCostMax))
     }
 }

@@ -18,7 +18,7 @@ package struct UsageSums: PartitionQuery {
     }
 
     package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> [UsageRow] {
-        let days = self.hours.lowerBound / 24...(self.hours.upperBound - 1) / 24
+        let days = self.hours.lowerBound / UsageHour.perDay...(self.hours.upperBound - 1) / UsageHour.perDay
         let numbers = Dictionary(uniqueKeysWithValues: days.map { (UsageHour.page(ofDay: $0)[...], $0) })
         var sums: [UsageRow: UsageRow] = [:]
         try await mesh.forEachEntry(
@@ -29,7 +29,8 @@ package struct UsageSums: PartitionQuery {
             guard let day = numbers[key.dropFirst(Self.prefix.count).prefix(10)], self.isInSlice(group.names)
             else { return }
             let rows = group.sums(
-                from: self.hours.lowerBound - 24 * day, to: self.hours.upperBound - 24 * day,
+                from: self.hours.lowerBound - UsageHour.perDay * day,
+                to: self.hours.upperBound - UsageHour.perDay * day,
                 split: self.interval.map { UsageActor.Split(interval: $0, day: day) })
             for row in rows { sums[row.group, default: row.group].add(row) }
         }

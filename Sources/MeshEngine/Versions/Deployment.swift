@@ -3,7 +3,7 @@ package import MeshWorkers
 
 /// What an agent's stored contract says about its versions.
 package struct Deployment: Sendable {
-    /// Of the contract itself.
+    /// The version of the contract itself.
     var code: WorkerVersion
     /// The given versions, in the order in which the mesh first saw them.
     package var seen: [String]

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshCore
 internal import MeshRuns
 internal import MeshStore
 internal import MeshWorkers
@@ -14,10 +15,11 @@ struct DirectCall: Sendable {
     let lease: WorkerLease
 
     /// Nil unless the function has returned without a step, a chunk, usage or an error.
-    fileprivate func output(of start: RunStart) async throws -> JSONValue? {
+    fileprivate func output(of start: RunStart, in mesh: any MeshClient) async throws -> JSONValue? {
         var frame = NodeFrame.Run(start.agent, run: self.run, input: start.input, context: start.variables)
         (frame.ephemeral, frame.owner) = (true, self.request.owner)
         (frame.labels, frame.user) = (self.request.tags?.labels, self.request.tags?.user)
+        frame.conversation = mesh.supports(.conversations) ? true : nil
         try? await self.lease.channel.send(JSON.encode(NodeFrame.run(frame)))
         guard let line = try await self.lease.channel.incoming.peek(),
             case .frame(.finish(let outcome))? = try? WorkerLine(line), outcome.error == nil, outcome.next == nil,
@@ -32,6 +34,7 @@ extension AgentService {
     /// Like `call`, for a run that exists in this process only. Canceling the calling task ends it.
     public func callEphemeral(_ start: RunStart) async throws -> RunHistory {
         let request = try self.request(for: start)
+        try self.engine.refuseIfPaused(start.agent)
         try await self.budgets.check(Funding(request))
         guard request.needsWorker, request.gates.isEmpty, start.files.isEmpty, request.timeout == nil,
             request.ownTimeout == nil, self.trace.isEmpty,
@@ -43,7 +46,7 @@ extension AgentService {
         do {
             self.telemetry?.metrics.countExecuting(1)
             defer { self.telemetry?.metrics.countExecuting(-1) }
-            output = try await call.output(of: start)
+            output = try await call.output(of: start, in: self.engine.mesh)
         }
         if let output { return self.history(of: call, output: output) }
         var start = start

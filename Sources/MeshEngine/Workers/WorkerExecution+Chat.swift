@@ -10,7 +10,9 @@ extension WorkerExecution {
     func chat(_ frame: WorkerFrame.Chat, key: String) async throws -> NodeFrame.Answer? {
         let turn = Turn(self.attempt)
         var chat = try self.chats.withLock { try $0.take(continuedBy: frame) }
-        for (key, call, result) in chat.latestResults { turn.note(call, result: result, at: key) }
+        for (key, call, result) in chat.latestResults where chat.usesHistory {
+            turn.note(call, result: result, at: key)
+        }
         if chat.usesHistory { turn.note { $0.chatKeys.insert(key) } }
         let end = try await self.attempt.execute(StepStart(frame, key: key), mode: .lazy) { step in
             JSONValue(encoding: try await self.reply(to: frame, in: &chat, as: step))
@@ -50,7 +52,9 @@ extension WorkerExecution {
         let tools = Result { try permissions.tools(of: frame.agent, all: true) }
         let value: JSONValue
         // A replay does not need the agent. A child and a remote agent have further steps to replay.
-        if let known = self.attempt.state.withLock({ $0.history.steps[key] }), let end = known.end,
+        var known = self.attempt.state.withLock { $0.history.steps[key] }
+        if let end = known?.end, known?.start.kind != .agent { known?.end = try await self.attempt.values.whole(end) }
+        if let known, let end = known.end,
             known.start.copy ?? .exact == .exact, known.start.kind != .agent,
             frame.call == nil || end.result?.value.object == nil
         {
@@ -177,7 +181,9 @@ extension WorkerExecution {
         var request = ChatRequest(
             messages: [],
             tools: tools.map {
-                ToolDescription(name: $0.name, description: $0.description ?? "", parameters: $0.parameters)
+                ToolDescription(
+                    name: $0.name, description: $0.description ?? "", parameters: $0.parameters,
+                    isStrict: $0.strict == true)
             },
             responseSchema: tools.isEmpty ? frame.schema : nil)
         request.parameters["temperature"] = frame.temperature.map(JSONValue.number)

@@ -36,10 +36,11 @@ extension WorkerExecution {
             guard !state.isOver else {
                 throw MeshError(.unavailable, "the mesh or the worker failed during the check", hint: "check again")
             }
-            if let stall = state.stall { return await StallReport(attempt: self.attempt).completing(stall) }
-            let timeout = state.stoppedKeys.isEmpty ? ReplayCheck.timeouts.others : state.replay?.timeout(for: nil)
-            if state.held == 0, .now - state.changed >= timeout ?? Self.settleTime {
-                return state.replay?.stall(at: nil)
+            if let stall = state.replay.stall { return await StallReport(attempt: self.attempt).completing(stall) }
+            let timeout =
+                state.replay.stoppedKeys.isEmpty ? ReplayCheck.timeouts.others : state.replay.check?.timeout(for: nil)
+            if state.replay.held == 0, .now - state.changed >= timeout ?? Self.settleTime {
+                return state.replay.check?.stall(at: nil)
             }
         }
     }

@@ -45,9 +45,9 @@ extension WorkerExecution {
         let now = ContinuousClock.now
         return self.attempt.state.withLock { state in
             let end = min(state.leaseEnd, now + Self.termMax)
-            guard end > now, !state.isOver, !state.shouldYield, !state.isYielding, state.stall == nil,
-                state.outcome == nil,
-                state.history.record.open?.stop == nil, state.replay?.isOver == true, state.queue.waiting.isEmpty,
+            guard end > now, !state.isOver, !state.drain.shouldYield, !state.drain.isYielding,
+                state.replay.stall == nil, state.outcome == nil, state.history.record.open?.stop == nil,
+                state.replay.check?.isOver == true, state.waits.queue.waiting.isEmpty,
                 let until = clock.reading(at: end)
             else { return nil }
             state.termEnd = max(state.termEnd ?? end, end)

@@ -6,7 +6,7 @@ internal import Synchronization
 
 // For a worker that hands out outcomes in the journal's order.
 extension WorkerExecution {
-    var order: OutcomeOrder? { self.attempt.state.withLock { $0.order } }
+    var order: OutcomeOrder? { self.attempt.state.withLock { $0.replay.order } }
 
     /// Returns the notes that follow the frame.
     func beginOrder(in frame: inout NodeFrame.Run) -> ArraySlice<ReplayNote> {
@@ -18,18 +18,29 @@ extension WorkerExecution {
             let recorded = RecordedOrder(history, executesSteps: executesSteps)
         else { return [] }
         let order = OutcomeOrder(after: recorded, of: history, on: self.channel)
-        self.attempt.state.withLock { $0.order = order }
+        self.attempt.state.withLock { $0.replay.order = order }
         frame.order = recorded
         return history.notes.prefix(recorded.notes)
     }
 
+    /// An older SDK would give the run's steps other keys, and so execute them again.
+    func stallIfWorkerLacksFeature() async throws {
+        let required = self.attempt.history.notes.flatMap(\.events).compactMap { $0["requires"]?.string }
+        guard let feature = required.first(where: { !self.channel.features.contains($0) }) else { return }
+        self.attempt.note(
+            RunStall(
+                at: nil, "the run needs a worker with the feature '\(feature.prefix(32))'; upgrade this worker's SDK"))
+        try await self.attempt.suspend()
+    }
+
     /// False if the attempt has ended.
     func record(_ events: [JSONValue]) async -> Bool {
-        guard self.order?.isExact == true, !self.attempt.isDryRun, self.attempt.state.withLock({ $0.stall == nil })
+        guard self.order?.isExact == true, !self.attempt.isDryRun,
+            self.attempt.state.withLock({ $0.replay.stall == nil })
         else { return true }
         // The frames behind the note may end the wait that the run would park for.
-        self.attempt.state.withLock { $0.held += 1 }
-        defer { self.attempt.state.withLock { $0.held -= 1 } }
+        self.attempt.state.withLock { $0.replay.held += 1 }
+        defer { self.attempt.state.withLock { $0.replay.held -= 1 } }
         // The event of a cancel has what the step changed in its arguments.
         let events = events.map { $0["data"]?["changes"] == nil ? $0 : Secrets.redactor.redact($0) }
         return (try? await self.attempt.record(ReplayNote.start, ReplayNote(events).end)) != nil

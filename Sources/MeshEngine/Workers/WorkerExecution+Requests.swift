@@ -24,7 +24,9 @@ extension WorkerExecution {
             return result(JSONValue.null)
         case .ask(let frame):
             let timeout = frame.timeout.map(Duration.milliseconds)
-            let rule = Approvers(names: frame.approvers, excludesOwner: frame.excludesOwner ?? false)
+            let rule = Approvers(
+                names: frame.approvers, excludesOwner: frame.excludesOwner ?? false,
+                endUser: frame.isForEndUser ?? false)
             return result(
                 try await self.run.ask(
                     frame.prompt, schema: frame.schema ?? [:], timeout: timeout,
@@ -37,8 +39,9 @@ extension WorkerExecution {
         case .file(let index): return result(try await self.attempt.base64(ofFileAt: index))
         case .patch: return result(try await self.attempt.isPatched(key))
         case .peek:
-            self.attempt.change { $0.replay?.peek(at: $0.history.steps[key]) }
-            return self.attempt.recordedEnd(of: key).flatMap(NodeFrame.Answer.init) ?? .absent
+            self.attempt.change { $0.replay.check?.peek(at: $0.history.steps[key]) }
+            guard let end = self.attempt.recordedEnd(of: key) else { return .absent }
+            return NodeFrame.Answer(try await self.attempt.values.whole(end)) ?? .absent
         case .history(let count): return result(try await self.history(lastExchanges: max(0, count ?? 50)))
         }
     }
@@ -63,8 +66,8 @@ extension WorkerExecution {
         // A worker that records what it reads asks for the chunks of a recorded child only if it lacks some.
         let wantsChunks = attempt.recordedEnd(of: key).map { $0.error != .canceled && self.order?.isExact == true }
         guard wantsChunks ?? !attempt.isDryRun else { return try await call() }
-        attempt.change { $0.streams += 1 }
-        defer { attempt.change { $0.streams -= 1 } }
+        attempt.change { $0.waits.streams += 1 }
+        defer { attempt.change { $0.waits.streams -= 1 } }
         let ended = Signal(period: .seconds(1))
         return try await withThrowingTaskGroup(of: JSONValue.self) { group in
             group.addTask {

@@ -132,9 +132,9 @@ package final class WorkerExecution: Sendable {
     func stall(at outcome: WorkerFrame.Outcome) -> RunStall? {
         if let undo = self.state.withLock({ $0.undo }) { return undo.isEmpty ? nil : .beforeUndo }
         guard !self.isEphemeral else { return nil }
-        var early = self.attempt.state.withLock { $0.replay?.stall(atEnd: outcome.error) }
-        early?.location = outcome.location?.clipped(to: 512)
-        return self.attempt.state.withLock { $0.stall } ?? early
+        var early = self.attempt.state.withLock { $0.replay.check?.stall(atEnd: outcome.error) }
+        early?.location = outcome.location?.clipped(to: AgentLimits.noteLengthMax)
+        return self.attempt.state.withLock { $0.replay.stall } ?? early
     }
 
     /// A worker that cannot be reached ends the attempt, so that no step records this as its error.
@@ -154,6 +154,7 @@ package final class WorkerExecution: Sendable {
 
     /// Returns the `finish` frame, or nil if the worker has gone.
     func serve() async throws -> WorkerFrame.Outcome? {
+        try await self.stallIfWorkerLacksFeature()
         var start = NodeFrame.Run(self.run, attempt: self.attempt.number)
         let notes = self.beginOrder(in: &start)
         self.attempt.state.withLock { state in
@@ -166,7 +167,8 @@ package final class WorkerExecution: Sendable {
             }
             // An undo replays only as far as its steps.
             if start.undo != nil { replay.skip(prefix: "") }
-            (state.replay, state.awaitsUndo) = (replay, start.undo != nil)
+            state.replay.check = replay
+            state.replay.awaitsUndo = start.undo != nil
         }
         start.conversation = Turn(self.attempt).isUpgraded ? true : nil
         start.diagnostics = self.channel.hasDiagnostics ? true : nil
@@ -250,7 +252,7 @@ package final class WorkerExecution: Sendable {
     private func handle(_ frame: WorkerFrame) async throws {
         switch frame {
         case .output where self.attempt.isDryRun, .cancel where self.attempt.isDryRun: break
-        case .drain: self.attempt.change { $0.shouldYield = !self.isEphemeral }
+        case .drain: self.attempt.change { $0.drain.shouldYield = !self.isEphemeral }
         case .stopped: self.endGrant()
         case .finish, .note: break
         case .output(let key, let output):
@@ -264,13 +266,13 @@ package final class WorkerExecution: Sendable {
             self.note(clock: outcome.clock)
             self.state.withLock { $0.open[key] }?.frames?.yield(.end(outcome))
         case .busy: self.attempt.noteActivity()
-        case .readID: self.attempt.state.withLock { $0.copied.hasReadID = true }
+        case .readID: self.attempt.state.withLock { $0.replay.copied.hasReadID = true }
         case .cancel(let key):
             await self.cancel(key)
             self.granting.withLock { $0.barriers += 1 }
         case .warn(let key, let message): await self.attempt.warn(message, at: key)
-        case .described(_, let description): self.attempt.change { $0.description = description }
-        case .skip(let key): self.attempt.change { $0.replay?.skip(prefix: key) }
+        case .described(_, let description): self.attempt.change { $0.replay.description = description }
+        case .skip(let key): self.attempt.change { $0.replay.check?.skip(prefix: key) }
         case .stall(let key, let reason):
             self.attempt.note(RunStall(at: key, String(reason.prefix(1_024))), stopping: key)
         case .step(let key, let step):
@@ -280,12 +282,14 @@ package final class WorkerExecution: Sendable {
             try self.checkIsFree(key)
             guard self.admits(key) || !request.isStep else { return }
             // A cancel may come before the task has begun.
-            if case .receive(let frame) = request { self.attempt.state.withLock { $0.receives[key] = frame.name } }
+            if case .receive(let frame) = request {
+                self.attempt.state.withLock { $0.waits.receives[key] = frame.name }
+            }
             self.spawn(key, frames: nil, hasPosition: request.isStep) {
                 // In a dry run, the time that the node takes to answer is no silence of the worker.
                 let holds = self.attempt.isDryRun && !request.isStep
-                if holds { self.attempt.change { $0.held += 1 } }
-                defer { if holds { self.attempt.change { ($0.held, $0.changed) = ($0.held - 1, .now) } } }
+                if holds { self.attempt.change { $0.replay.held += 1 } }
+                defer { if holds { self.attempt.change { $0.releaseHold() } } }
                 if case .ask = request { try await self.untilBodyHasBegun() }
                 return try await self.answer(request, key: key)
             }
@@ -297,7 +301,7 @@ package final class WorkerExecution: Sendable {
         guard self.state.withLock({ $0.undo != nil }) else { return true }
         self.attempt.noteActivity()
         guard key.hasPrefix(WorkerFrame.undoPrefix) else { return self.attempt.recordedEnd(of: key) != nil }
-        self.attempt.state.withLock { $0.awaitsUndo = false }
+        self.attempt.state.withLock { $0.replay.awaitsUndo = false }
         self.state.withLock { $0.undo?.removeAll { WorkerFrame.undoPrefix + $0 == key } }
         return true
     }
@@ -308,9 +312,10 @@ package final class WorkerExecution: Sendable {
         let (start, isSafe, isReceive) = attempt.state.withLock { state in
             let start = state.history.steps[key]?.start
             // A signal that was given back still has its position.
-            let isHarmless = state.order?.isExact == true && state.replay?.isChanged == false && start?.kind == .signal
-            let isSafe = state.stall == nil && (isHarmless || state.replay?.timeout(for: start) == nil)
-            return (start, isSafe, state.receives[key] != nil)
+            let isHarmless =
+                state.replay.order?.isExact == true && state.replay.check?.isChanged == false && start?.kind == .signal
+            let isSafe = state.replay.stall == nil && (isHarmless || state.replay.check?.timeout(for: start) == nil)
+            return (start, isSafe, state.waits.receives[key] != nil)
         }
         guard task != nil || isReceive else { return }
         let cancel: @Sendable () async -> Void = {
@@ -324,7 +329,7 @@ package final class WorkerExecution: Sendable {
         attempt.service.engine.tasks.spawn {
             guard let outcome = try? await attempt.awaitReplay(before: start) as RunStall?? else { return }
             if let stall = outcome { return attempt.note(stall) }
-            if attempt.state.withLock({ $0.stall == nil }) { await cancel() }
+            if attempt.state.withLock({ $0.replay.stall == nil }) { await cancel() }
         }
     }
 
@@ -344,12 +349,15 @@ package final class WorkerExecution: Sendable {
         // An order implies that every member keeps these fields.
         if self.order != nil {
             start.item = frame.item.map { String($0.prefix(16)) }
-            self.state.withLock { ($0.turn, start.turn) = ($0.turn + 1, $0.turn + 1) }
+            self.state.withLock { state in
+                state.turn += 1
+                start.turn = state.turn
+            }
         }
         if let purpose = frame.purpose, self.attempt.actors.mesh.supports(.toolCalls) {
             start.purpose = purpose.stored { self.contract.recordsSteps == false ? nil : Secrets.redactor.redact($0) }
         }
-        if frame.parks == true { self.attempt.change { $0.parkingKeys.insert(key) } }
+        if frame.parks == true { self.attempt.change { $0.waits.parkingKeys.insert(key) } }
         let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
         if let end {
             self.note(clock: end.clock)

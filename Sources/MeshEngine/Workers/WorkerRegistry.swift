@@ -24,6 +24,8 @@ struct FunctionSpec: Codable, Sendable {
     var concurrencyMax: Int?
     var concurrencyKey: String?
     var rate: String?
+    var runRetention: UInt64?
+    var sessionRetention: UInt64?
     var holdsSlot: Bool?
     var undoesOnFailure: Bool?
     var recordsSteps: Bool?
@@ -57,6 +59,10 @@ struct FunctionSpec: Codable, Sendable {
         }
     }
 
+    func retention() throws -> Retention {
+        try Retention(runs: self.runRetention, sessions: self.sessionRetention, of: self.name)
+    }
+
     private enum CodingKeys: String, CodingKey {
         case name, description, version, namespace, labels, tags, streaming, invocable, mcp, worker, source, seen,
             pinned, team, rate, schedule, timezone, channels
@@ -69,6 +75,8 @@ struct FunctionSpec: Codable, Sendable {
         case timeout = "timeout_ms"
         case concurrencyMax = "max_concurrency"
         case concurrencyKey = "concurrency_key"
+        case runRetention = "run_retention_ms"
+        case sessionRetention = "session_retention_ms"
         case holdsSlot = "hold_slot"
         case undoesOnFailure = "undo_on_failure"
         case recordsSteps = "record_steps"
@@ -100,9 +108,9 @@ public struct WorkerRegistry: Sendable {
         }
     }
 
-    /// Of the definitions of agents that workers execute.
+    /// The kind of the definitions of agents that workers execute.
     public static let kind = "Function"
-    /// Of one worker. They are stored together.
+    /// The most contracts of one worker. They are stored together.
     private static let contractsMax = 256
 
     public let hub: WorkerHub
@@ -137,7 +145,7 @@ public struct WorkerRegistry: Sendable {
             throw AgentError(.notAvailable, "\(spec.name) runs on workers, and this node cannot reach any")
         }
         (agent.deployment, agent.undoesOnFailure) = (spec.deployment, spec.undoesOnFailure == true)
-        agent.flowControl = try spec.flowControl()
+        (agent.flowControl, agent.retention) = try (spec.flowControl(), spec.retention())
         return agent
     }
 
@@ -180,7 +188,9 @@ public struct WorkerRegistry: Sendable {
         // The runs that these start would not have the key's limits. Those of a team's schedule stay in its namespace.
         // So do those of a channel with the team's own secret.
         let namesVariable = (hello.agents ?? []).flatMap { $0["channels"]?.array ?? [] }.contains {
-            $0["config"]?["secret"]?.string.flatMap(SecretReference.name(in:)) == nil
+            $0["config"]?[$0["type"] == "slack" ? "signing_secret" : "secret"]?.string.flatMap(
+                SecretReference.name(in:))
+                == nil
         }
         let closed =
             caller.agents != nil
@@ -259,7 +269,7 @@ public struct WorkerRegistry: Sendable {
     private func spec(from json: JSONValue, worker: String?, as caller: Caller) throws -> FunctionSpec {
         let namespace = caller.namespace
         var spec = try Self.decode(FunctionSpec.self, from: json)
-        _ = try spec.flowControl()
+        _ = try (spec.flowControl(), spec.retention())
         guard spec.source == nil || [spec.version, spec.source].allSatisfy({ 1...128 ~= $0?.utf8.count ?? 1 }) else {
             throw MeshError(.invalidArgument, "the version of '\(spec.name.prefix(64))' must have 1 to 128 bytes")
         }

@@ -103,7 +103,8 @@ struct ListedFiles {
     /// False if there is no room for a file of this size.
     mutating func take(_ size: Int) -> Bool {
         guard self.count < FileTable.countMax, self.bytes + size <= Self.bytesMax else { return false }
-        (self.count, self.bytes) = (self.count + 1, self.bytes + size)
+        self.count += 1
+        self.bytes += size
         return true
     }
 }

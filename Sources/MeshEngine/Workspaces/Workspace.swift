@@ -25,7 +25,8 @@ package struct Workspace: Sendable {
 
         mutating func apply(_ end: StepEnd) {
             guard let change = end.findings?.workspace else { return self.loose.apply(end) }
-            (self.snapshot, self.changes) = (change.after, self.changes + 1)
+            self.snapshot = change.after
+            self.changes += 1
             self.held.formUnion(change.packs)
             self.listed.subtract(change.removed ?? [])
             self.listed.formUnion(end.findings?.attachments?.files.map(\.name) ?? [])
@@ -50,7 +51,7 @@ package struct Workspace: Sendable {
 
     /// A run asks this often whether its store has room.
     private static let changesPerCheck = 256
-    /// Of the list of files in one step's entry.
+    /// The size limit for the list of files in one step's entry.
     private static let listBytesMax = 256 << 10
 
     let attempt: Attempt
@@ -218,7 +219,9 @@ extension Workspace.State {
         // In the journal's order, since a replay may reach parallel steps in another. A worker's own steps have a node.
         for step in history.steps.values.sorted(by: { $0.position ?? 0 < $1.position ?? 0 })
         where step.start.kind != .agent && step.start.node == nil {
-            if let end = step.end, end.error == nil { self.apply(end) }
+            guard let end = step.end, end.error == nil else { continue }
+            let mayHaveFiles = end.findings?.workspace == nil && step.start.kind != .model
+            self.apply(mayHaveFiles ? try await attempt.values.whole(end, of: step) : end)
         }
         self.changes = 0
     }

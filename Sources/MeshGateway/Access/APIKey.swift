@@ -122,6 +122,8 @@ struct APIKey: Codable, Sendable {
     var created: UInt64
     var expires: UInt64?
     var revoked: UInt64?
+    /// When its limits were last changed without a new secret.
+    var updated: UInt64?
     /// The SHA-256 of the secret, in hexadecimal. The secret has 256 random bits, so it needs no salt or slow hash.
     var hash: String
     /// The owner and the namespace of each earlier key of this name that had one, whose admins still reach its data.
@@ -129,7 +131,7 @@ struct APIKey: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case name, owner, role, namespace, agents, requestsPerMinute, meshRequestsPerMinute, tokensPerDay
-        case userTokensPerDay, created, expires, revoked, hash, earlier
+        case userTokensPerDay, created, expires, revoked, updated, hash, earlier
     }
 
     var caller: Caller {
@@ -137,6 +139,30 @@ struct APIKey: Codable, Sendable {
             id: self.owner ?? self.name, role: self.role, agents: self.agents, tokensPerDay: self.tokensPerDay)
         (caller.namespace, caller.userTokensPerDay) = (self.namespace, self.userTokensPerDay)
         return caller
+    }
+
+    /// Differs for each secret that the key has.
+    var fingerprint: String { String(self.hash.prefix(32)) }
+
+    /// Takes the body of a `PATCH`. Null removes a limit.
+    mutating func update(with request: RoutedRequest) throws(MeshError) {
+        let limits: [String: WritableKeyPath<APIKey, Int?>] = [
+            "requests_per_minute": \.requestsPerMinute, "mesh_requests_per_minute": \.meshRequestsPerMinute,
+            "tokens_per_day": \.tokensPerDay, "user_tokens_per_day": \.userTokensPerDay,
+        ]
+        let example = #"{"tokens_per_day": 9000, "requests_per_minute": null}"#
+        let fields = try request.fields(limits.keys.sorted(), example: example)
+        guard !fields.isEmpty else {
+            throw MeshError(.invalidArgument, "the body names no limit", hint: "send \(example)")
+        }
+        for (name, path) in limits {
+            guard let value = fields[name] else { continue }
+            guard value == .null || value.integer ?? 0 >= 1 else {
+                throw MeshError(.invalidArgument, "\(name) must be at least 1, or null for no limit")
+            }
+            self[keyPath: path] = value.integer
+        }
+        self.updated = wallClock()
     }
 
     /// The owner of the next key with this name, which gets none of this one's data.

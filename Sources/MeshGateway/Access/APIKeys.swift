@@ -9,7 +9,7 @@ public struct APIKeys: Sendable {
     public static let kind = "APIKey"
     /// A secret is this, the key's name, `_` and 64 hexadecimal digits.
     public static let prefix = "mnk_"
-    /// With revoked ones. The rest of the table of definitions is left to agents and actors.
+    /// The most keys that work at one time. The rest of the table of definitions is left to agents and actors.
     private static let countMax = 1_024
 
     private let mesh: any MeshClient
@@ -36,10 +36,10 @@ public struct APIKeys: Sendable {
                 "the API key '\(request.name)' is in the namespace \(namespace), and stays there if it is replaced",
                 hint: "give --namespace \(namespace), or revoke the key and create a new one without --replace")
         }
-        guard existing != nil || self.all.count < Self.countMax else {
+        guard existing?.status == .active || self.all.count(where: { $0.status == .active }) < Self.countMax else {
             throw MeshError(
                 .conflict, "the mesh has \(Self.countMax) API keys",
-                hint: "use the name of a revoked key again, or use JWTs")
+                hint: "revoke those that are no longer needed, or use JWTs")
         }
         // The system's generator is cryptographically secure.
         let secret = Self.prefix + request.name + "_" + Self.text((0..<32).map { _ in .random(in: 0 ... .max) })
@@ -60,11 +60,28 @@ public struct APIKeys: Sendable {
         return view
     }
 
-    func revoke(_ name: String) async throws -> APIKeyView {
-        guard var key = Self.key(in: self.handler(of: name)) else {
+    /// Changes its limits, and keeps its secret and its open connections.
+    func update(_ name: String, with request: RoutedRequest) async throws -> APIKeyView {
+        try await self.mesh.awaitSupport(of: .keyUpdates)
+        var key = try self.find(name)
+        guard key.status == .active else {
+            throw MeshError(.conflict, "the API key '\(name)' is \(key.status.rawValue)", hint: "create a new one")
+        }
+        try key.update(with: request)
+        try await self.store(key)
+        return key.view
+    }
+
+    private func find(_ name: String) throws(MeshError) -> APIKey {
+        guard let key = Self.key(in: self.handler(of: name)) else {
             throw MeshError(
                 .notFound, "there is no API key '\(name.prefix(64))'", hint: "'meshnode apikey list' lists them")
         }
+        return key
+    }
+
+    func revoke(_ name: String) async throws -> APIKeyView {
+        var key = try self.find(name)
         key.revoked = key.revoked ?? wallClock()
         try await self.store(key)
         return key.view
@@ -73,7 +90,7 @@ public struct APIKeys: Sendable {
     /// Answers from memory.
     func credential(for secret: String) throws(MeshError) -> Credential {
         let name = String(secret.dropFirst(Self.prefix.count).dropLast(65))
-        guard let handler = self.handler(of: name), let key = Self.key(in: handler),
+        guard let key = Self.key(in: self.handler(of: name)),
             BearerToken(key.hash).matches(Self.hash(secret))
         else { throw MeshError(.unauthenticated, "the API key is not valid", hint: "ask an admin for a new one") }
         guard key.status == .active else {
@@ -81,10 +98,25 @@ public struct APIKeys: Sendable {
                 .unauthenticated, "the API key '\(name)' \(key.status == .revoked ? "was revoked" : "has expired")",
                 hint: "ask an admin for a new one")
         }
-        return Credential(
-            caller: key.caller, requestsPerMinute: key.requestsPerMinute,
+        return self.credential(of: key)
+    }
+
+    /// Nil once the key has ended, or has another secret.
+    func credential(ofKey name: String, fingerprint: String) -> Credential? {
+        self.activeKey(name, fingerprint: fingerprint).map(self.credential)
+    }
+
+    private func credential(of key: APIKey) -> Credential {
+        Credential(
+            caller: key.caller, key: key, requestsPerMinute: key.requestsPerMinute,
             meshRequestsPerMinute: key.meshRequestsPerMinute, expires: key.expires
-        ) { key.status == .active && self.handler(of: name) == handler }
+        ) { self.activeKey(key.name, fingerprint: key.fingerprint) != nil }
+    }
+
+    private func activeKey(_ name: String, fingerprint: String) -> APIKey? {
+        Self.key(in: self.handler(of: name)).flatMap {
+            $0.status == .active && $0.fingerprint == fingerprint ? $0 : nil
+        }
     }
 
     private func handler(of name: String) -> ActorDefinition.Handler? {

@@ -18,6 +18,17 @@ public struct AccessRoutes: RouteGroup {
                 try await self.keys.create(APIKeyRequest(checking: $0.body)), status: .created,
                 headers: [.cacheControl: "no-store"])
         }
+        routes.add(.patch, "/v1/apikeys/{name}", label: "apikeys", options: [.body, .uninterrupted], on: self.engine) {
+            .json(try await self.keys.update($0["name"], with: $0))
+        }
+        routes.add(
+            .post, "/v1/tokens", label: "tokens", teams: .scoped, access: .invoke, options: .body, on: self.engine
+        ) {
+            try await self.engine.mesh.awaitSupport(of: .browsers)
+            let token = try BrowserToken($0, for: $0.agents(self.engine))
+            let text = try await token.sealed(in: self.engine.mesh)
+            return .json(["token": text, "expires": wallTime(token.expires)], headers: [.cacheControl: "no-store"])
+        }
         routes.add(.delete, "/v1/apikeys/{name}", label: "apikeys", options: .uninterrupted) {
             .json(try await self.keys.revoke($0["name"]))
         }
@@ -38,6 +49,8 @@ public struct AccessRoutes: RouteGroup {
         ]
         let optional: [String: JSONValue?] = [
             "namespace": caller.namespace.map(JSONValue.string),
+            "namespaces": credential.namespaces.isEmpty
+                ? nil : JSONValue.array(credential.namespaces.map(JSONValue.string)),
             "added_roles": added.isEmpty ? nil : JSONValue.array(added),
             "mesh_requests_per_minute": credential.meshRequestsPerMinute.map(JSONValue.integer),
             "user_tokens_per_day": caller.userTokensPerDay.map(JSONValue.integer),
@@ -54,10 +67,12 @@ extension Routes {
                 "method": .string(route.method.rawValue), "path": .string(route.path),
                 "roles": route.access == .anyone ? .null : .array(route.roles.map { .string($0.rawValue) }),
                 "namespaces": .bool(route.isOpenToTeams), "audited": .bool(RouteAudit(route) != nil),
+                "browsers": .bool(route.isOpenToBrowsers),
             ]
         }
         let own: JSONValue = [
             "method": "GET", "path": "/v1/routes", "roles": ["admin"], "namespaces": false, "audited": false,
+            "browsers": false,
         ]
         let list = self.all.map(entry) + [own]
         self.add(.get, "/v1/routes", label: "routes") { _ in .json(["routes": list]) }

@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 
@@ -12,7 +13,15 @@ struct Authenticator: Sendable {
 
     /// On a route for anyone, credentials that are missing or wrong make an anonymous caller.
     func credential(of request: Request, for access: Route.Access) async throws -> Credential {
-        do { return try await self.credential(of: request) } catch {
+        do {
+            let credential = try await self.credential(of: request)
+            if let chosen = request.headers[.namespace], chosen != credential.caller.namespace {
+                throw AccessError(
+                    .forbidden, "this credential cannot choose the namespace '\(printable(String(chosen.prefix(64))))'",
+                    hint: "leave out Meshnode-Namespace, which is for a JWT that grants several")
+            }
+            return access == .anyone && credential.caller.browser != nil ? Credential(caller: .anonymous) : credential
+        } catch {
             if access == .anyone { return Credential(caller: .anonymous) }
             var failure = HTTPFailure(unexpected: error)
             if self.policy.jwt != nil, failure.status == .unauthorized || failure.status == .forbidden {
@@ -26,6 +35,11 @@ struct Authenticator: Sendable {
     func admit(_ credential: Credential, to route: Route) async throws -> [Caller] {
         if !route.options.contains(.whileJoining) { try self.policy.requireJoined() }
         guard route.access != .anyone else { return [credential.caller] }
+        guard credential.caller.browser == nil || route.isOpenToBrowsers else {
+            throw AccessError(
+                .forbidden, "a browser's token may not use \(route.method.rawValue) \(route.path)",
+                hint: "it reaches only its own conversation; let the application's backend do this")
+        }
         try await self.policy.count(credential)
         let roles = route.roles
         let admitted = credential.callers(for: route).filter {
@@ -50,6 +64,14 @@ struct Authenticator: Sendable {
     }
 
     private func credential(of request: Request) async throws -> Credential {
+        // Also on a listener that trusts every request, so that a page behaves there as it will in production.
+        if let offered = request.headers[.authorization].flatMap(BearerToken.offered),
+            offered.hasPrefix(BrowserToken.prefix),
+            let keys = self.policy.keys
+        {
+            try self.policy.requireJoined()
+            return try await BrowserToken.credential(for: offered, keys: keys)
+        }
         guard let token = self.token else { return .admin }
         guard let header = request.headers[.authorization] else {
             throw MeshError(
@@ -63,7 +85,8 @@ struct Authenticator: Sendable {
                 return try keys.credential(for: offered)
             }
             if let jwt = self.policy.jwt, offered.contains(".") {
-                let credential = try await jwt.credential(for: offered)
+                let credential = try await jwt.credential(
+                    for: offered, choosing: request.headers[.namespace], in: self.policy.namespaces?.mesh)
                 if ([credential.caller] + credential.added).contains(where: { $0.namespace != nil }) {
                     try await self.policy.namespaces?.mesh.awaitSupport(of: .namespaces)
                 }
@@ -84,4 +107,8 @@ struct Authenticator: Sendable {
         return #"Bearer realm="meshnode", resource_metadata="\#(metadata)""# + scope
             + (request.headers[.authorization] == nil ? "" : #", error="\#(error)""#)
     }
+}
+
+extension HTTPField.Name {
+    static let namespace = Self("Meshnode-Namespace") ?? .eTag
 }

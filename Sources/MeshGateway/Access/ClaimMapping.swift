@@ -48,20 +48,55 @@ package struct ClaimMapping: Equatable, Sendable {
 
     /// The token's highest role, and the roles observer and approver wherever they add to it.
     ///
-    /// - Parameter chosen: the token's `meshnode_namespace`, to which every role is then limited.
-    func grants(in claims: JSONValue, chosen: String?) throws(AccessError) -> (main: RoleGrant, added: [RoleGrant]) {
-        var grants = try self.grants(in: claims)
-        if let chosen {
-            grants = Set(grants.filter { $0.covers(chosen) }.map { RoleGrant(role: $0.role, namespace: chosen) })
+    /// - Parameters:
+    ///   - chosen: the token's `meshnode_namespace`, to which every role is then limited.
+    ///   - choice: the request's `Meshnode-Namespace`, to which only the highest role is limited.
+    func grants(in claims: JSONValue, chosen: String?, choice: String? = nil, takesFirst: Bool = false)
+        throws(AccessError)
+        -> (main: RoleGrant, added: [RoleGrant], namespaces: [String])
+    {
+        func limited(_ grants: Set<RoleGrant>, to name: String?) -> Set<RoleGrant> {
+            guard let name else { return grants }
+            return Set(grants.filter { $0.covers(name) }.map { RoleGrant(role: $0.role, namespace: name) })
         }
-        let needed = grants.filter { grant in !grants.contains { $0 != grant && $0.includes(grant) } }.sorted()
-        guard let main = needed.first, needed.count(where: { $0.role == main.role }) == 1 else {
-            let problem = needed.isEmpty ? "no namespace" + (chosen.map { " '\($0)'" } ?? "") : "several namespaces"
+        func needed(_ grants: Set<RoleGrant>) -> [RoleGrant] {
+            grants.filter { grant in !grants.contains { $0 != grant && $0.includes(grant) } }.sorted()
+        }
+        let (grants, place) = (
+            limited(try self.grants(in: claims), to: chosen), self.namespaceClaims.joined(separator: " or ")
+        )
+        let (all, candidates) = (needed(grants), needed(limited(grants, to: choice)))
+        let names = Set(all.compactMap(\.namespace)).sorted()
+        guard let main = candidates.first, choice.map({ ActorDefinition.isDottedName($0) }) != false else {
+            let name = (choice ?? chosen).map { " '\(printable(String($0.prefix(64))))'" } ?? ""
             throw AccessError(
-                .forbidden, "the JWT grants \(problem) in \(self.namespaceClaims.joined(separator: " or "))",
-                hint: "its highest role needs exactly one; check the node's --jwt-namespace-claim and --jwt-namespace")
+                .forbidden, "the JWT grants no namespace\(name) in \(place)",
+                hint: names.isEmpty
+                    ? "check the node's --jwt-namespace-claim and --jwt-namespace"
+                    : "choose one of \(names.joined(separator: ", "))")
         }
-        return (main, needed.dropFirst().filter { $0.role == .observer || $0.role == .approver })
+        // Approvers and observers own nothing, so they need not choose.
+        guard takesFirst || main.adds || candidates.count(where: { $0.role == main.role }) == 1 else {
+            throw AccessError(
+                .forbidden, "the JWT grants several namespaces in \(place): \(names.joined(separator: ", "))",
+                hint: "choose one with the header Meshnode-Namespace, or with MESHNODE_NAMESPACE for the command line")
+        }
+        return (main, all.filter { $0.adds && $0 != main && !main.includes($0) }, names.count > 1 ? names : [])
+    }
+
+    /// Those of its claims of groups that a token lacks.
+    func missingClaims(in claims: JSONValue) -> [String] {
+        (self.roleClaims + self.namespaceClaims).filter {
+            !Self.scopeClaims.contains($0) && Self.claim($0[...], in: claims) == nil
+        }
+    }
+
+    /// Without the values that grant nothing, since a person may be in hundreds of groups.
+    func meaningfulValues(of name: String, in claims: JSONValue) -> [String] {
+        let isName = self.namespaces.isEmpty && self.namespaceClaims.contains(name)
+        return Self.values(of: name, in: claims).filter {
+            isName || self.roles[$0] != nil || self.namespaces[$0] != nil
+        }
     }
 
     /// A value that names both a role and a namespace lends neither to another value. The other roles hold in the
@@ -72,8 +107,11 @@ package struct ClaimMapping: Equatable, Sendable {
         guard !roles.isEmpty else {
             throw AccessError(
                 .forbidden, "the JWT grants no role in \(self.roleClaims.joined(separator: " or "))",
-                hint: "ask for \(self.scope.map { "a scope such as " + $0 } ?? "a role"), "
-                    + "or check the node's --jwt-role-claim and --jwt-role")
+                hint: claims["_claim_names"] != nil
+                    ? "the identity provider has left out the groups because there are too many; "
+                        + "let it send only the groups of this application, or use its roles"
+                    : "ask for \(self.scope.map { "a scope such as " + $0 } ?? "a role"), "
+                        + "or check the node's --jwt-role-claim and --jwt-role")
         }
         guard !self.namespaceClaims.isEmpty else {
             return Set(roles.values.map { RoleGrant(role: $0, namespace: nil) })

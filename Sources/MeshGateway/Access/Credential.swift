@@ -8,6 +8,10 @@ struct Credential: Sendable {
     var caller: Caller
     /// The same person as an observer or an approver, each in the namespace in which that role holds.
     var added: [Caller] = []
+    /// The namespaces among which a person can choose, if there are several.
+    var namespaces: [String] = []
+    /// If it is an API key's.
+    var key: APIKey?
     /// On each node, and in the whole mesh.
     var requestsPerMinute: Int?
     var meshRequestsPerMinute: Int?

@@ -41,14 +41,23 @@ public struct JWTVerifier: Sendable {
         return Self.list(claims["aud"]).contains(client) && claims["azp"]?.string ?? client == client
     }
 
-    /// - Parameter offered: a JWT. That of a sign-in is followed by `~` and the sign-in's verifier.
-    func credential(for offered: String) async throws -> Credential {
-        let token = offered.prefix { $0 != "~" }
-        let claims = try await self.claims(of: String(token))
+    /// - Parameters:
+    ///   - offered: a JWT. That of a sign-in is followed by `~` and the sign-in's verifier, and may end in `~` and its `UserInfo`.
+    ///   - choice: the namespace in which the person wants to act.
+    ///   - isSigningIn: a person in several namespaces gets the first, and can choose afterwards.
+    func credential(
+        for offered: String, choosing choice: String? = nil, in mesh: (any MeshClient)? = nil, isSigningIn: Bool = false
+    ) async throws -> Credential {
+        var parts = offered.split(separator: "~", omittingEmptySubsequences: false)
+        let token = String(parts.removeFirst())
+        var claims = try await self.claims(of: token)
+        if parts.count > 1, parts.last?.hasPrefix(UserInfo.prefix) == true, let mesh {
+            claims = try await UserInfo.opening(parts.removeLast(), in: mesh)?.adding(to: claims, of: token) ?? claims
+        }
         if self.login.token != .id || !self.isIDToken(claims) { try self.checkAudience(in: claims) }
         // Signing out puts the ID token into a URL, and so into the browser's history. Alone it must be useless.
         if self.isIDToken(claims), let nonce = claims["nonce"]?.string,
-            nonce != LoginRoutes.nonce(of: String(offered.dropFirst(token.count + 1)))
+            nonce != LoginRoutes.nonce(of: parts.joined(separator: "~"))
         {
             throw Self.refusal("is an ID token without the verifier of its sign-in")
         }
@@ -74,9 +83,10 @@ public struct JWTVerifier: Sendable {
             if let name = grant.namespace { caller.enter(name, as: "jwt:" + subject) }
             return caller
         }
-        let grants = try self.mapping.grants(in: claims, chosen: chosen?.string)
+        let grants = try self.mapping.grants(
+            in: claims, chosen: chosen?.string, choice: choice, takesFirst: isSigningIn)
         return Credential(
-            caller: try caller(with: grants.main), added: try grants.added.map(caller),
+            caller: try caller(with: grants.main), added: try grants.added.map(caller), namespaces: grants.namespaces,
             requestsPerMinute: try limit("meshnode_requests_per_minute"),
             meshRequestsPerMinute: try limit("meshnode_mesh_requests_per_minute"),
             expires: UInt64(expires * 1_000)

@@ -2,9 +2,7 @@ internal import AsyncHTTPClient
 internal import FoundationEssentials
 internal import MeshAPI
 package import MeshCore
-internal import MeshSupport
-internal import NIOCore
-internal import NIOHTTP1
+internal import MeshModels
 
 /// The dashboard's registration with the issuer of the node's JWTs.
 package struct LoginClient: Equatable, Sendable {
@@ -58,16 +56,7 @@ package struct LoginClient: Equatable, Sendable {
         JSONValue, Method
     ) {
         func send(_ credentials: [String: String?], basic: String? = nil) async throws(MeshError) -> (UInt, JSONValue) {
-            var request = HTTPClientRequest(url: url)
-            request.method = .POST
-            request.headers = [
-                "Content-Type": "application/x-www-form-urlencoded", "Accept": "application/json",
-                "User-Agent": "meshnode",
-            ]
-            if let basic {
-                request.headers.add(name: "Authorization", value: "Basic " + Data(basic.utf8).base64EncodedString())
-            }
-            request.body = .bytes(ByteBuffer(string: Self.encoded(credentials.merging(form) { $1 })))
+            let request = OAuthForm(credentials.merging(form) { $1 }).request(to: url, basic: basic)
             return try await Issuer.send(request, within: Self.timeout)
         }
         let secret: String?
@@ -80,15 +69,14 @@ package struct LoginClient: Equatable, Sendable {
             (status, body) =
                 switch (method, secret) {
                 case (_, nil), (.post, _): try await send(["client_id": id, "client_secret": secret])
-                case (.basic, let secret?):
-                    try await send([:], basic: percentEncoded(id) + ":" + percentEncoded(secret))
+                case (.basic, let secret?): try await send([:], basic: OAuthForm.basic(id: id, secret: secret))
                 case (.unencoded, let secret?): try await send([:], basic: id + ":" + secret)
                 }
             if status == 200 { return (body, method) }
             isUnknown = status == 401 || ["invalid_client", "unauthorized_client"].contains(body["error"]?.string)
             guard isUnknown, secret != nil else { break }
         }
-        var reason = [body["error"], body["error_description"]].compactMap { $0?.string }.joined(separator: ": ")
+        var reason = OAuthForm.reason(in: body)
         if let secret { reason = reason.replacing(secret, with: "***") }
         reason = reason.isEmpty ? "HTTP \(status)" : printable(String(reason.prefix(400)))
         guard 400..<500 ~= status, status != 408, status != 429 else {
@@ -97,11 +85,5 @@ package struct LoginClient: Equatable, Sendable {
         throw MeshError(
             .unauthenticated, "the identity provider refused: \(reason)",
             hint: isUnknown ? "check the node's --oidc-client-id and --oidc-secret-file" : "sign in again")
-    }
-
-    /// As a form or a query, without the fields that are nil.
-    static func encoded(_ fields: [String: String?]) -> String {
-        fields.compactMap { name, value in value.map { percentEncoded(name) + "=" + percentEncoded($0) } }.sorted()
-            .joined(separator: "&")
     }
 }

@@ -5,6 +5,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshModels
 internal import Synchronization
 
 /// The dashboard's sign-in: OpenID Connect's code flow with PKCE.
@@ -33,14 +34,15 @@ final class LoginRoutes: RouteGroup {
         var jwt: JWTVerifier
         var issuer: Issuer
         var body: Body
-        /// Of the page, whose storage holds the state.
+        /// The origin of the page, whose storage holds the state.
         var origin: String
+        var mesh: (any MeshClient)?
 
         var callback: String { self.origin + DashboardRoutes.callbackPath }
 
         func url(_ endpoint: String, _ query: [String: String?]) throws(MeshError) -> JSONValue {
             let url = try self.issuer.endpoint(endpoint)
-            return .string(url + (url.contains("?") ? "&" : "?") + LoginClient.encoded(query))
+            return .string(url + (url.contains("?") ? "&" : "?") + OAuthForm(query).text)
         }
     }
 
@@ -81,7 +83,19 @@ final class LoginRoutes: RouteGroup {
         }
         let issuer = try await Issuer(discovering: jwt.issuer, within: LoginClient.timeout)
         return try await action(
-            Step(jwt: jwt, issuer: issuer, body: body, origin: request.headers[.origin] ?? request.origin))
+            Step(
+                jwt: jwt, issuer: issuer, body: body, origin: request.headers[.origin] ?? request.origin,
+                mesh: request.policy.namespaces?.mesh))
+    }
+
+    /// What follows the token, if the identity provider has its groups only at UserInfo. Older members cannot read it.
+    private static func groups(of jwt: String, accessToken: String?, _ step: Step) async throws -> String {
+        guard let mesh = step.mesh, let claims = try? await step.jwt.claims(of: jwt),
+            let groups = try await UserInfo(
+                for: jwt, claims: claims, accessToken: accessToken, mapping: step.jwt.mapping, at: step.issuer)
+        else { return "" }
+        try await mesh.awaitSupport(of: .browsers)
+        return try await "~" + groups.sealed(in: mesh)
     }
 
     private static func start(_ step: Step) throws -> JSONValue {
@@ -111,14 +125,28 @@ final class LoginRoutes: RouteGroup {
             default: throw MeshError(.invalidArgument, "the body needs 'verifier', and 'code' or 'refresh_token'")
             }
         let (tokens, method) = try await client.post(form, to: step.issuer.endpoint("token_endpoint"), by: body.method)
-        // A renewal need not bring a new ID token.
+        // A renewal need not bring a new ID token. The page then keeps its own until that expires.
+        if body.code == nil, client.token == .id, tokens["id_token"]?.string == nil {
+            return [
+                "method": .string(method.rawValue),
+                "refresh_token": tokens["refresh_token"] ?? .string(body.refreshToken ?? ""),
+            ]
+        }
         let needsIdentity = body.code != nil || client.token == .id
         let identity = needsIdentity ? try await Self.identity(in: tokens, step) : .null
         let name = ["name", "preferred_username", "email", "sub"].compactMap { identity[$0]?.string }
             .first { !$0.isEmpty }
-        let token = (tokens[client.token.rawValue + "_token"]?.string ?? "") + "~" + (body.verifier ?? "")
+        let jwt = tokens[client.token.rawValue + "_token"]?.string ?? ""
+        var token = jwt + "~" + (body.verifier ?? "")
+        do { token += try await Self.groups(of: jwt, accessToken: tokens["access_token"]?.string, step) } catch {
+            guard (try? await step.jwt.credential(for: token, in: step.mesh, isSigningIn: true)) != nil else {
+                throw error
+            }
+        }
         let credential: Credential
-        do { credential = try await step.jwt.credential(for: token) } catch var error as AccessError {
+        do { credential = try await step.jwt.credential(for: token, in: step.mesh, isSigningIn: true) } catch var error
+            as AccessError
+        {
             error.message = "\(printable(name ?? "this account")) has no access: \(error.message)"
             throw error
         } catch var error as MeshError where error.code == .unauthenticated && client.token == .access {
@@ -130,6 +158,8 @@ final class LoginRoutes: RouteGroup {
         let answer: [String: JSONValue?] = [
             "token": .string(token), "expires_in": .integer(max(0, seconds)), "name": name.map(JSONValue.string),
             "method": .string(method.rawValue),
+            "namespaces": credential.namespaces.isEmpty
+                ? nil : JSONValue.array(credential.namespaces.map(JSONValue.string)),
             // Only the first is sure to have a nonce, which makes it safe in the URL for signing out.
             "id_token": body.code == nil ? nil : tokens["id_token"]?.string.map(JSONValue.string),
             "refresh_token": tokens["refresh_token"]?.string.map(JSONValue.string),

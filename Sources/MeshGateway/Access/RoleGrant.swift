@@ -6,6 +6,9 @@ struct RoleGrant: Hashable, Comparable, Sendable {
     /// Nil is the whole mesh.
     var namespace: String?
 
+    /// Its role adds to another one.
+    var adds: Bool { self.role == .observer || self.role == .approver }
+
     func covers(_ namespace: String?) -> Bool { self.namespace == nil || self.namespace == namespace }
 
     /// Whether the other grant adds nothing to this one.

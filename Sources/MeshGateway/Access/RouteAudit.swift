@@ -1,9 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
+internal import MeshKnowledge
 internal import Synchronization
 
 /// Writes the requests of one route to the audit log.
@@ -28,7 +28,7 @@ final class RouteAudit: Sendable {
         (.elsewhere, "POST /v1/definitions, DELETE /v1/definitions/{name}, POST /v1/workflows/register"),
         (.elsewhere, "POST /v1/rag/pipelines, PUT /v1/rag/pipelines/{name}, DELETE /v1/rag/pipelines/{name}"),
         (.elsewhere, "PUT /v1/drafts/{name}, POST /v1/drafts/{name}/run, PUT /v1/agents/{name}/version"),
-        (.elsewhere, "POST /v1/apikeys, DELETE /v1/apikeys/{name}, DELETE /v1/users/{user}"),
+        (.elsewhere, "POST /v1/apikeys, PATCH /v1/apikeys/{name}, DELETE /v1/apikeys/{name}, DELETE /v1/users/{user}"),
         (.elsewhere, "PUT /v1/secrets/{name}, DELETE /v1/secrets/{name}"),
         (.elsewhere, "POST /v1/keys, POST /v1/keys/{key}/use, DELETE /v1/keys/{key}"),
         (.elsewhere, "POST /v1/members/{node}/drain, DELETE /v1/members/{node}/drain, POST /v1/members/{node}/evict"),
@@ -42,6 +42,8 @@ final class RouteAudit: Sendable {
         (.always(.schedulePaused), "POST /v1/schedules/{name}/pause"),
         (.always(.scheduleResumed), "POST /v1/schedules/{name}/resume"),
         (.always(.scheduleRun), "POST /v1/schedules/{name}/run"),
+        (.always(.queuePaused), "POST /v1/agents/{name}/pause"),
+        (.always(.queueResumed), "POST /v1/agents/{name}/resume"),
         (.always(.runsCanceled), "POST /v1/runs/cancel"),
         (.always(.runsRetried), "POST /v1/runs/retry"),
         (.always(.runsDeleted), "POST /v1/runs/delete"),
@@ -64,6 +66,10 @@ final class RouteAudit: Sendable {
         (.always(.eventRaised), "POST /v1/events"),
     ]
 
+    /// The table by route, such as `POST /v1/init`.
+    private static let rules: [Substring: Rule] = Dictionary(
+        uniqueKeysWithValues: table.flatMap { row in row.routes.split(separator: ", ").map { ($0, row.rule) } })
+
     /// The parameters, and fields of a body, that an entry keeps.
     private static let kept = """
         agent status owner label labels version since until stalled trial parent namespace run shared ids prefix \
@@ -82,7 +88,7 @@ final class RouteAudit: Sendable {
     /// Nil if no request of the route is an administrative change.
     init?(_ route: Route) {
         let name = "\(route.method.rawValue) \(route.path)"[...]
-        let listed = Self.table.first { $0.routes.split(separator: ", ").contains(name) }?.rule
+        let listed = Self.rules[name]
         guard let rule = listed ?? (route.access == .admin && route.method != .get ? .always(.adminRequest) : nil)
         else { return nil }
         if case .changesNothing = rule { return nil }

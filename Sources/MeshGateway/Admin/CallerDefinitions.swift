@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
+internal import MeshKnowledge
 
 /// The definitions as one caller lists, applies and deletes them. With a namespace, it has only that namespace's.
 struct CallerDefinitions {

@@ -30,7 +30,8 @@ public struct AgentRoutes: RouteGroup {
             on: self.engine
         ) {
             let service = $0.agents(self.engine)
-            let call = try RunCall($0, for: service)
+            var call = try RunCall($0, for: service)
+            if let scope = service.caller.browser { try call.confine(to: scope) }
             var response = try await Self.run(call, service)
             if call.start.idempotencyKey != nil { response.headers[.keyPrefix] = service.keyPrefix(for: $0["name"]) }
             return response

@@ -1,7 +1,7 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-internal import MeshAgents
+public import MeshAgents
 internal import MeshCore
 public import MeshEngine
 internal import MeshRuns
@@ -13,11 +13,13 @@ public struct ChannelRoutes: RouteGroup {
     private static let subscription = ["mode", "verify_token", "challenge"].flatMap { ["hub." + $0, "hub_" + $0] }
 
     let engine: Engine
+    let tools: ToolEnvironment
+    private let bodies = UnverifiedBodies()
 
     /// A channel's requests are signed by its provider, and carry no key of the mesh.
     private var service: AgentService { self.engine.service(for: .admin) }
 
-    public init(_ engine: Engine) { self.engine = engine }
+    public init(_ engine: Engine, _ tools: ToolEnvironment) { (self.engine, self.tools) = (engine, tools) }
 
     /// Whether a path can match only these routes.
     static func covers(_ path: String) -> Bool {
@@ -41,7 +43,7 @@ public struct ChannelRoutes: RouteGroup {
                 else { throw HTTPFailure(.forbidden, "forbidden", "the verify token is wrong") }
                 return .text(String(request.query["hub.challenge"] ?? ""))
             }
-            routes.add(.post, path, label: "channels", access: .anyone, options: .body, on: self.engine) {
+            routes.add(.post, path, label: "channels", access: .anyone, options: .upload, on: self.engine) {
                 try await self.receive($0, in: inbox($0))
             }
         }
@@ -53,10 +55,16 @@ public struct ChannelRoutes: RouteGroup {
                 .invalidArgument, "a channel takes no Meshnode-Session, which the signature does not cover",
                 hint: "put 'session' into the message")
         }
-        switch try await inbox.receive(request.body, header: { HTTPField.Name($0).flatMap { request.headers[$0] } }) {
+        func header(_ name: String) -> String? { HTTPField.Name(name).flatMap { request.headers[$0] } }
+        try inbox.checkIsSigned(header)
+        switch try await inbox.receive(self.bodies.read(request), header: header, tools: self.tools) {
         case .challenge(let challenge): return .json(["challenge": .string(challenge)] as JSONValue)
         case .started(let runs):
             return .json(["status": "ok", "runs": .array(runs.map(JSONValue.string))] as JSONValue)
+        case .failed(let run):
+            let hint =
+                "this event has come before, and its run has failed; 'meshnode runs retry \(run)' handles it again"
+            return .json(["status": "failed", "runs": [.string(run)], "hint": .string(hint)] as JSONValue)
         case .awaited(let id):
             let run = try await self.service.endOrQuestion(of: id).view
             return .json(

@@ -1,7 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshKnowledge
 
 // The documents of a RAG pipeline.
 extension MemoryRoutes {
@@ -18,9 +20,15 @@ extension MemoryRoutes {
         guard let source = request.value("source") else {
             throw MeshError(.invalidArgument, "the parameter 'source' is missing", hint: "add ?source=manual.pdf")
         }
+        guard let metadata = try? JSON.decode([String: JSONValue].self, from: (request.query["metadata"] ?? "{}").utf8)
+        else {
+            throw MeshError(.invalidArgument, "the parameter 'metadata' is a JSON object")
+        }
         var bytes: [UInt8] = []
         while bytes.count <= DocumentFormat.bytesMax, let piece = try await request.upload() { bytes += piece }
         return .json(
-            try await pipeline.ingest(file: bytes, source: source, path: request.value("path"), using: self.tools))
+            try await pipeline.ingest(
+                file: bytes, source: source, path: request.value("path"), metadata: metadata,
+                encoding: request.value("encoding"), guardian: self.tools.guardian))
     }
 }

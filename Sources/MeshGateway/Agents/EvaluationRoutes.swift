@@ -5,6 +5,7 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
 public import MeshEngine
+internal import MeshKnowledge
 internal import MeshRuns
 internal import MeshServices
 
@@ -37,16 +38,23 @@ public struct EvaluationRoutes: RouteGroup {
             try await self.save($0)
         }
         routes.add(
-            .post, "/v1/cases", label: "cases", teams: .scoped, access: .read, query: ["name"], options: .largeBody
+            .post, "/v1/cases", label: "cases", teams: .scoped, access: .read, query: ["name", "encoding"],
+            options: .largeBody
         ) {
             try Self.read($0)
         }
     }
 
     private static func read(_ request: RoutedRequest) throws -> Response {
+        let encoding: NamedEncoding?
+        do throws(AgentError) { encoding = try request.value("encoding").map(NamedEncoding.init) } catch {
+            throw MeshError(.invalidArgument, error.message, hint: error.hint)
+        }
         do {
-            let file = try CaseFile(request.body, name: String(request.query["name"] ?? ""))
-            return .json(["cases": file.cases.map(\.json)])
+            let file = try CaseFile(request.body, name: String(request.query["name"] ?? ""), encoding: encoding)
+            var body = ["cases": file.cases.map(\.json)]
+            if file.isGuessed { body["warnings"] = [.string(CaseFile.guessWarning)] }
+            return .json(body)
         } catch { throw MeshError(.invalidArgument, error.all.map(\.description).joined(separator: "\n")) }
     }
 

@@ -4,6 +4,7 @@ internal import MeshAPI
 public import MeshAgents
 internal import MeshCore
 public import MeshEngine
+internal import MeshKnowledge
 internal import MeshRuns
 internal import MeshServices
 
@@ -32,8 +33,10 @@ public struct MemoryRoutes: RouteGroup {
                 if label == "memory" { try service.permissions.checkMayUse($0["name"]) }
                 if embeds { try await $0.agents(self.engine).budgets.checkBudget(of: nil) }
                 do {
-                    return try await handler(
-                        $0, self.tools.memory().owned(by: service.caller.id).limited(to: service.caller.namespace))
+                    let (request, memory) = ($0, try self.tools.memory().owned(by: service.caller.id))
+                    return try await ModelCaller.$current.withValue(ModelCaller(request.caller)) {
+                        try await handler(request, memory.limited(to: service.caller.namespace))
+                    }
                 } catch let error
                     as AgentError
                 {
@@ -74,7 +77,9 @@ public struct MemoryRoutes: RouteGroup {
         }
         let documents = "/v1/rag/pipelines/{name}/documents"
         add(.get, documents, .admin, query: ["after", "limit"], Self.documents)
-        add(.put, documents, .admin, query: ["source", "path"], embeds: true) { try await self.putDocument($0, $1) }
+        add(.put, documents, .admin, query: ["source", "path", "metadata", "encoding"], embeds: true) {
+            try await self.putDocument($0, $1)
+        }
         add(.delete, documents, .admin, query: ["source"]) {
             try await $1.pipeline($0["name"]).remove(source: $0.value("source"))
             return Response(status: .noContent)
@@ -169,7 +174,11 @@ public struct MemoryRoutes: RouteGroup {
                 .invalidArgument,
                 "the body needs 'pipeline' and 'query', and 'top_k' is from 1 to \(RAGSpec.resultsMax)")
         }
-        let results = try await memory.pipeline(name).query(query, limit: limit)
+        // A filter that is not obeyed would show documents that its caller meant to keep apart.
+        if let key = ["filters", "where", "metadata"].first(where: { ![nil, .null, [:]].contains(body[$0]) }) {
+            throw MeshError(.invalidArgument, "a query has no field '\(key)'", hint: "did you mean 'filter'?")
+        }
+        let results = try await memory.pipeline(name).query(query, limit: limit, filter: MetadataFilter(body["filter"]))
         return .json(Found(query: query, results: results, topK: limit ?? results.count))
     }
 

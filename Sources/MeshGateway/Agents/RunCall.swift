@@ -4,6 +4,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshRuns
 
 /// A checked `POST /v1/agents/{name}/run`.
@@ -17,6 +18,8 @@ struct RunCall: Sendable {
     var isEphemeral: Bool
     var lastEventID: String?
     var webhook: (url: String, secret: String)?
+    /// The fields of the body other than the message and `on_busy`.
+    let options: JSONObject
     /// The body had `query`, and gets Astromesh's answer.
     private var isAstromesh: Bool
 
@@ -27,6 +30,7 @@ struct RunCall: Sendable {
         guard let body = (try? JSON.decode(JSONValue.self, from: request.body))?.object else {
             throw MeshError(.invalidArgument, "the body is not a JSON object", hint: Self.example)
         }
+        self.options = body.filter { !["input", "files", "on_busy"].contains($0.key) }
         self.isAstromesh = body["query"] != nil && body["input"] == nil
         let (inputField, sessionField) = self.isAstromesh ? ("query", "session_id") : ("input", "session")
         let known = [
@@ -159,11 +163,14 @@ struct RunCall: Sendable {
     private static func budget(_ json: JSONValue) throws(MeshError) -> Budget? {
         guard json != .null else { return nil }
         let members = json.object?.filter { $0.value != .null }
-        let budget = Budget(tokens: json["tokens"]?.integer, cost: json["cost"]?.double)
-        let limits = [budget.tokens.map(Double.init), budget.cost].compactMap(\.self)
-        guard limits.count == members?.count, limits.allSatisfy({ $0 >= 0 }) else {
+        let budget = Budget(
+            tokens: json["tokens"]?.integer, cost: json["cost"]?.double, steps: json["steps"]?.integer,
+            descendants: json["descendants"]?.integer)
+        guard budget.limits.count == members?.count, budget.limits.allSatisfy({ $0 >= 0 }) else {
             throw MeshError(
-                .invalidArgument, "'budget' is invalid", hint: #"write it as {"tokens": 10000, "cost": 0.5}"#)
+                .invalidArgument, "'budget' is invalid",
+                hint: #"write it as {"tokens": 10000, "cost": 0.5, "steps": 200, "descendants": 20}, with any of these"#
+            )
         }
         return budget
     }

@@ -17,17 +17,20 @@ public struct RunRoutes: RouteGroup {
     public func register(in routes: inout Routes) {
         routes.add(
             .get, "/v1/runs", label: "runs", teams: .scoped, access: .answer,
-            query: RunQuery.filters + ["open", "after", "limit", "steps"], on: self.engine
+            query: RunQuery.filters + ["open", "after", "limit", "steps", "brief"], on: self.engine
         ) {
             try await self.list($0)
         }
         routes.add(
-            .get, "/v1/runs/{id}", label: "runs", teams: .scoped, access: .answer, query: ["follow", "steps"],
+            .get, "/v1/runs/{id}", label: "runs", teams: .scoped, access: .answer, query: ["follow", "steps", "page"],
             on: self.engine
         ) {
-            let view = try await $0.agents(self.engine).questions.view(ofRun: $0["id"], follows: $0.flag("follow"))
-                .noting(pauseOf: self.engine)
+            let view = try await $0.agents(self.engine).questions
+                .view(ofRun: $0["id"], follows: $0.flag("follow"), page: Self.page(of: $0)).noting(pauseOf: self.engine)
             return .json(view.abridged(to: try Self.stepLimit(of: $0)))
+        }
+        routes.add(.get, "/v1/runs/{id}/descendants", label: "runs", teams: .scoped, access: .read, on: self.engine) {
+            .json(["open": try await $0.agents(self.engine).search.openDescendants(of: $0["id"])])
         }
         routes.add(
             .delete, "/v1/runs/{id}", label: "runs", teams: .scoped, access: .invoke, query: ["follow"],
@@ -110,7 +113,13 @@ public struct RunRoutes: RouteGroup {
                 throw MeshError(.invalidArgument, "'\(field)' must be a string")
             }
         }
-        let answer = Answer(input, by: body["by"]?.string ?? request.caller.name, comment: body["comment"]?.string)
+        let browser = request.caller.browser
+        guard browser == nil || body["by"]?.string == nil else {
+            throw AccessError(.forbidden, "a browser's token answers as its user", hint: "leave out 'by'")
+        }
+        let answer = Answer(
+            input, by: browser.map { $0.user ?? "the end user" } ?? body["by"]?.string ?? request.caller.name,
+            comment: body["comment"]?.string)
         return .json(
             try await request.agents(self.engine).questions.answer(
                 request["id"], with: answer, to: body["question"]?.string))
@@ -120,12 +129,23 @@ public struct RunRoutes: RouteGroup {
         let query = RunQuery(listing: request)
         let filter = try query.filter()
         let limit = try pageLimit(query["limit"], default: 50, max: 500)
-        let steps = try Self.stepLimit(of: request)
+        let (steps, isBrief) = (try Self.stepLimit(of: request), try query.flag("brief") == true)
+        guard steps == nil || !isBrief else {
+            throw MeshError(.invalidArgument, "a brief list has no steps", hint: "leave out 'steps' or 'brief'")
+        }
         var list = try await request.agents(self.engine).questions.listing(
             filter, answeringAs: [request.credential.caller] + request.credential.added, after: query["after"],
-            limit: limit)
-        list.runs = list.runs.map { $0.abridged(to: steps) }
+            limit: limit, isBrief: isBrief)
+        list.runs = list.runs.map { isBrief ? $0.brief : $0.abridged(to: steps) }
         return .json(list)
+    }
+
+    private static func page(of request: RoutedRequest) throws(MeshError) -> (RunRecord) throws -> JournalPage? {
+        guard let text = request.query["page"] else { return { _ in nil } }
+        guard text == "last" || Int(text) ?? 0 > 0 else {
+            throw MeshError(.invalidArgument, "page is a whole number from 1, or last")
+        }
+        return { try JournalPage(Int(text), of: $0) }
     }
 
     private static func stepLimit(of request: RoutedRequest) throws(MeshError) -> Int? {

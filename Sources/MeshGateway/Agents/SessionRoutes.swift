@@ -4,6 +4,7 @@ internal import MeshAPI
 public import MeshAgents
 internal import MeshCore
 public import MeshEngine
+internal import MeshKnowledge
 internal import MeshServices
 
 /// Sessions: listing, reading, renaming, rewinding and deleting them.

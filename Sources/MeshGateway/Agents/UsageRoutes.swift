@@ -5,7 +5,7 @@ internal import MeshCore
 public import MeshEngine
 internal import MeshServices
 
-/// Tokens and cost, summed over a period.
+/// Tokens and cost, summed over a period, and the use of the disk.
 public struct UsageRoutes: RouteGroup {
     private static let periodDefault: UInt64 = 30 * 86_400_000
 
@@ -17,6 +17,9 @@ public struct UsageRoutes: RouteGroup {
         let query = ["since", "until", "by", "interval", "agent", "model", "key", "namespace"]
         routes.add(.get, "/v1/usage", label: "usage", teams: .scoped, access: .read, query: query, on: self.engine) {
             .json(try await $0.agents(self.engine).usageReports.usage(Self.query(of: $0)))
+        }
+        routes.add(.get, "/v1/disk", label: "usage", access: .observe, on: self.engine) { _ in
+            .json(try await DiskReport(of: self.engine))
         }
     }
 

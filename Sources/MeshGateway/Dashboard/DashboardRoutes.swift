@@ -16,6 +16,7 @@ public struct DashboardRoutes: RouteGroup {
 
     private static let mediaTypes: [Substring: String] = [
         "html": "text/html", "css": "text/css", "js": "text/javascript", "svg": "image/svg+xml",
+        "yaml": "application/yaml",
     ]
 
     /// Where the identity provider sends a person back to.
@@ -35,7 +36,7 @@ public struct DashboardRoutes: RouteGroup {
         }
         routes.add(.get, "/ui/{file}", label: "ui", access: .anyone) { try Self.file($0["file"]) }
         routes.add(.get, "/v1/agents/{name}/graph", label: "agents", teams: .scoped, access: .read, on: self.engine) {
-            .json(try $0.agents(self.engine).workflows.graph(of: $0["name"]))
+            .json(try Workflows(service: $0.agents(self.engine)).graph(of: $0["name"]))
         }
     }
 

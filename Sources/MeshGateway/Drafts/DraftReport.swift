@@ -19,7 +19,7 @@ struct DraftReport: Encodable {
     private var lines: [String: Int] = [:]
     @Nullable private var contract: AgentContract?
     @Nullable private var graph: JSONValue?
-    /// Of the applied definition of this name.
+    /// The version of the applied definition of this name.
     @Nullable private var version: UInt64?
     @Nullable private var readOnly: Drafts.ReadOnly?
 

@@ -64,7 +64,7 @@ struct SecretMasks {
 }
 
 extension CallerDefinitions {
-    /// Of the definitions that the caller can read anyway. Empty unless the text has a mask.
+    /// The masks of the definitions that the caller can read anyway. Empty unless the text has a mask.
     func masks(for text: String) async -> SecretMasks {
         guard SecretMasks.occur(in: text) else { return SecretMasks(of: []) }
         let views = await self.list(kind: "all").filter { Drafts.kinds.contains($0.kind) }

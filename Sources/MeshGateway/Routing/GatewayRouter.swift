@@ -58,13 +58,6 @@ private struct RouteResponder: HTTPResponder {
     let authenticator: Authenticator
     let limits: HTTPGateway.Limits
 
-    /// Other values are ignored, because some clients put the character set into `Content-Encoding`.
-    private static func isCompression(_ coding: String) -> Bool {
-        let known: Set<String> = ["gzip", "x-gzip", "deflate", "br", "zstd", "compress", "x-compress", "snappy", "lz4"]
-        let names = coding.lowercased().split(whereSeparator: { $0 == "," || $0.isWhitespace })
-        return names.contains { known.contains(String($0)) }
-    }
-
     @concurrent
     func respond(to request: Request, context: GatewayContext) async throws -> Response {
         let exchange = context.exchange
@@ -83,14 +76,10 @@ private struct RouteResponder: HTTPResponder {
         routed.connection = exchange.connection
         (routed.credential, routed.policy) = (credential, self.authenticator.policy)
         callers = try self.reaching(callers, targetOf: routed)
+        try await self.route.checkSession(of: routed)
         routed.makeBaseURL = { self.authenticator.baseURL(of: request) }
         if !self.route.options.isDisjoint(with: [.body, .largeBody]) {
-            if let coding = request.headers[.contentEncoding], Self.isCompression(coding) {
-                throw HTTPFailure(
-                    .unsupportedMediaType, "unsupported_encoding",
-                    "the Content-Encoding '\(coding.prefix(64))' is not supported", hint: "send the body uncompressed",
-                    headers: [.acceptEncoding: "identity"])
-            }
+            try routed.checkIsUncompressed()
             let limit = self.route.options.contains(.body) ? self.limits.bodyBytesMax : self.limits.largeBodyBytesMax
             routed.body = try await exchange.body.collect(upTo: limit, within: self.limits.bodyTimeout)
         }
@@ -98,7 +87,13 @@ private struct RouteResponder: HTTPResponder {
             routed.upload = { try await exchange.body.piece(within: self.limits.bodyTimeout) }
         }
         if !self.route.options.contains(.uninterrupted) { exchange.connection?.cancelsOnHangUp = true }
-        return try await self.respond(to: routed, asOneOf: callers)
+        do { return try await self.respond(to: routed, asOneOf: callers) } catch var error as AccessError
+            where credential.caller.browser != nil && error.hint.contains("'meshnode ")
+        {
+            // A command is for operators, and may name the backend's key.
+            error.hint = ""
+            throw error
+        }
     }
 
     /// The callers whose namespace has what the path names. Throws if there is none.

@@ -152,6 +152,18 @@ package struct RoutedRequest: Sendable {
         }
     }
 
+    /// Other values of `Content-Encoding` are ignored, because some clients put the character set there.
+    func checkIsUncompressed() throws {
+        let known: Set<String> = ["gzip", "x-gzip", "deflate", "br", "zstd", "compress", "x-compress", "snappy", "lz4"]
+        let coding = self.headers[.contentEncoding] ?? ""
+        let names = coding.lowercased().split(whereSeparator: { $0 == "," || $0.isWhitespace })
+        guard names.contains(where: { known.contains(String($0)) }) else { return }
+        throw HTTPFailure(
+            .unsupportedMediaType, "unsupported_encoding",
+            "the Content-Encoding '\(coding.prefix(64))' is not supported",
+            hint: "send the body uncompressed", headers: [.acceptEncoding: "identity"])
+    }
+
     /// Kinds have separate sets of names. Without `kind`, a request is about actors.
     var kind: String { self.query["kind"].map(String.init) ?? ActorDefinition.actorKind }
 }

@@ -79,7 +79,7 @@ final class BodyReader: @unchecked Sendable {
 }
 
 extension MeshError {
-    fileprivate static func bodyTooLarge(_ limit: Int) -> MeshError {
+    static func bodyTooLarge(_ limit: Int) -> MeshError {
         MeshError(
             .tooLarge, "the body has more than \(limit) bytes",
             hint: "split it, or send a reference to the data instead")

@@ -1,3 +1,4 @@
+internal import Glibc
 public import Logging
 internal import MeshCore
 internal import NIOCore
@@ -17,6 +18,12 @@ public final class TLSCertificate: Sendable {
         self.paths = [certificate, key]
         let files = try Self.read(self.paths)
         self.current = Mutex((files, try Self.context(files, self.paths)))
+    }
+
+    /// The earliest end of validity in the chain, in seconds since 1970.
+    public var expiry: Int? {
+        (try? NIOSSLCertificate.fromPEMBytes(self.current.withLock { $0.files[0] }))?.map { Int($0.notValidAfter) }
+            .min()
     }
 
     /// Follows the files until the task is cancelled.

@@ -2,6 +2,8 @@ internal import MeshAPI
 
 /// The access token for one MCP server or model, renewed when it is due or refused. It stays in memory.
 package actor AccessTokens {
+    private static let demandedScopesMax = 64
+
     struct Token {
         var key: APIKey
         var renewal: ContinuousClock.Instant?
@@ -13,6 +15,8 @@ package actor AccessTokens {
     /// A stored client secret. Its tokens end when it is changed or deleted.
     private let stored: APIKey.Source?
     private var token: Token?
+    /// A program that has printed a token is set up right, so its later failures may pass.
+    private(set) var hasWorked = false
     private var fetching: Task<Token, any Error>?
     /// The scopes that the server's refusals have asked for.
     private var demanded: [String] = []
@@ -43,7 +47,7 @@ package actor AccessTokens {
             ?? Task {
                 defer { self.fetching = nil }
                 let token = try await self.fetch(self.demanded)
-                self.token = token
+                (self.token, self.hasWorked) = (token, true)
                 return token
             }
         self.fetching = task
@@ -57,7 +61,7 @@ package actor AccessTokens {
             rest.hasPrefix("\"") ? rest.dropFirst().prefix { $0 != "\"" } : rest.prefix { $0 != "," && $0 != " " }
         let scopes = self.takesScopes ? value.split(separator: " ").map(String.init) : []
         guard status == 401 || (status == 403 && !scopes.isEmpty) else { return false }
-        self.demanded = Array(Set(self.demanded + scopes).sorted().prefix(64))
+        self.demanded = Array(Set(self.demanded + scopes).sorted().prefix(Self.demandedScopesMax))
         self.discard(key)
         return true
     }

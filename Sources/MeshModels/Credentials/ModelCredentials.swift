@@ -38,9 +38,13 @@ final class ModelCredentials: Sendable {
 
     private func key(for access: ModelAccess) async throws -> APIKey? {
         if case .key(let source)? = access.credential { return try await source.resolve() }
-        do { return try await self.tokens(for: access)?.current() } catch let error as AgentError {
+        let tokens = self.tokens(for: access)
+        do { return try await tokens?.current() } catch let error as AgentError {
             if error.has(.modelProviderUnavailable) { throw NetworkFailure(.other, error.message, hint: error.hint) }
             if error.has(.secretUnavailable) { throw error }
+            if case .command? = access.credential, await tokens?.hasWorked == true {
+                throw NetworkFailure(.other, error.message, hint: error.hint)
+            }
             throw AgentError(
                 error.has(.toolAPIKeyMissing) ? .apiKeyMissing : .modelAuthenticationFailed, error.message,
                 hint: error.hint)

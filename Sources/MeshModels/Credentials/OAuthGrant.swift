@@ -8,6 +8,8 @@ internal import NIOHTTP1
 /// Asks an authorization server for an access token. Error messages lack their subject.
 struct OAuthGrant: Sendable {
     private static let timeout = Duration.seconds(20)
+    /// A token is renewed after this part of its lifetime.
+    private static let renewalShare = 0.9
 
     let client: OAuthClient
     /// The MCP server. Nil for a model.
@@ -22,7 +24,7 @@ struct OAuthGrant: Sendable {
         let (url, resource) = (try await self.tokenURL(), await self.resource())
         var secret = try await Self.secret(self.client.secret.sent(to: url.location))
         // Basic authentication encodes the secret twice.
-        secret = secret.hiding(stored: secret.stored.map(Self.encoded))
+        secret = secret.hiding(stored: secret.stored.map(percentEncoded))
         // Entra's v2 endpoint takes the resource from such a scope, and refuses another.
         let isInScope = self.client.scope?.hasSuffix("/.default") == true && !url.directory.hasSuffix("/oauth2/token")
         let form = [
@@ -39,7 +41,7 @@ struct OAuthGrant: Sendable {
             (status, body) = try await self.post(form + [("audience", name)], to: url, secret: secret)
         }
         guard status == 200, let key = body["access_token"]?.string.flatMap(APIKey.init(token:)) else {
-            let reason = [body["error"], body["error_description"]].compactMap { $0?.string }.joined(separator: ": ")
+            let reason = OAuthForm.reason(in: body)
             throw AgentError(
                 status == 429 || status >= 500 ? self.outage : .toolUnavailable,
                 "got no token from \(url): HTTP \(status) \(excerpt(of: reason.utf8, hiding: secret))",
@@ -50,7 +52,7 @@ struct OAuthGrant: Sendable {
         let lifetime = body["expires_in"].flatMap { Double($0.text) }.flatMap { (0..<1e9).contains($0) ? $0 : nil }
         return AccessTokens.Token(
             key: secret.stored.isEmpty ? key : key.hiding(stored: [key.value, secret.value]),
-            renewal: lifetime.map { began + .seconds($0 * 0.9) })
+            renewal: lifetime.map { began + .seconds($0 * Self.renewalShare) })
     }
 
     static func secret(_ source: APIKey.Source) async throws(AgentError) -> APIKey {
@@ -63,13 +65,12 @@ struct OAuthGrant: Sendable {
     private func post(_ form: [(String, String)], to url: Endpoint, secret: APIKey) async throws -> (
         status: UInt, body: JSONValue
     ) {
-        let pair = "\(Self.encoded(self.client.id)):\(Self.encoded(secret.revealSecret()))"
-        let first = try await self.send(
-            Self.request(posting: form, to: url, basic: Data(pair.utf8).base64EncodedString()))
+        let basic = OAuthForm.basic(id: self.client.id, secret: secret.revealSecret())
+        let first = try await self.send(OAuthForm(ordered: form).request(to: url.url, basic: basic))
         guard [400, 401].contains(first.status) else { return first }
         // Some servers take the credentials only in the form.
         let form = form + [("client_id", self.client.id), ("client_secret", secret.revealSecret())]
-        let second = try await self.send(Self.request(posting: form, to: url, basic: nil))
+        let second = try await self.send(OAuthForm(ordered: form).request(to: url.url, basic: nil))
         return second.body["error"] == "invalid_client" ? first : second
     }
 
@@ -128,25 +129,5 @@ struct OAuthGrant: Sendable {
             let place = (try? Endpoint(request.url))?.description ?? "the authorization server"
             throw AgentError(self.outage, "got no token from \(place): \(cause)", hint: failure.hint)
         }
-    }
-
-    private static func request(posting form: [(String, String)], to url: Endpoint, basic: String?) -> HTTPClientRequest
-    {
-        var request = HTTPClientRequest(url: url.url)
-        request.method = .POST
-        request.headers = [
-            "Content-Type": "application/x-www-form-urlencoded", "Accept": "application/json", "User-Agent": "meshnode",
-        ]
-        if let basic { request.headers.add(name: "Authorization", value: "Basic \(basic)") }
-        request.body = .bytes(ByteBuffer(string: form.map { "\($0)=\(self.encoded($1))" }.joined(separator: "&")))
-        return request
-    }
-
-    private static func encoded(_ text: String) -> String {
-        text.utf8.map { byte in
-            let character = Character(Unicode.Scalar(byte))
-            let isPlain = byte < 0x80 && (character.isLetter || character.isNumber || "-._~".contains(character))
-            return isPlain ? String(character) : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-        }.joined()
     }
 }

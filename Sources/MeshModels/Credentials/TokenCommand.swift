@@ -5,14 +5,18 @@ internal import MeshSupport
 
 /// A model's `token`: a program that prints a token, such as `gcloud auth print-access-token`.
 struct TokenCommand: Sendable {
+    private static let lifetimeDefault = Duration.seconds(300)
+    private static let timeoutDefault = Duration.seconds(20)
+    private static let tokenBytesMax = 16 << 10
+
     let program: ToolProgram
     private let lifetime: Duration
     private let timeout: Duration
 
     init(_ fields: FieldReader) throws {
         self.program = try ToolProgram(fields)
-        self.lifetime = try fields.duration("lifetime", in: .zero ... .seconds(86400)) ?? .seconds(300)
-        self.timeout = try fields.duration("timeout", in: .milliseconds(1) ... .seconds(120)) ?? .seconds(20)
+        self.lifetime = try fields.duration("lifetime", in: .zero ... .seconds(86400)) ?? Self.lifetimeDefault
+        self.timeout = try fields.duration("timeout", in: .milliseconds(1) ... .seconds(120)) ?? Self.timeoutDefault
     }
 
     /// Equal for commands that get the same tokens.
@@ -28,7 +32,8 @@ struct TokenCommand: Sendable {
         }
         // The error does not repeat the output, which may hold a token.
         let words = output.split { $0 <= 0x20 }.map { String(decoding: $0, as: UTF8.self) }
-        guard words.count == 1, output.count <= 16 << 10, !words[0].contains("\""), let key = APIKey(token: words[0])
+        guard words.count == 1, output.count <= Self.tokenBytesMax, !words[0].contains("\""),
+            let key = APIKey(token: words[0])
         else {
             throw AgentError(
                 .modelAuthenticationFailed, "\(subject) did not print one token",

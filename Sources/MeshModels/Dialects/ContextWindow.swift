@@ -11,12 +11,14 @@ struct ContextWindow: Sendable {
 
     /// The lowest value of the last hour. It expires because a server may be given a larger context.
     private struct Ceiling {
+        private static let lifetime = Duration.seconds(3_600)
+
         private var lowest: (value: Int, expiry: ContinuousClock.Instant)?
 
         func value(at now: ContinuousClock.Instant) -> Int? { self.lowest.flatMap { now < $0.expiry ? $0.value : nil } }
 
         mutating func lower(to value: Int, at now: ContinuousClock.Instant) {
-            if value <= self.value(at: now) ?? .max { self.lowest = (value, now + .seconds(3_600)) }
+            if value <= self.value(at: now) ?? .max { self.lowest = (value, now + Self.lifetime) }
         }
     }
 
@@ -25,6 +27,10 @@ struct ContextWindow: Sendable {
     private static let bytesPerTokenMax = 6
     /// In a smaller prompt, the tokens of the chat template distort the ratio.
     private static let sampleTokensMin = 200
+    /// The estimate before the first answer.
+    private static let bytesPerTokenDefault = 3.5
+    /// After a refusal that names no limit, the limit is taken to be this percentage of the request.
+    private static let refusedShare = 90
 
     private var statedTokens = Ceiling()
     private var weightMax = Ceiling()
@@ -33,7 +39,9 @@ struct ContextWindow: Sendable {
     /// Sums that halve with each answer, so that recent and large requests count most.
     private var samples = (weight: 0.0, tokens: 0.0)
 
-    var bytesPerToken: Double { self.samples.tokens > 0 ? max(1, self.samples.weight / self.samples.tokens) : 3.5 }
+    var bytesPerToken: Double {
+        self.samples.tokens > 0 ? max(1, self.samples.weight / self.samples.tokens) : Self.bytesPerTokenDefault
+    }
 
     /// The largest weight that fits. Nil if nothing is known.
     ///
@@ -62,7 +70,7 @@ struct ContextWindow: Sendable {
         if let tokens { self.statedTokens.lower(to: tokens, at: now) }
         // A file or a large `max_tokens` may be the cause, and then the weight says nothing about other requests.
         guard !load.hasMedia, Double(load.outputTokens) * self.bytesPerToken <= Double(load.weight) else { return }
-        self.weightMax.lower(to: tokens == nil ? load.weight * 9 / 10 : load.weight - 1, at: now)
+        self.weightMax.lower(to: tokens == nil ? load.weight * Self.refusedShare / 100 : load.weight - 1, at: now)
         self.accepted = Load(weight: 0)
     }
 }

@@ -11,7 +11,11 @@ struct Dialect: Sendable {
 
 /// Keeps what refusals have taught about one model, so that a node is refused once and not in every call.
 final class DialectMemory: Sendable {
+    /// After so many streams in a row without a reason for their end, the server is taken to send none.
+    private static let reasonlessMax = 6
+
     private let dialect: Mutex<Dialect>
+    private let reasons = Mutex((wasEverSent: false, missing: 0))
 
     init(host: String?) {
         let known = Quirk.signs.filter { $0.hosts.contains(host ?? "") }
@@ -19,6 +23,14 @@ final class DialectMemory: Sendable {
     }
 
     var current: Dialect { self.dialect.withLock { $0 } }
+
+    /// Counts an answer. Returns whether another one may say why it has ended. With `needsProof`, one must have before.
+    func note(hasReason: Bool, needsProof: Bool) -> Bool {
+        self.reasons.withLock { reasons in
+            reasons = hasReason ? (true, 0) : (reasons.wasEverSent, reasons.missing + 1)
+            return reasons.missing <= Self.reasonlessMax && (reasons.wasEverSent || !needsProof)
+        }
+    }
 
     /// Call it only after an answer: a change that did not help must not affect other requests.
     func keep(_ learned: Dialect) {

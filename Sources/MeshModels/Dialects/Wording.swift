@@ -15,11 +15,6 @@ enum Wording {
         "model token limit", "configured limit of", "while limit is", "too large for model with", "must be <=",
         "must have less than", "(tpm): limit", " > ",
     ]
-    /// A limit that this request will not fit for hours, or ever.
-    static let lastingLimit = [
-        "request too large", "per day", "perday", "per-day", "insufficient balance", "credit balance", "spend limit",
-        "spending limit", "spending cap",
-    ]
     static let filteredPrompt = [
         "\"content_filter\"", "content_policy_violation", "responsibleaipolicyviolation", "content management policy",
         "content exists risk", "violating our usage policy",
@@ -56,6 +51,9 @@ enum Wording {
         "invalid_request_error": 400, "invalid_prompt": 400, "invalid_image": 400, "authentication_error": 401,
         "permission_error": 403, "not_found_error": 404, "request_too_large": 413, "rate_limit_error": 429,
         "rate_limit_exceeded": 429, "too_many_requests": 429, "server_error": 500, "overloaded_error": 529,
+        "billing_error": 402, "insufficient_quota": 429, "resource_exhausted": 429, "api_error": 500, "internal": 500,
+        "internal_error": 500, "internal_server_error": 500, "server_is_overloaded": 503, "service_unavailable": 503,
+        "service_unavailable_error": 503, "unavailable": 503, "unavailable_error": 503, "timeout_error": 504,
     ]
 
     /// A reason that is not listed means that the answer broke off.

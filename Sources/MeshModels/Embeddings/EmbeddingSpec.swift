@@ -6,6 +6,7 @@ public struct EmbeddingSpec: Sendable, Decodable {
     enum Format: Sendable { case openAI, ollama, textEmbeddingsInference }
 
     private static let openAIProviders = ["azure", "azure_openai", "llamacpp", "openai", "openai_compat", "vllm"]
+    static let dimensionMax = 8_192
 
     let providerName: String
     public let model: String
@@ -19,6 +20,8 @@ public struct EmbeddingSpec: Sendable, Decodable {
     let access: ModelAccess
     let timeout: Duration
     let policy: RetryPolicy
+    /// The price of a million tokens.
+    let price: Double?
 
     public init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
@@ -38,9 +41,17 @@ public struct EmbeddingSpec: Sendable, Decodable {
         self.document = try EmbeddingInput("document", prefixes: prefixes, types: types)
         let defaultModel = ["ollama": "nomic-embed-text", "hf": "default", "llamacpp": "default"][name]
         self.model = try fields.optional("model") ?? defaultModel ?? fields.required("model")
-        self.dimension = try fields.integer("dimension", in: 1...8_192)
+        self.dimension = try fields.integer("dimension", in: 1...Self.dimensionMax)
         self.timeout = try fields.duration("timeout", in: .milliseconds(1) ... .seconds(3_600)) ?? .seconds(120)
         self.policy = try RetryPolicy(fields)
+        self.price = try fields.newer("price") {
+            guard let price = try fields.section("price") else { return nil }
+            let input: Double = try price.required("input")
+            guard (0...1e9).contains(input) else {
+                throw price.error("input", "must be from 0 to 1000000000", hint: "give the price of a million tokens")
+            }
+            return input
+        }
         guard !Providers.served.contains(name) else {
             (self.endpoint, self.access) = (nil, ModelAccess())
             return

@@ -34,14 +34,14 @@ extension HTTPClientResponse.Body {
 }
 
 extension HTTPHeaders {
-    /// The wait in `retry-after-ms`, or in `Retry-After` as seconds or as a date (RFC 9110, 10.2.3), or else the time
-    /// until a used-up rate limit is reset.
-    package func retryAfter() -> Duration? {
+    /// The wait in `retry-after-ms`, or in `Retry-After` as seconds or as a date (RFC 9110, 10.2.3), or else with
+    /// `isLimited` the time until a used-up rate limit is reset.
+    package func retryAfter(isLimited: Bool = true) -> Duration? {
         let text = self.first(name: "retry-after") ?? ""
         let seconds =
             self.first(name: "retry-after-ms").flatMap { Double($0) }.map { $0 / 1000 } ?? Double(text)
             ?? Self.date(text)?.timeIntervalSinceNow
-        guard let seconds, seconds.isFinite else { return self.limitReset }
+        guard let seconds, seconds.isFinite else { return isLimited ? self.limitReset : nil }
         return .milliseconds(Int(Swift.min(Swift.max(0, seconds), 1e9) * 1000))
     }
 

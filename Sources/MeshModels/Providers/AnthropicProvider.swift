@@ -6,6 +6,17 @@ struct AnthropicProvider: Provider {
     var api: ProviderAPI { .anthropic }
     /// The API requires a limit, and thinking counts towards it.
     private static let defaultMaxTokens = 32_000
+    /// The tokens that the limit leaves for the answer beside a budget for thinking.
+    private static let answerTokensMin = 4_096
+    /// The prices of cached tokens, as multiples of the price of input.
+    private static let cachePrices = (read: 0.1, write: 1.25, writeForAnHour: 2.0)
+
+    /// The server is Google's Vertex AI, whose URL names the model.
+    var isVertex = false
+
+    static func isVertex(_ directory: String) -> Bool {
+        [":streamRawPredict", ":rawPredict"].contains(where: directory.hasSuffix)
+    }
 
     var defaultEndpoint: String? { "https://api.anthropic.com" }
     var defaultModel: String? { nil }
@@ -17,12 +28,14 @@ struct AnthropicProvider: Provider {
     func defaultKeyVariable(at host: String) -> String? { host == "api.anthropic.com" ? "ANTHROPIC_API_KEY" : nil }
 
     func chatPath(below directory: String) -> String {
+        guard !self.isVertex else { return directory }
         let suffix = ["/v1/messages", "/v1"].first(where: directory.hasSuffix) ?? ""
         return directory.dropLast(suffix.count) + "/v1/messages"
     }
 
     func cacheRates(with parameters: [String: JSONValue]) -> (read: Double, write: Double) {
-        (0.1, parameters["cache_control"]?["ttl"] == "1h" ? 2 : 1.25)
+        let isForAnHour = parameters["cache_control"]?["ttl"] == "1h"
+        return (Self.cachePrices.read, isForAnHour ? Self.cachePrices.writeForAnHour : Self.cachePrices.write)
     }
 
     func body(of request: ChatRequest, model: String, parameters: [String: JSONValue], quirks: Set<Quirk>)
@@ -33,10 +46,16 @@ struct AnthropicProvider: Provider {
         let cache = parameters["cache_control"] ?? ["type": "ephemeral"]
         var body: [String: JSONValue] = [
             "model": .string(model), "messages": .array(Self.turns(of: request, cache: cache)), "stream": true,
-            "max_tokens": .integer(max(Self.defaultMaxTokens, budget &+ 4_096)),
+            "max_tokens": .integer(max(Self.defaultMaxTokens, budget &+ Self.answerTokensMin)),
         ]
+        if self.isVertex { (body["model"], body["anthropic_version"]) = (nil, "vertex-2023-10-16") }
         var tools = request.tools.map { tool -> [String: JSONValue] in
-            ["name": .string(tool.name), "description": .string(tool.description), "input_schema": tool.parameters]
+            var json: [String: JSONValue] = [
+                "name": .string(tool.name), "description": .string(tool.description),
+                "input_schema": tool.sentParameters,
+            ]
+            if tool.isStrict { json["strict"] = true }
+            return json
         }
         let text = request.messages.filter { $0.role == .system }.map(\.content).joined(separator: "\n\n")
         var system: [[String: JSONValue]] =

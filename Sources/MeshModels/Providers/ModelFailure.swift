@@ -10,6 +10,8 @@ enum ModelFailure: Error {
     case status(UInt, ServerError, retryAfter: Duration?)
     /// An error inside a successful response.
     case reported(ServerError)
+    /// The answer has ended for a reason that is not known. Waiting would not help, but another try may.
+    case brokeOff(ServerError)
     /// The mesh found no replica for the request, or lost it.
     case mesh(MeshError)
     case interrupted
@@ -23,7 +25,7 @@ enum ModelFailure: Error {
 
     var serverError: ServerError? {
         switch self {
-        case .status(_, let error, _), .reported(let error): error
+        case .status(_, let error, _), .reported(let error), .brokeOff(let error): error
         default: nil
         }
     }
@@ -33,8 +35,8 @@ enum ModelFailure: Error {
         switch self {
         case .network(let failure): failure.kind != .tls && failure.kind != .forbidden
         case .timeout, .interrupted, .malformed: true
-        case .status(let status, let error, _): Self.isTransient(status, error)
-        case .reported(let error): Self.isTransient(error.status ?? 500, error)
+        case .status, .reported: self.verdict != .lasts
+        case .brokeOff(let error): !error.isAboutRequest
         case .mesh(let error): ![.notFound, .invalidArgument, .tooLarge].contains(error.code)
         case .tooLarge, .filtered, .ollama: false
         }
@@ -44,14 +46,16 @@ enum ModelFailure: Error {
     var refusal: ServerError? {
         switch self {
         case .status(let status, let error, _) where [400, 404, 415, 422, 500].contains(status): error
-        case .reported(let error) where [400, 422].contains(error.status ?? 0) || error.isInvalidCall: error
+        case .reported(let error) where [400, 404, 415, 422, 500].contains(error.status ?? 0) || error.isInvalidCall:
+            error
+        case .brokeOff(let error) where error.isInvalidCall: error
         default: nil
         }
     }
 
     var refusesFiles: Bool {
         guard let error = self.refusal, !error.isContextLength else { return false }
-        let status: UInt = if case .status(let status, _, _) = self { status } else { 400 }
+        let status: UInt = if case .status(let status, _, _) = self { status } else { error.status ?? 400 }
         return error.refusesFiles(status: status)
     }
 
@@ -71,17 +75,19 @@ enum ModelFailure: Error {
     var retryAfter: Duration? {
         switch self {
         case .status(_, _, let wait): wait
-        case .reported(let error): error.retryAfter
+        case .reported(let error): error.retryAfter(at: error.status ?? 500)
         case .mesh(let error): error.retryAfter
         default: nil
         }
     }
 
-    private static func isTransient(_ status: UInt, _ error: ServerError) -> Bool {
-        guard !error.isQuota, !error.exceedsRate else { return false }
-        // A limit on tokens per minute may be worded like a full context.
-        if status == 429 { return true }
-        return ([408, 409, 425].contains(status) || (status >= 500 && status != 501)) && !error.isAboutRequest
+    /// Nil unless the server has refused. An error inside a stream counts like the same error before it.
+    var verdict: KnownRefusal.Verdict? {
+        switch self {
+        case .status(let status, let error, let wait): KnownRefusal.verdict(status: status, error, wait: wait)
+        case .reported(let error): KnownRefusal.verdict(status: error.status ?? 500, error, wait: self.retryAfter)
+        default: nil
+        }
     }
 
     /// The message names the provider, the endpoint and the cause.
@@ -114,7 +120,7 @@ enum ModelFailure: Error {
             let wait = retryAfter.map { " (it asks to wait for \($0))" } ?? ""
             let message = "HTTP \(status)\(wait)" + (error.message.isEmpty ? "" : ": \(error.message)")
             return Self.cause(status: status, error, message: message, candidate)
-        case .reported(let error):
+        case .reported(let error), .brokeOff(let error):
             return Self.cause(status: error.status ?? 500, error, message: "it reported: \(error.message)", candidate)
         case .mesh(let error):
             let code: AgentError.Code =
@@ -168,6 +174,7 @@ enum ModelFailure: Error {
                 hint: "shorten the input, lower memory.conversational.max_turns, or give the model a larger context"
                     + (candidate.provider.api == .ollama ? " with context_tokens" : ""))
         }
+        let lasts = KnownRefusal.verdict(status: status, error, wait: nil) == .lasts
         let (code, hint): (AgentError.Code, String)
         switch status {
         case 300..<400: (code, hint) = (.modelRedirected, "redirects are not followed; set endpoint to the final URL")
@@ -175,8 +182,10 @@ enum ModelFailure: Error {
             code = .modelAuthenticationFailed
             hint = candidate.access.hint ?? "name a key with api_key_env or api_key_file"
         case 404: return candidate.provider.notFound(message, model: candidate.model)
-        case 429 where error.isQuota: (code, hint) = (.modelRateLimited, "check the account's quota and billing")
-        case 429:
+        case 429 where lasts: (code, hint) = (.modelRateLimited, "check the account's quota and billing")
+        case 500 where lasts:
+            (code, hint) = (.modelProviderUnavailable, "use a model that the server can load, or free its memory")
+        case 429, 498:
             (code, hint) = (.modelRateLimited, "try again later, lower max_concurrency, or add a fallback model")
         case 408, 500...:
             (code, hint) = (.modelProviderUnavailable, "check the model server's log, or add a fallback model")

@@ -70,12 +70,11 @@ enum Providers {
 extension ToolDescription {
     /// The form that OpenAI and Ollama share.
     var functionJSON: JSONValue {
-        [
-            "type": "function",
-            "function": [
-                "name": .string(self.name), "description": .string(self.description), "parameters": self.parameters,
-            ],
+        var function: JSONObject = [
+            "name": .string(self.name), "description": .string(self.description), "parameters": self.sentParameters,
         ]
+        if self.isStrict { function["strict"] = true }
+        return ["type": "function", "function": .object(function)]
     }
 }
 

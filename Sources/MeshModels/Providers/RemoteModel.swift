@@ -9,6 +9,16 @@ internal import Synchronization
 
 /// One call of a model behind HTTP or served by the mesh, with retries.
 final class RemoteModel: ChatModel {
+    /// What is known about the latest request.
+    private struct Exchange {
+        /// If its response began with a success: when the limits that it has used up are reset.
+        var limitReset: ContinuousClock.Instant?
+        var hasOutput = false
+        var hasReason = false
+
+        var progress: Retries.Progress { self.hasOutput ? .output : self.limitReset == nil ? .nothing : .response }
+    }
+
     private static let errorBytesMax = 16 << 10
 
     let candidate: ModelCandidate
@@ -17,8 +27,7 @@ final class RemoteModel: ChatModel {
     let credentials: ModelCredentials
     let capacity: (any ProviderCapacity)?
     private let windows: ContextWindows
-    /// Of the latest request, if its response began with a success: when the limits that it has used up are reset.
-    private let limitReset = Mutex<ContinuousClock.Instant?>(nil)
+    private let latest = Mutex(Exchange())
 
     init(
         candidate: ModelCandidate, pools: ConnectionPools, served: (any ServedModels)?, credentials: ModelCredentials,
@@ -45,6 +54,8 @@ final class RemoteModel: ChatModel {
             candidate.policy, candidate.demand(of: request), of: self.capacity, first: .milliseconds(250))
         defer { retries.call?.end() }
         let files = request.messages.flatMap { $0.files ?? [] }
+        // The usage of an answer that was empty or had no end.
+        var discarded: Usage?
         while true {
             try Task.checkCancellation()
             try await retries.admit()
@@ -54,26 +65,42 @@ final class RemoteModel: ChatModel {
                 sending: StepActivity.Request(body: sent.body, files: files))
             let failure: ModelFailure
             let result = try await self.send(sent, emit: emit)
-            let reset = self.limitReset.withLock { $0.take() }
+            let latest = self.latest.withLock { Swift.exchange(&$0, with: Exchange()) }
             let load = ContextWindow.Load(
                 weight: request.weight, outputTokens: candidate.outputTokens, hasMedia: !sent.files.isEmpty)
             switch result {
-            case .success(let reply):
+            case .success(var reply):
                 let tokens = reply.usage.tokensIn &+ reply.usage.tokensOut
                 retries.call?.served(
-                    tokens: tokens > 0 ? tokens : nil, pause: reset.flatMap { $0 > .now ? $0 - .now : nil })
+                    tokens: tokens > 0 ? tokens : nil, pause: latest.limitReset.flatMap { $0 > .now ? $0 - .now : nil })
                 // A served model may get another engine.
                 if candidate.endpoint == nil { call.dialect.quirks.remove(.ollamaAPI) }
                 candidate.dialect.keep(call.learned)
                 // A provider that compacts the conversation counts other tokens than those that were sent.
                 let counted = sent.body["context_management"] == nil ? reply.usage.tokensIn : 0
                 self.windows.update(candidate.windowKey) { $0.accept(load, tokens: counted) }
+                let expectsReason = candidate.dialect.note(
+                    hasReason: latest.hasReason, needsProof: ModelCaller.current.failsFast || candidate.endpoint == nil)
+                let flaw = self.flaw(of: reply, hasReason: latest.hasReason)
+                if let flaw, discarded == nil, reply.isEmpty || expectsReason {
+                    discarded = reply.usage
+                    StepActivity.current?.endTry(with: AgentError(.modelInvalidResponse, flaw))
+                    emit(.retry(reason: flaw, after: .zero))
+                    continue
+                }
+                if let flaw { reply.warnings.append(flaw) }
+                if let discarded { reply.usage = reply.usage + discarded }
+                reply.toolCalls = reply.toolCalls.map { call in
+                    guard let tool = request.tools.first(where: { $0.name == call.name }) else { return call }
+                    let arguments = ToolArguments(tool: tool).converting(call.arguments)
+                    return ToolCall(id: call.id, name: call.name, arguments: arguments)
+                }
                 return reply
             case .failure(let cause): failure = cause
             }
             StepActivity.current?.endTry(with: failure.error(of: candidate))
             if let changed = try call.request(after: failure, of: sent) {
-                if case .reported = failure { emit(.reset) }
+                if latest.limitReset != nil { emit(.reset) }
                 sent = changed
                 continue
             }
@@ -91,13 +118,24 @@ final class RemoteModel: ChatModel {
                 throw error
             }
             guard
-                try await retries.failed(failure, as: error, hasResponse: reset != nil, isRetried: failure.isTransient)
+                try await retries.failed(failure, as: error, after: latest.progress, isRetried: failure.isTransient)
             else {
                 if retries.failures > 1 { error.message += " (\(retries.failures) attempts)" }
                 throw error
             }
             emit(.retry(reason: error.message, after: retries.pause))
         }
+    }
+
+    /// Why an answer without an error cannot be trusted.
+    private func flaw(of reply: ChatReply, hasReason: Bool) -> String? {
+        if reply.isEmpty { return "\(self.candidate.label) gave an empty answer" }
+        return hasReason
+            ? nil : "\(self.candidate.label) ended its stream without a reason, so the answer may be cut off"
+    }
+
+    private func note(_ reader: ResponseReader) {
+        self.latest.withLock { ($0.hasOutput, $0.hasReason) = (reader.reply.hasOutput, reader.hasReason) }
     }
 
     /// Ollama answers as if there were no images when its model has no vision, so it is asked first.
@@ -178,16 +216,20 @@ final class RemoteModel: ChatModel {
         emit: @escaping @Sendable (ChatEvent) -> Void
     ) async -> Result<ChatReply, ModelFailure> {
         var reader = ResponseReader(sent, key: key, emit: emit)
+        defer { self.note(reader) }
         do {
             let response = try await http.execute(request, deadline: .distantFuture)
             guard (200..<300).contains(response.status.code) else {
                 watchdog.expire(within: .seconds(2))
                 let error = ServerError(
                     body: (try? await response.body.first(bytes: Self.errorBytesMax)) ?? [], key: key)
-                let wait = response.headers.retryAfter() ?? error.retryAfter
+                let wait =
+                    response.headers.retryAfter(isLimited: response.status.code == 429)
+                    ?? error.retryAfter(at: response.status.code)
                 return .failure(.status(response.status.code, error, retryAfter: wait))
             }
-            self.limitReset.withLock { $0 = .now + min(response.headers.limitReset ?? .zero, .seconds(60)) }
+            let reset = min(response.headers.limitReset ?? .zero, RetryPolicy.limitResetMax)
+            self.latest.withLock { $0.limitReset = .now + reset }
             // Reading to the end of the body keeps the connection reusable.
             for try await buffer in response.body where !reader.isClosed {
                 try reader.read(buffer, feeding: watchdog)
@@ -211,6 +253,7 @@ final class RemoteModel: ChatModel {
             return .failure(.mesh(MeshError(.notFound, "this node serves no models")))
         }
         var reader = ResponseReader(sent, key: nil, emit: emit)
+        defer { self.note(reader) }
         // Not thrown through `post`, which would blame the replica for it.
         var failure: ModelFailure?
         do {
@@ -225,7 +268,7 @@ final class RemoteModel: ChatModel {
                         UInt(clamping: response.status), ServerError(body: body, key: nil), retryAfter: nil)
                     return
                 }
-                self.limitReset.withLock { $0 = .now }
+                self.latest.withLock { $0.limitReset = .now }
                 do {
                     while let bytes = try await response.next() {
                         try reader.read(ByteBuffer(bytes: bytes), feeding: watchdog)
@@ -260,6 +303,13 @@ final class RemoteModel: ChatModel {
     }
 }
 
+extension ChatReply {
+    /// The token limit has an error of its own.
+    fileprivate var isEmpty: Bool {
+        !self.isTruncated && self.toolCalls.isEmpty && self.text.allSatisfy(\.isWhitespace)
+    }
+}
+
 extension ResponseReader {
     fileprivate mutating func read(_ buffer: ByteBuffer, feeding watchdog: Watchdog) throws(ModelFailure) {
         let events = self.events
@@ -270,52 +320,6 @@ extension ResponseReader {
             watchdog.restart()
         } else {
             watchdog.keepAlive()
-        }
-    }
-}
-
-/// A deadline that moves, without a timer for each move.
-private final class Watchdog: Sendable {
-    private struct State {
-        var deadline: ContinuousClock.Instant
-        /// Keep-alives do not move the deadline beyond this.
-        var latest: ContinuousClock.Instant
-    }
-
-    /// How much longer than the timeout a server may keep a request in its queue.
-    private static let queueTimeMax = Duration.seconds(30 * 60)
-
-    private let timeout: Duration
-    private let state: Mutex<State>
-
-    init(timeout: Duration) {
-        self.timeout = timeout
-        self.state = Mutex(Self.start(timeout))
-    }
-
-    private static func start(_ timeout: Duration) -> State {
-        let deadline = ContinuousClock.now + timeout
-        return State(deadline: deadline, latest: deadline + Self.queueTimeMax)
-    }
-
-    var failure: ModelFailure {
-        self.state.withLock { $0.deadline == $0.latest }
-            ? .timeout(self.timeout + Self.queueTimeMax, wasAlive: true) : .timeout(self.timeout)
-    }
-
-    func restart() { self.state.withLock { $0 = Self.start(self.timeout) } }
-
-    func keepAlive() { self.state.withLock { $0.deadline = min(.now + self.timeout, $0.latest) } }
-
-    /// Brings the deadline forward. This is noticed within a second.
-    func expire(within grace: Duration) { self.state.withLock { $0.deadline = min($0.deadline, .now + grace) } }
-
-    /// Returns when the deadline has passed, or the task is cancelled.
-    func expiry() async {
-        while !Task.isCancelled {
-            let remaining = self.state.withLock { $0.deadline } - .now
-            guard remaining > .zero else { return }
-            try? await Task.sleep(for: min(remaining, .seconds(1)))
         }
     }
 }

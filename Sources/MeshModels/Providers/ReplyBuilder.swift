@@ -16,6 +16,8 @@ struct ReplyBuilder {
     private var bytes = 0
     private var reasoningBytes = 0
 
+    var hasOutput: Bool { self.bytes + self.reasoningBytes > 0 }
+
     /// At the token limit the last call is cut off, even if it looks whole: servers send it blank, or repair its JSON.
     var toolCalls: [ToolCall] {
         self.calls.enumerated().map { index, piece in

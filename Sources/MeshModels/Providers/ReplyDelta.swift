@@ -33,7 +33,7 @@ struct ReplyDelta {
         var fields: [String: JSONValue]
         /// Fields whose pieces are concatenated.
         var texts: [String: String]
-        /// Of the text at this place.
+        /// The length of the text at this place.
         var textBytes = 0
         /// The server wants it back. A reply without such a part stores none.
         var isWanted: Bool

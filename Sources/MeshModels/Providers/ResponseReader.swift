@@ -31,6 +31,8 @@ struct ResponseReader {
     private(set) var events = 0
     /// The server has said that the answer is whole.
     private(set) var isComplete = false
+    /// It has also said why the answer has ended.
+    private(set) var hasReason = false
     /// Nothing more is expected, not even usage.
     private(set) var isClosed = false
     private(set) var warnings: [String] = []
@@ -121,14 +123,16 @@ struct ResponseReader {
         }
         if delta.ending == .filtered { throw .filtered }
         if case .brokeOff(let reason) = delta.ending {
-            throw .reported(ServerError(body: Array("the answer broke off with '\(reason)'".utf8), key: self.key))
+            throw .brokeOff(ServerError(body: Array("the answer broke off with '\(reason)'".utf8), key: self.key))
         }
         if !delta.text.isEmpty, let split = self.tags?.split(delta.text) {
-            (delta.reasoning, delta.text) = (delta.reasoning + split.reasoning, split.text)
+            delta.reasoning += split.reasoning
+            delta.text = split.text
         }
         try self.take(delta)
         self.events += 1
         if delta.ending != nil {
+            self.hasReason = true
             try self.complete()
             self.isClosed = self.isEventStream == false
         }

@@ -48,7 +48,7 @@ struct ResponsesProvider: Provider {
                 request.tools.map {
                     [
                         "type": "function", "name": .string($0.name), "description": .string($0.description),
-                        "parameters": $0.parameters, "strict": false,
+                        "parameters": $0.sentParameters, "strict": .bool($0.isStrict),
                     ]
                 })
         } else if let schema = request.responseSchema {

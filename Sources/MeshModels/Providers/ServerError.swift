@@ -2,10 +2,15 @@ internal import MeshAPI
 
 /// What a server says about an error, in any of the usual shapes.
 struct ServerError {
+    /// Only this much of a body is searched for known words.
+    private static let searchedLengthMax = 4_096
+
     /// Short, and without the key.
     let message: String
     /// The HTTP status that the body names or implies.
     let status: UInt?
+    /// Its code and its type, in lower case.
+    let codes: [String]
     /// The request's field that is at fault, if the server names it apart from the message.
     private let parameter: String?
     /// In lower case.
@@ -17,16 +22,16 @@ struct ServerError {
         let error = (json?.array?.first ?? json).map { $0["error"] ?? $0 }
         let message = error.map { ($0["message"] ?? $0["detail"] ?? $0).text } ?? text
         self.message = excerpt(of: message.utf8, hiding: key)
-        let labels = ["code", "status_code", "type"].compactMap { error?[$0]?.text }
-        self.status = labels.compactMap { UInt($0) ?? Wording.statuses[$0] }.first { (400..<600).contains($0) }
+        let labels = [error?["details"]?["error_code"]] + ["code", "status_code", "status", "type"].map { error?[$0] }
+        self.codes = labels.compactMap { $0?.text.lowercased() }
+        self.status = self.codes.compactMap { UInt($0) ?? Wording.statuses[$0] }.first { (400..<600).contains($0) }
         self.parameter = error?["param"]?.string
-        self.body = text.prefix(4096).lowercased()
+        self.body = text.prefix(Self.searchedLengthMax).lowercased()
     }
 
     var isContextLength: Bool { self.mentions(anyOf: Wording.contextOverflow) }
     var isFiltered: Bool { self.mentions(anyOf: Wording.filteredPrompt) }
     var isInvalidCall: Bool { self.mentions(anyOf: Wording.invalidCall) }
-    var isQuota: Bool { self.mentions("insufficient_quota") }
     /// The request alone has more tokens than a rate limit allows.
     var exceedsRate: Bool { self.mentions("request too large") && self.mentions("tokens per") }
     /// The same request would fail again, whatever the status says.
@@ -56,7 +61,7 @@ struct ServerError {
         return stated.first ?? self.inputTokensPerMinute
     }
 
-    /// Of Anthropic's `… rate limit for your organization of 20,000 input tokens per minute`.
+    /// The number in Anthropic's `… rate limit for your organization of 20,000 input tokens per minute`.
     var inputTokensPerMinute: Int? {
         self.body.firstRange(of: " input tokens per minute")
             .flatMap { self.body[..<$0.lowerBound].split(separator: " ").last }.flatMap(Self.tokens)
@@ -81,6 +86,11 @@ struct ServerError {
         Wording.waits.compactMap { phrase in
             self.body.firstRange(of: phrase).flatMap { Self.duration(self.body[$0.upperBound...].prefix(40)) }
         }.max()
+    }
+
+    /// An error about a request's content may quote it, so its words name no wait.
+    func retryAfter(at status: UInt) -> Duration? {
+        [400, 404, 413, 415, 422].contains(status) ? nil : self.retryAfter
     }
 
     /// Reads the numbers and units at the start of a text. A number without a unit counts seconds.

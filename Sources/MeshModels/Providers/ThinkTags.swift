@@ -11,7 +11,7 @@ struct ThinkTags {
     }
 
     private static let tags = Wording.thinkTags.map { (opening: Array($0.0.utf8), closing: Array($0.1.utf8)) }
-    /// Of the white space that may precede the opening tag.
+    /// The most white space that may precede the opening tag.
     private static let heldBytesMax = 64
 
     private var state = State.start

@@ -3,12 +3,18 @@ internal import MeshDocuments
 
 /// The circuit breaker and the average latency of one model.
 struct ModelHealth: Sendable {
+    /// The weights in the moving average of the latency.
+    private static let latencyWeights = (old: 0.8, new: 0.2)
+
     /// A model's `circuit_breaker`.
     struct Breaker: Sendable {
         var failures = 3
         var cooldown = Duration.seconds(60)
+        /// The definition asks for it, so no request is sent during the cooldown.
+        let isStrict: Bool
 
         init(_ fields: FieldReader?) throws {
+            self.isStrict = fields != nil
             self.failures = try fields?.integer("failures", in: 1...1_000_000) ?? self.failures
             self.cooldown = try fields?.duration("cooldown", in: .zero ... .seconds(86400)) ?? self.cooldown
         }
@@ -18,6 +24,8 @@ struct ModelHealth: Sendable {
         case normal
         /// The one request that decides whether the circuit closes.
         case trial
+        /// One request without retries, although the circuit is open, since no other model has answered.
+        case lastResort
         case refused(String)
     }
 
@@ -53,19 +61,27 @@ struct ModelHealth: Sendable {
 
     func refuses(at now: ContinuousClock.Instant) -> Bool { self.nextTrial.map { self.isOnTrial || now < $0 } ?? false }
 
+    /// Whether it is asked only after the other models.
+    func isDoubted(at now: ContinuousClock.Instant) -> Bool {
+        self.refuses(at: now) && self.cooldownLeft(at: now) == nil
+    }
+
+    /// Nil unless it forbids a request.
+    private func cooldownLeft(at now: ContinuousClock.Instant) -> Duration? {
+        self.nextTrial.flatMap { self.breaker.isStrict && now < $0 ? $0 - now : nil }
+    }
+
     /// Every admission but `refused` must be followed by `record`.
     mutating func admit(at now: ContinuousClock.Instant) -> Admission {
-        guard let nextTrial = self.nextTrial else { return .normal }
+        guard !self.isClosed else { return .normal }
         guard self.refuses(at: now) else {
             self.isOnTrial = true
             return .trial
         }
-        let next =
-            self.isOnTrial
-            ? "a trial request is in progress"
-            : "it is tried again within \((nextTrial - now).components.seconds + 1) s"
+        guard let left = self.cooldownLeft(at: now) else { return .lastResort }
         return .refused(
-            "skipped after \(self.failures) failures in a row, the last with \(self.lastFailure), and \(next)")
+            "skipped after \(self.failures) failures in a row, the last with \(self.lastFailure), and it is tried again "
+                + "within \(left.components.seconds + 1) s")
     }
 
     mutating func record(_ outcome: Outcome, of admission: Admission, at now: ContinuousClock.Instant) {
@@ -73,11 +89,14 @@ struct ModelHealth: Sendable {
         switch outcome {
         case .answered(let latency):
             (self.failures, self.refusals, self.nextTrial) = (0, 0, nil)
-            self.latency = self.latency.map { $0 * 0.8 + latency * 0.2 } ?? latency
+            let weights = Self.latencyWeights
+            self.latency = self.latency.map { $0 * weights.old + latency * weights.new } ?? latency
         case .failed(let code):
             self.failures += 1
             self.lastFailure = code
-            if self.failures >= self.breaker.failures { self.nextTrial = now + self.breaker.cooldown }
+            if self.failures >= self.breaker.failures, admission != .lastResort {
+                self.nextTrial = now + self.breaker.cooldown
+            }
         case .limited: self.refusals += 1
         case .inconclusive: break
         }

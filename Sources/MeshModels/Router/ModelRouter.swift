@@ -3,7 +3,7 @@ internal import MeshRuns
 internal import Synchronization
 
 /// Chooses among the models of one agent on one node, and falls back until one answers.
-final class ModelRouter: ChatModel {
+final class ModelRouter: LimitedModel {
     /// The models of one role, and what this node has learned about them.
     private final class Group: Sendable {
         let spec: ModelGroup
@@ -26,12 +26,27 @@ final class ModelRouter: ChatModel {
         self.client = client
     }
 
+    var demands: [ProviderRequest] {
+        ([self.standard] + self.roles.values).flatMap(\.spec.candidates).map {
+            $0.demand(of: ChatRequest(messages: []))
+        }
+    }
+
     func chat(_ request: ChatRequest, emit: @escaping @Sendable (ChatEvent) -> Void) async throws -> ChatReply {
         let request = request.redacted(by: Secrets.redactor)
         let group = request.role.flatMap { self.roles[$0] } ?? self.standard
         var errors: [AgentError] = []
         let turn = group.requests.wrappingAdd(1, ordering: .relaxed).oldValue
-        let order = try self.order(in: group, for: request, turn: turn)
+        let chosen = try self.order(in: group, for: request, turn: turn)
+        // A model whose circuit is open may have recovered, so it goes last instead of failing the call.
+        var doubted: [Int] = []
+        for index in chosen where request.providerKey == nil && group.health.withLock({ $0[index].isDoubted(at: .now) })
+        {
+            var candidate = group.spec.candidates[index]
+            candidate.policy.handlesFailures = true
+            if try await !self.outlastsOutage(of: candidate, request) { doubted.append(index) }
+        }
+        let order = chosen.filter { !doubted.contains($0) } + doubted
         for index in order {
             if let last = errors.last { emit(.retry(reason: last.message, after: .zero)) }
             var candidate = group.spec.candidates[index]
@@ -92,6 +107,10 @@ final class ModelRouter: ChatModel {
         return chosen
     }
 
+    private func outlastsOutage(of candidate: ModelCandidate, _ request: ChatRequest) async throws -> Bool {
+        try await self.client.capacity?.call(candidate.demand(of: request))?.outlastsOutage() == true
+    }
+
     private func ask(
         _ candidate: ModelCandidate, at index: Int, of group: Group, _ request: ChatRequest,
         emit: @escaping @Sendable (ChatEvent) -> Void
@@ -105,16 +124,14 @@ final class ModelRouter: ChatModel {
         let health = group.health.withLock { $0[index] }
         var admission = ModelHealth.Admission.normal
         // Calls that fail quickly must not open the circuit for those that wait.
-        if !health.isClosed,
-            try await self.client.capacity?.call(candidate.demand(of: request))?.outlastsOutage() != true
-        {
+        if !health.isClosed, try await !self.outlastsOutage(of: candidate, request) {
             admission = group.health.withLock { $0[index].admit(at: start) }
         }
         if case .refused(let reason) = admission {
             throw AgentError(
                 .modelCircuitOpen, "\(candidate.label): \(reason)", hint: "fix the server, or add a fallback model")
         }
-        if admission == .trial || health.isLimited && candidate.policy.hasFallback { candidate.policy.retriesMax = 0 }
+        if admission != .normal || health.isLimited && candidate.policy.hasFallback { candidate.policy.retriesMax = 0 }
         var outcome = ModelHealth.Outcome.inconclusive
         defer { group.health.withLock { $0[index].record(outcome, of: admission, at: .now) } }
         let firstText = FirstText()
@@ -164,7 +181,8 @@ extension ChatRequest {
         }
         request.tools = self.tools.map {
             ToolDescription(
-                name: $0.name, description: redactor.redact($0.description), parameters: redactor.redact($0.parameters))
+                name: $0.name, description: redactor.redact($0.description), parameters: redactor.redact($0.parameters),
+                isStrict: $0.isStrict)
         }
         return request
     }

@@ -69,7 +69,7 @@ struct A2ALegacyREST: Sendable {
         return ["name": .string(name), "pushNotificationConfig": config]
     }
 
-    /// Of a task, an event, a status, a message, an artifact or a part, or of a list of them.
+    /// The protobuf JSON form of a task, an event, a status, a message, an artifact or a part, or of a list of them.
     private func proto(_ json: JSONValue) -> JSONValue {
         if let elements = json.array { return .array(elements.map(self.proto)) }
         guard var fields = json.object else { return json }

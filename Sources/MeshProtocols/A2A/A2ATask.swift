@@ -13,7 +13,7 @@ struct A2ATask: Sendable {
         let message: JSONValue
         /// The same run, or the last that continues it.
         @Boxed var run: RunView
-        /// Of that run, for its later events.
+        /// The cursor in that run, for its later events.
         let cursor: String?
         /// When that run's status last changed, in RFC 3339.
         let changed: String

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshKnowledge
 internal import MeshRuns
 
 // Messages with their images and files, as chat completions, the Responses API and AG-UI write them.

@@ -117,7 +117,8 @@ struct MCPTool: Sendable {
     /// References point at the root, so the definitions move there.
     private static func wrapping(_ schema: JSONValue, as name: String, isRequired: Bool) -> JSONValue {
         var inner = schema.object ?? [:]
-        let (definitions, older) = (inner.removeValue(forKey: "$defs"), inner.removeValue(forKey: "definitions"))
+        let definitions = inner.removeValue(forKey: "$defs")
+        let older = inner.removeValue(forKey: "definitions")
         return JSONValue(present: [
             "type": "object", "properties": .object([name: .object(inner)]),
             "required": isRequired ? [.string(name)] : nil, "$defs": definitions, "definitions": older,

@@ -89,7 +89,9 @@ struct AgentResponse: Sendable {
                 outcome.text += text
                 try await send(text)
             }
-            (outcome.text, outcome.calls, outcome.isTruncated) = (outcome.text + end.text, end.calls, end.isTruncated)
+            outcome.text += end.text
+            outcome.calls = end.calls
+            outcome.isTruncated = end.isTruncated
             try await send(end.text)
         } catch let failure as HTTPFailure where !answer.needsCancel {
             outcome.failure = failure

@@ -41,7 +41,7 @@ struct OpenAIDialect: Dialect {
     func covers(_ path: String) -> Bool {
         let segments = path.split(separator: "/", maxSplits: 2)
         return segments.count >= 2 && segments[0] == "v1"
-            && ["models", "chat", "embeddings", "completions", "responses"].contains(segments[1])
+            && ["models", "chat", "embeddings", "completions", "responses", "rerank", "audio"].contains(segments[1])
     }
 
     func normalized(_ request: Request) -> Request { request }

@@ -20,8 +20,6 @@ package struct OpenAIRoutes: RouteGroup {
 
     /// Selects an agent even if a served model has its name.
     private static let agentPrefix = "agent/"
-    /// Such a request may travel to another node in one message.
-    private static let servedBytesMax = 1 << 20
 
     let engine: Engine
     private let served: (any ServedModels)?
@@ -51,10 +49,7 @@ package struct OpenAIRoutes: RouteGroup {
             let name = try Self.model(of: request)
             switch try self.target(named: name, request.agents(self.engine)) {
             case .served(let call):
-                guard request.body.count <= Self.servedBytesMax else {
-                    throw MeshError(.tooLarge, "a request for a served model has at most \(Self.servedBytesMax) bytes")
-                }
-                var response = try await call.response(to: request.body, at: "/v1/chat/completions")
+                var response = try await call.response(to: request, at: "/v1/chat/completions")
                 if request.headers[.sessionName] != nil { response.headers[.ignoredParameters] = "Meshnode-Session" }
                 return response
             case .agent(let agent):
@@ -64,17 +59,7 @@ package struct OpenAIRoutes: RouteGroup {
             }
         }
         self.registerResponses(in: &routes)
-        routes.add(
-            .post, "/v1/embeddings", label: "openai_embeddings", teams: .scoped, access: .invoke, options: .body,
-            on: self.engine
-        ) { request in
-            let name = try Self.model(of: request)
-            guard case .served(let call) = try self.target(named: name, request.agents(self.engine)) else {
-                throw MeshError(
-                    .invalidArgument, "'\(name)' is an agent, and has no embeddings", hint: "name a served model")
-            }
-            return try await call.response(to: request.body, at: "/v1/embeddings")
-        }
+        self.registerServed(in: &routes)
     }
 
     private func names(_ service: AgentService) -> [String] {

@@ -73,7 +73,8 @@ struct ResponseEvents {
         let (known, knownChecksum) = self.after.quotientAndRemainder(dividingBy: Self.stride)
         let unseen = text.utf8.dropFirst(max(0, known - self.bytes))
         for byte in text.utf8 {
-            (self.bytes, self.checksum) = (self.bytes + 1, (self.checksum * 257 + Int(byte)) % Self.checksumModulus)
+            self.bytes += 1
+            self.checksum = (self.checksum * 257 + Int(byte)) % Self.checksumModulus
             guard self.bytes != known || self.checksum == knownChecksum else {
                 throw .streamReset(run: self.response.part.run)
             }

@@ -20,7 +20,9 @@ struct ResponseRequest: Sendable {
     /// - Parameter agent: nil if `model` is a served model.
     init(_ request: RoutedRequest, model: String, agent: AgentContract?, service: AgentService) async throws {
         var parameters = try Parameters(request.body)
-        self.call = try ChatCall(request, agent: agent ?? AgentContract(name: model), service: service)
+        // An alias may have a slash, which the name of a run's agent may not.
+        let contract = agent ?? AgentContract(name: service.engine.mesh.model(withAlias: model))
+        self.call = try ChatCall(request, agent: contract, service: service)
         self.isStreamed = try parameters.flag("stream") ?? false
         try self.call.readUser(&parameters)
         let conversation = try parameters.take("conversation", as: "an id") { ($0["id"] ?? $0).string }
@@ -28,7 +30,10 @@ struct ResponseRequest: Sendable {
         try self.call.readTools(&parameters)
         try self.call.readToolChoice(&parameters)
         try self.call.read(format: parameters.take("format", of: "text"), named: "text.format", &parameters)
-        if agent == nil { try self.serve(model, &parameters) }
+        if agent == nil {
+            try self.serve(model, &parameters)
+            self.call.start.priority = try ServedCall.priority(of: request)
+        }
         try self.readEcho(&parameters)
 
         let instructions = self.settings.echo["instructions"]?.string ?? ""

@@ -11,7 +11,7 @@ struct RunAnswer {
     struct End {
         /// What the reader still lacks.
         var text: String
-        /// Of the client's tools.
+        /// The calls of the client's tools.
         var calls: [ToolCall] = []
         var isTruncated = false
         /// The question that the text ends with.

@@ -1,12 +1,14 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
+internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
 internal import MeshModels
+internal import MeshRuns
 internal import NIOCore
 
-/// Passes a request to a served model, and its response back. Only errors are parsed, and the usage of a caller with a budget.
+/// Passes a request to a served model, and its response back. Only errors and the usage are parsed.
 struct ServedCall: Sendable {
     /// Keeps `ServedModels.post` open after the route's handler has returned, since the body is written later.
     ///
@@ -16,14 +18,14 @@ struct ServedCall: Sendable {
         private let end: AsyncStream<Void>.Continuation
         private let task: Task<Void, Never>
 
-        init(_ call: ServedCall, path: String, body: [UInt8]) {
+        init(_ call: ServedCall, path: String, body: [UInt8], contentType: String) {
             let (responses, lend) = AsyncThrowingStream.makeStream(of: ServedResponse.self)
             let (ended, end) = AsyncStream.makeStream(of: Void.self)
             self.responses = responses
             self.end = end
             self.task = Task {
                 do {
-                    try await call.models.post(path, body: body, to: call.model) { response in
+                    try await call.models.post(path, body: body, contentType: contentType, to: call.model) { response in
                         lend.yield(response)
                         for await _ in ended {}
                     }
@@ -49,42 +51,68 @@ struct ServedCall: Sendable {
         }
     }
 
-    /// Of a whole response, and of one event of a stream.
+    /// The size limit for a whole response, and for one event of a stream.
     private static let bytesMax = 64 << 20
 
     let models: any ServedModels
     let model: String
     let service: AgentService
 
-    func response(to body: [UInt8], at path: String) async throws -> Response {
-        let caller = self.service.caller
-        let user = caller.userTokensPerDay == nil ? nil : self.service.user(Self.user(in: body))
+    func response(to request: RoutedRequest, at path: String) async throws -> Response {
+        let (caller, json) = (self.service.caller, request.isForm ? [] : request.body)
+        let user = caller.userTokensPerDay == nil ? nil : self.service.user(Self.user(in: json))
         try await self.service.budgets.checkBudget(of: user)
-        let meter = self.service.budgets.hasBudget(for: user) ? TokenMeter(request: body) : nil
-        let loan = Loan(self, path: path, body: body)
+        let payer = ModelCaller(caller, priority: try Self.priority(of: request))
+        let type = (request.isForm ? request.headers[.contentType] : nil) ?? "application/json"
+        let loan = ModelCaller.$current.withValue(payer) {
+            Loan(self, path: path, body: request.body, contentType: type)
+        }
         let response = try await loan.response()
         let isSuccess = (200..<300).contains(response.status)
         if isSuccess, response.contentType.hasPrefix(EventStream.contentType) {
             return .eventStream { stream in
-                var (meter, failure) = (meter, (any Error)?.none)
+                var (meter, failure) = (TokenMeter(request: json), (any Error)?.none)
                 do { try await loan.reading { try await self.forward(response, to: &stream, &meter) } } catch {
                     failure = error
                 }
                 // Also for a caller that has hung up.
-                if let meter { await self.service.budgets.charge(tokens: meter.tokens, for: user) }
-                if let failure { try await stream.send(failure: failure) }
+                await self.count(meter.usage, for: payer, user: user)
+                guard let failure else { return }
+                guard path == AnthropicDialect.path else { return try await stream.send(failure: failure) }
+                try await stream.send("error", json: AnthropicDialect.body(of: HTTPFailure(unexpected: failure)))
             }
         }
         var bytes: [UInt8] = []
         try await loan.reading { while let next = try await response.next() { try self.append(next, to: &bytes) } }
-        guard isSuccess else { throw self.failure(status: response.status, body: bytes) }
-        if var meter {
-            meter.add(response: bytes)
-            await self.service.budgets.charge(tokens: meter.tokens, for: user)
-        }
+        guard isSuccess else { throw self.failure(status: response.status, body: bytes, at: path) }
+        var meter = TokenMeter(request: json)
+        let isSpeech = path == "/v1/audio/speech"
+        if !isSpeech { meter.add(response: bytes) }
+        if path != AnthropicDialect.countingPath { await self.count(meter.usage, for: payer, user: user) }
+        // A transcript may be plain text. No engine may serve a page at the node's origin.
+        let isMedia = ["audio/", "text/plain", "text/vtt"].contains(where: response.contentType.hasPrefix)
+        let shown =
+            isMedia && path.hasPrefix("/v1/audio/")
+            ? response.contentType : isSpeech ? "application/octet-stream" : "application/json"
         return Response(
-            status: .ok, headers: [.contentType: "application/json"],
-            body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
+            status: .ok, headers: [.contentType: shown], body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
+    }
+
+    private func count(_ usage: Usage, for payer: ModelCaller, user: String?) async {
+        ModelCaller.$current.withValue(payer) {
+            self.service.engine.capacity.count(usage, of: self.model, isPriced: false)
+        }
+        guard self.service.budgets.hasBudget(for: user) else { return }
+        await self.service.budgets.charge(tokens: usage.tokensIn + usage.tokensOut, for: user)
+    }
+
+    static func priority(of request: RoutedRequest) throws(MeshError) -> Int {
+        let text = HTTPField.Name("Meshnode-Priority").flatMap { request.headers[$0] } ?? "normal"
+        guard let priority = ["high": 10, "normal": 0, "low": -10][text] ?? Int(text), -1_000...1_000 ~= priority else {
+            throw MeshError(
+                .invalidArgument, "Meshnode-Priority is high, normal, low, or a whole number from -1000 to 1000")
+        }
+        return priority
     }
 
     private static func user(in body: [UInt8]) -> String? {
@@ -94,7 +122,7 @@ struct ServedCall: Sendable {
     }
 
     /// Writes whole events only, because a keep-alive comment or an error may follow any write.
-    private func forward(_ response: ServedResponse, to stream: inout EventStream, _ meter: inout TokenMeter?)
+    private func forward(_ response: ServedResponse, to stream: inout EventStream, _ meter: inout TokenMeter)
         async throws
     {
         let (lineFeed, carriageReturn) = (UInt8(ascii: "\n"), UInt8(ascii: "\r"))
@@ -106,7 +134,7 @@ struct ServedCall: Sendable {
                 pending[index] == lineFeed && pending[..<index].suffix(2).last { $0 != carriageReturn } == lineFeed
             }
             guard let end else { continue }
-            meter?.add(events: pending[...end])
+            meter.add(events: pending[...end])
             try await stream.write(String(decoding: pending[...end], as: UTF8.self))
             pending.removeFirst(end + 1)
         }
@@ -124,13 +152,14 @@ struct ServedCall: Sendable {
     }
 
     /// Engines have error bodies of their own: a number as `code`, a string as `error`, or plain text.
-    private func failure(status: Int, body: [UInt8]) -> HTTPFailure {
+    private func failure(status: Int, body: [UInt8], at path: String) -> HTTPFailure {
         let error = (try? JSON.decode(JSONValue.self, from: body)).map { $0["error"] ?? $0 }
         let message = excerpt(of: error.map { Array(($0["message"] ?? $0).text.utf8) } ?? body, hiding: nil)
         return HTTPFailure(
             (400..<600).contains(status) ? HTTPResponse.Status(code: status) : .badGateway,
             error?["code"]?.string ?? error?["type"]?.string ?? "engine_error",
             message.isEmpty ? "the engine of '\(self.model)' answered HTTP \(status)" : message,
+            hint: status == 404 || status == 501 ? "check that the engine of '\(self.model)' has \(path)" : "",
             headers: status == 429 || status == 503 ? [.retryAfter: "1"] : [:])
     }
 }

@@ -3,7 +3,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshGateway
 
-/// Of A2A or MCP.
+/// The dialect of A2A or MCP.
 struct RPCDialect: Dialect {
     /// The first segment of its paths.
     let root: Substring

@@ -6,7 +6,8 @@ internal import MeshRuns
 struct RPCMessage: Sendable {
     /// Leaves room for the envelope around the deepest input.
     private static let depthMax = AgentLimits.valueDepthMax + 8
-    /// Of a body, outside its strings. Only files justify a larger body, and parsed values take far more memory.
+    /// The size limit for a body, outside its strings. Only files justify a larger body, and parsed values take far
+    /// more memory.
     private static let structureBytesMax = 1 << 20
 
     /// Nil for a notification.
@@ -15,7 +16,7 @@ struct RPCMessage: Sendable {
     let method: String?
     /// Always an object.
     var params: JSONValue
-    /// Of a response that is no error.
+    /// The result of a response that is no error.
     let result: JSONValue?
 
     /// An error has the request's id if that can be read.

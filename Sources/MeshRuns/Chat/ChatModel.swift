@@ -15,6 +15,12 @@ extension ChatModel {
     public func room(for request: ChatRequest) -> Int? { nil }
 }
 
+/// A model whose definition may have `limits`.
+package protocol LimitedModel: ChatModel {
+    /// What a call of each of its models asks of the provider.
+    var demands: [ProviderRequest] { get }
+}
+
 public enum ChatEvent: Hashable, Sendable {
     case text(String)
     /// The model's reasoning, or a summary of it. It is no part of the answer.
@@ -178,8 +184,11 @@ public struct ToolDescription: Hashable, Sendable {
     public var description: String
     /// A JSON Schema.
     public var parameters: JSONValue
+    /// Asks the server to keep the model's arguments to the schema.
+    public var isStrict: Bool
 
-    public init(name: String, description: String, parameters: JSONValue) {
+    public init(name: String, description: String, parameters: JSONValue, isStrict: Bool = false) {
+        self.isStrict = isStrict
         self.name = name
         self.description = description
         self.parameters = parameters

@@ -4,6 +4,8 @@ package import MeshAPI
 package protocol ProviderCapacity: Sendable {
     /// Nil while the mesh has an older member.
     func call(_ request: ProviderRequest) -> (any ProviderCall)?
+    /// Adds to the usage ledger what no step counts. The current `ModelCaller` pays.
+    func count(_ usage: Usage, of model: String, isPriced: Bool)
 }
 
 /// One call of a model. Each of its requests lies between `admit` and one of `served`, `failed` and `end`.
@@ -23,7 +25,7 @@ package protocol ProviderCall: Sendable {
 /// What a call asks of its provider.
 package struct ProviderRequest: Sendable {
     /// A model's `limits`.
-    package struct Limits: Codable, Sendable {
+    package struct Limits: Codable, Equatable, Sendable {
         package var requests: Int?
         package var tokens: Int?
         package var concurrency: Int?
@@ -56,7 +58,7 @@ package struct ProviderRequest: Sendable {
     }
 }
 
-/// A failure that may pass. Other callers see it, so it has none of the provider's words.
+/// A failure that may pass. Other callers see it, so its `cause` has none of the provider's words.
 package struct ProviderTrouble: Codable, Sendable {
     package enum Kind: String, Codable, Sendable {
         case limited, unavailable
@@ -71,6 +73,9 @@ package struct ProviderTrouble: Codable, Sendable {
     package let cause: String
     /// What the provider asks for, in milliseconds.
     package let pause: Double?
+    /// The provider's own, which may repeat the request. So only runs of the same `audience` show them.
+    package var words: String?
+    package var audience: String?
 
     package init(_ kind: Kind, code: String, cause: String, pause: Duration?) {
         (self.kind, self.code, self.cause) = (kind, code, cause)

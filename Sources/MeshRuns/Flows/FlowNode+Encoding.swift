@@ -59,7 +59,7 @@ extension FlowNode: Encodable {
             mapping(
                 (question.json.object?.dictionary ?? [:]).mapValues(Optional.some).merging([
                     "approvers": rule.names.map { .array($0.map(JSONValue.string)) },
-                    "exclude_owner": rule.excludesOwner ? true : nil,
+                    "exclude_owner": rule.excludesOwner ? true : nil, "end_user": rule.endUser.map(JSONValue.bool),
                 ]) { $1 })
         case .receive(let name, let timeout): mapping(["receive": .string(name), "timeout": timeout?.json])
         case .fail(let message): ["fail": .string(message.source)]

@@ -31,7 +31,7 @@ package enum NodeFrame: Sendable {
         package var changed: Bool?
         /// The run was canceled or has timed out, and the steps with these keys must be undone in this order.
         package var undo: [String]?
-        /// Of a retry: the runs that may have executed its copied steps, the first one first.
+        /// The runs that may have executed a retry's copied steps, the first one first.
         package var earlier: [String]?
         /// Only for a worker with the feature `order`.
         package var order: RecordedOrder?
@@ -66,7 +66,7 @@ package enum NodeFrame: Sendable {
         case absent
         /// The journal has the step as canceled.
         case canceled
-        /// Of a child whose call streams.
+        /// A chunk from a child whose call streams.
         case chunk(step: String?, JSONValue)
         case reset(step: String?)
     }

@@ -55,5 +55,6 @@ extension WorkerFrame {
         package var name: String
         package var description: String?
         package var parameters: JSONValue
+        package var strict: Bool?
     }
 }

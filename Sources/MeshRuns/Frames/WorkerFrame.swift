@@ -163,6 +163,7 @@ package enum WorkerFrame: Sendable {
         package var approvers: [String]?
         /// The run's owner may not answer.
         package var excludesOwner: Bool?
+        package var isForEndUser: Bool?
 
         package init(_ prompt: String, schema: JSONValue, timeout: Duration?) {
             (self.prompt, self.schema, self.timeout) = (prompt, schema, timeout?.timerMilliseconds)
@@ -171,6 +172,7 @@ package enum WorkerFrame: Sendable {
         private enum CodingKeys: String, CodingKey {
             case prompt, schema, approvers
             case excludesOwner = "exclude_owner"
+            case isForEndUser = "end_user"
             case timeout = "timeout_ms"
         }
     }
@@ -179,9 +181,10 @@ package enum WorkerFrame: Sendable {
         package var pipeline: String
         package var query: String
         package var limit: Int?
+        package var filter: JSONValue?
 
         private enum CodingKeys: String, CodingKey {
-            case pipeline, query
+            case pipeline, query, filter
             case limit = "top_k"
         }
     }

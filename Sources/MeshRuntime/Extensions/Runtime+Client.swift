@@ -34,8 +34,6 @@ extension Runtime: MeshClient {
     public func definition(named name: String) -> ActorDefinition? { self.definitionTable[name]?.definition }
 
     public func definitions(ofKind kind: String) -> [ActorDefinition] {
-        self.definitionTable.all.compactMap(\.definition).filter { definition in
-            if case .named(kind, _) = definition.handler { true } else { false }
-        }
+        self.definitionTable.definitions(ofKind: kind)
     }
 }

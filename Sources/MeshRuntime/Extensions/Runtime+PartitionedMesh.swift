@@ -37,6 +37,10 @@ extension Runtime: PartitionedMesh {
             .map { StorageEntry(key: Array($0.key.dropFirst()), value: $0.value) }
     }
 
+    public func stored(_ reads: [StateRead], in partition: Partition) async throws -> [[StorageEntry]] {
+        try await self.partitions.readAsLeader(reads, of: partition)
+    }
+
     public func hosts(for path: ActorPath, _ placement: ActorPlacement) -> [NodeID] {
         self.partitions.hosting.choice(for: path, placement).judgements.compactMap { judgement in
             if case .fits = judgement.finding { judgement.node } else { nil }

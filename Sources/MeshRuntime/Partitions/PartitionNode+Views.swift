@@ -22,7 +22,17 @@ extension PartitionNode {
             reading.depth += messages
             reading.mailboxBytes += bytes
         }
+        let health = self.health
+        (reading.leaderlessPartitions, reading.shortPartitions) = (health.leaderless + health.stranded, health.short)
         return reading
+    }
+
+    private var health: PartitionHealth {
+        let (wanted, now) = (self.meta.replicasWanted, self.configuration.clock().now)
+        let leaderless = self.surroundings.leaderless
+        return self.surroundings.lanes.reduce(into: PartitionHealth()) { sum, lane in
+            sum.add(lane.driver.inspect { $0.health(wanted: wanted, leaderless: leaderless, at: now) })
+        }
     }
 
     /// What an operator should know.
@@ -42,10 +52,7 @@ extension PartitionNode {
                     "the meta group has no leader, so definitions and placement cannot change",
                     fix: "start the members that are down; if they are gone for good, run 'meshnode recover'"))
         }
-        let leaderless = self.surroundings.leaderless
-        let health = self.surroundings.lanes.reduce(into: PartitionHealth()) { sum, lane in
-            sum.add(lane.driver.inspect { $0.health(wanted: wanted, leaderless: leaderless, at: now) })
-        }
+        let health = self.health
         if health.short > 0 {
             warnings.append(
                 Warning(

@@ -45,7 +45,8 @@ extension Recording {
             return entry.hasEnded && recording.repeated(by: entry.call).map { $0.step != nil } ?? true
         }
         let differences = others.map { entry in
-            let (call, old) = (entry.call, recording.take(for: entry.call) { entry.call.isNamed($0.name) })
+            let call = entry.call
+            let old = recording.take(for: entry.call) { entry.call.isNamed($0.name) }
             let actual = calls.isConcealed ? nil : call.arguments
             let now = actual.map { " with \(Expectations.quoted($0))" }
             let before = old?.arguments.map { " instead of \(Expectations.quoted($0))" } ?? ""

@@ -13,7 +13,7 @@ package struct RunCalls: Sendable {
     }
 
     package var entries: [Entry] = []
-    /// Of all tools, steps and agents that it has called, at any depth.
+    /// The names of all tools, steps and agents that it has called, at any depth.
     package var names: [String] = []
     /// Those of the tools that a model has asked for, or that a flow or a function has called.
     package var tools: [String] = []

@@ -9,7 +9,7 @@ internal import MeshWorkers
 package struct EvaluationOptions: Sendable {
     package static let timeouts = Duration.seconds(1)...Duration.seconds(86_400)
 
-    /// Of the agent's workers.
+    /// The version of the agent's workers.
     package var version: String?
     /// Tools execute although the case has a recording: all, or those named.
     package var isLive = false
@@ -135,7 +135,7 @@ extension RunHistory {
 
     package var createdMilliseconds: UInt64 { self.record.created }
 
-    /// Of a case's run: the run of the agent.
+    /// The agent's run, if this is the run of a case.
     package var evaluatedRun: String? {
         self.isEvaluation && self.record.tags?.evaluation?.run == nil ? self.orderedSteps.first?.start.child : nil
     }

@@ -5,6 +5,8 @@ internal import MeshRuns
 /// The `expect` of a case.
 package struct Expectations: Sendable {
     package static let fields = ["contains", "equals", "matches", "schema", "tools", "judge", "similar"]
+    private static let quotedLengthMax = 200
+    private static let shownViolationsMax = 8
 
     private var contains: [String]
     private var equals: JSONValue?
@@ -65,7 +67,7 @@ package struct Expectations: Sendable {
         }
         if let schema = self.schema, !schema.violations(in: output).isEmpty {
             let violations = schema.violations(in: output.parsed ?? output)
-            failures += violations.prefix(8).map { "the output breaks the schema: \($0)" }
+            failures += violations.prefix(Self.shownViolationsMax).map { "the output breaks the schema: \($0)" }
         }
         guard let tools = self.tools else { return failures }
         let called = calls.tools.isEmpty ? "none" : calls.tools.joined(separator: ", ")
@@ -83,7 +85,7 @@ package struct Expectations: Sendable {
     }
 
     static func quoted(_ value: JSONValue) -> String {
-        value.json.count > 200 ? value.json.prefix(200) + "..." : value.json
+        value.json.count > Self.quotedLengthMax ? value.json.prefix(Self.quotedLengthMax) + "..." : value.json
     }
 }
 

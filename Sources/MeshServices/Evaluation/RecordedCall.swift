@@ -20,7 +20,7 @@ package struct RecordedCall: Sendable {
     package var alias: String?
     /// Nil if they are not known.
     package var arguments: JSONValue?
-    /// Of the arguments, as the journal has it.
+    /// The digest of the arguments, as the journal has it.
     package var digest: String?
     package var result: JSONValue?
     /// In place of `result`: a worker's result that is not plain JSON, in the form of its SDK.

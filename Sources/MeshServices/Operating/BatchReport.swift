@@ -61,7 +61,7 @@ package struct BatchReport: Sendable {
         guard let open = run.record.open, open.claim == nil || open.isThrottled, run.id != self.history.id else {
             return
         }
-        await run.record.open?.providers?.addOutage(through: self.service.actors)
+        await ProviderWaits.addOutage(to: &run.record, through: self.service.actors)
         self.progress.waiting = run.view.waitingFor.map { "run \(run.id) waits for \($0)" }
     }
 

@@ -7,11 +7,12 @@ internal import MeshStore
 /// One action on all runs that match a filter.
 package struct BulkCommand: Sendable {
     package enum Action: String, CaseIterable, Sendable {
-        /// Of the open runs.
+        /// Cancels the open runs.
         case cancel
-        /// Of the failed runs, or of the canceled or the stalled ones if the filter says so. Ended children go with their parents.
+        /// Retries the failed runs, or the canceled or the stalled ones if the filter says so. Ended children go with
+        /// their parents.
         case retry
-        /// Of the runs that have ended.
+        /// Deletes the runs that have ended.
         case delete
     }
 
@@ -26,7 +27,7 @@ package struct BulkCommand: Sendable {
         package var failed = 0
         /// The first of the failures.
         package var errors: [Failure] = []
-        /// Of the canceled runs, those that are undoing their steps.
+        /// How many of the canceled runs are undoing their steps.
         package var undoing = 0
         /// How many retries have discarded completed steps, and the keys of these for the first, by the new run's id.
         package var discarding: Int?
@@ -66,6 +67,9 @@ package struct BulkCommands: CallerService {
     private static let errorsMax = 20
     /// For the canceled runs that were executing, or have steps to undo.
     private static let stopWaitMax = Duration.seconds(10)
+    private static let progressPause = Duration.milliseconds(250)
+    private static let runsAtOnce = 64
+    private static let retriesAtOnce = 8
 
     /// - Parameter progress: gets the number of runs that are done, and of all.
     package func perform(_ command: BulkCommand, progress: (_ done: Int, _ total: Int) async throws -> Void)
@@ -107,20 +111,22 @@ package struct BulkCommands: CallerService {
                 if discards.count < Self.errorsMax { discards[retry.id] = retry.discards }
                 (outcome.discarding, outcome.discards) = ((outcome.discarding ?? 0) + 1, discards)
             case .stopping(let id): return stopping.append(id)
-            case .undoing: (outcome.count, outcome.undoing) = (outcome.count + 1, outcome.undoing + 1)
+            case .undoing:
+                outcome.count += 1
+                outcome.undoing += 1
             case .skipped: break
             case .failed(let failure):
                 outcome.failed += 1
                 if outcome.errors.count < Self.errorsMax { outcome.errors.append(failure) }
             }
             done += 1
-            guard done == total || .now - told >= .milliseconds(250) else { return }
+            guard done == total || .now - told >= Self.progressPause else { return }
             told = .now
             try await progress(done, total)
         }
         try await progress(0, total)
         for ids in rounds {
-            try await forEach(ids, atOnce: command.action == .retry ? 8 : 64) { id in
+            try await forEach(ids, atOnce: command.action == .retry ? Self.retriesAtOnce : Self.runsAtOnce) { id in
                 do { return try await self.apply(command, to: id) } catch {
                     try Task.checkCancellation()
                     return .failed(BulkCommand.Outcome.Failure(run: id, error: AgentError(wrapping: error)))
@@ -130,7 +136,7 @@ package struct BulkCommands: CallerService {
             }
         }
         let deadline = ContinuousClock.now + Self.stopWaitMax
-        try await forEach(stopping, atOnce: 64) {
+        try await forEach(stopping, atOnce: Self.runsAtOnce) {
             try await self.end(ofCanceled: $0, by: deadline)
         } then: {
             try await note($0)
@@ -161,7 +167,7 @@ package struct BulkCommands: CallerService {
         }
         let ids = try await self.service.search.ids(matching: filter)
         var runs: [(id: String, round: Int, created: UInt64, isOrdered: Bool)] = []
-        try await forEach(ids, atOnce: 64) {
+        try await forEach(ids, atOnce: Self.runsAtOnce) {
             let record = try await self.service.record(of: $0)
             return ($0, record)
         } then: { id, record in

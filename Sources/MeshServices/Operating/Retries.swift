@@ -193,10 +193,11 @@ package struct Retries: CallerService {
             (step.start.copy, step.position) = (.resumed, nil)
             step.end = try await self.result(of: child, as: step.start.key, isUndoable: request.undo != nil)
             if step.end == nil {
-                let parent = RunParent(
+                var parent = RunParent(
                     run: copy.id, agent: history.agent, step: step.start.key, depth: (copy.parent?.depth ?? 0) + 1,
                     gates: (copy.parent?.gates ?? []) + request.gates.map(\.path),
                     budgets: budgets.isEmpty ? nil : budgets)
+                parent.descend(from: copy.parent, budget: request.budget, in: self.engine.mesh)
                 let plan = try RetryPlan(child, from: nil, acceptsChanges: copy.acceptsChanges)
                 let retry = Copy(
                     id: self.id(ofRetryOf: child.id, below: parent), parent: parent, takesOver: true,

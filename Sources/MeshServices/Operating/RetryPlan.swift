@@ -192,7 +192,7 @@ struct RetryPlan {
         }
     }
 
-    /// Of a concurrent child that its branch has called again after a pause, only the last try counts.
+    /// If a branch has called a concurrent child again after a pause, only the last try counts.
     private static func keepEarlierTries(
         in range: Range<Int>, of steps: [RunHistory.Step], in marks: inout [StepStart.Copy?]
     ) {
@@ -228,7 +228,7 @@ struct RetryPlan {
             return nil
         }
         func isSettled(_ step: RunHistory.Step) -> Bool {
-            // Of steps that begin together, the one without `isBeside` may enter the journal last.
+            // Among steps that begin together, the one without `isBeside` may enter the journal last.
             let overlaps =
                 steps[last].start.isBeside == true && steps[last].start.isWait == true
                 && step.index > steps[last].index && step.index < steps[last].position ?? 0

@@ -6,13 +6,24 @@ package import MeshRuns
 // Who may answer a question, and what a caller sees of a run that it may only answer.
 extension Questions {
     /// The run, or only its questions if the caller may do no more than answer them. `text` may be a prefix of the id.
-    package func view(ofRun text: String, follows: Bool = false) async throws -> RunView {
-        var (run, isWhole) = try await self.runToAnswer(text) {
-            follows ? try await self.service.continuations.currentID(of: $0) : $0
+    ///
+    /// - Parameter page: makes the page of steps that the view has, or nil for all of them.
+    package func view(
+        ofRun text: String, follows: Bool = false, page: (RunRecord) throws -> JournalPage? = { _ in nil }
+    )
+        async throws -> RunView
+    {
+        func resolve(_ id: String) async throws -> String {
+            follows ? try await self.service.continuations.currentID(of: id) : id
         }
-        guard isWhole else { return Self.questionsOnly(of: run, for: [self]) }
-        await run.record.open?.providers?.addOutage(through: self.service.actors)
-        var view = run.view
+        guard self.caller.role != .approver,
+            case (var run, let page)? = try await self.service.reader.outline(
+                of: resolve(self.service.search.runID(for: text)), detail: .shown, page: page)
+        else { return Self.questionsOnly(of: try await self.outsidersRun(text, resolve), for: [self]) }
+        await ProviderWaits.addOutage(to: &run.record, through: self.service.actors)
+        var view = page.map { run.view(ofStepsIn: $0.range) } ?? run.view
+        view.page = page.map(RunView.Page.init)
+        await self.service.reader.addHolders(to: &view, of: run.record)
         if view.stalled != nil, StepAudience(self.service, reading: run.record) == .operators {
             view.stalled = run.record.stall
         }
@@ -29,6 +40,12 @@ extension Questions {
 
     /// Nil if the caller may answer. An outsider is neither the run's owner nor an admin.
     func refusal(toAnswer question: Question, owner: String?, tags: RunTags?, isOutsider: Bool) -> AccessError? {
+        guard self.caller.browser == nil else {
+            guard question.isForEndUser != true else { return nil }
+            return AccessError(
+                .forbidden, "question \(question.id) is not for the end user",
+                hint: "an approver answers it; a browser may answer only questions with end_user")
+        }
         let name = self.caller.credential
         let allowed = question.approvers.map { "only \($0.joined(separator: ", ")) may" }
         // A schedule starts its runs for the caller that has applied it.
@@ -112,11 +129,17 @@ extension Questions {
         {
             return (run, true)
         }
+        return (try await self.outsidersRun(text, resolve), false)
+    }
+
+    /// A run of which the caller may answer a question, and may see nothing else.
+    private func outsidersRun(_ text: String, _ resolve: (String) async throws -> String) async throws -> RunHistory {
         let service = self.observing
-        guard let id = try? await service.search.runID(for: text), let run = try await service.find(resolve(id)),
+        guard self.caller.browser == nil, let id = try? await service.search.runID(for: text),
+            let run = try await service.find(resolve(id)),
             run.asked.values.contains(where: { self.mayAnswerAsOutsider($0, of: run.record) })
         else { throw MeshError.noRun(text) }
-        return (run, false)
+        return run
     }
 
     func mayAnswerAsOutsider(_ question: Question, of run: RunRecord) -> Bool {

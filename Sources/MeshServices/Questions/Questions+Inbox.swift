@@ -5,7 +5,7 @@ internal import MeshRuns
 
 // The inbox is the list of runs that wait for an answer. It has every question that its reader may answer.
 extension Questions {
-    /// Of runs whose questions are all for others, in one listing.
+    /// The most pages that one listing reads while their runs have only questions for others.
     private static let pagesMax = 32
     /// Begins a cursor that is past the runs that the caller sees whole.
     private static let othersMark = "asked."
@@ -14,14 +14,18 @@ extension Questions {
     /// runs follow those that it sees whole, so that no number of other people's questions can delay its own.
     ///
     /// - Parameter callers: all that the request's credential stands for.
-    package func listing(_ filter: RunFilter, answeringAs callers: [Caller], after cursor: String?, limit: Int)
+    package func listing(
+        _ filter: RunFilter, answeringAs callers: [Caller], after cursor: String?, limit: Int, isBrief: Bool = false
+    )
         async throws -> RunList
     {
-        if self.caller.role == .approver { return try await self.approversListing(filter, after: cursor, limit: limit) }
         let answerers = callers.filter { $0.role != .observer }
+        if self.caller.role == .approver {
+            return try await self.listing(filter, ofApprovers: answerers, after: cursor, limit: limit)
+        }
         let seesAll = self.caller.seesOthers && self.caller.namespace == nil && self.caller.agents == nil
         guard filter.status == .inputRequired, filter.words == nil, !filter.isRevealing, !answerers.isEmpty, !seesAll
-        else { return try await self.service.search.runs(filter, after: cursor, limit: limit) }
+        else { return try await self.service.search.runs(filter, after: cursor, limit: limit, isBrief: isBrief) }
         var (list, position) = (RunList(runs: [], next: nil), String?.none)
         if let cursor, cursor.hasPrefix(Self.othersMark) {
             position = cursor == Self.othersMark ? nil : String(cursor.dropFirst(Self.othersMark.count))
@@ -39,7 +43,9 @@ extension Questions {
         return RunList(runs: list.runs + others.runs, next: others.next.map { Self.othersMark + $0 })
     }
 
-    private func approversListing(_ filter: RunFilter, after cursor: String?, limit: Int) async throws -> RunList {
+    private func listing(_ filter: RunFilter, ofApprovers approvers: [Caller], after cursor: String?, limit: Int)
+        async throws -> RunList
+    {
         guard filter.words == nil, filter.status ?? .inputRequired == .inputRequired else {
             throw AccessError(
                 .forbidden, "the role approver lists only runs that wait for an answer", hint: "leave out q and status")
@@ -47,7 +53,7 @@ extension Questions {
         var (filter, service) = (filter, self.observing)
         filter.status = .inputRequired
         if filter.isRevealing { service.caller.namespace = self.caller.namespace }
-        return try await self.runs(asking: [self.caller], filter, in: service, after: cursor, limit: limit)
+        return try await self.runs(asking: approvers, filter, in: service, after: cursor, limit: limit)
     }
 
     /// The runs that the caller does not see whole, with only the questions that one of `callers` may answer.

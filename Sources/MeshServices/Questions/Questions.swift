@@ -33,6 +33,15 @@ package struct Questions: CallerService {
         func refusal(_ question: Question) -> AccessError? {
             self.refusal(toAnswer: question, owner: run.record.owner, tags: run.record.tags, isOutsider: isOutsider)
         }
+        let own = isOutsider ? run.questions.filter { self.mayAnswerAsOutsider($0, of: run.record) } : run.questions
+        let question = try Self.question(questionID, among: questionID == nil ? own : run.questions, of: run)
+        if let refusal = refusal(question) { throw refusal }
+        guard own.contains(where: { $0.id == question.id }) else { throw MeshError.noRun(run.id) }
+        return try await self.commit(answer, to: question, of: run)
+    }
+
+    /// Records the answer of a caller that is known to be allowed to give it.
+    package func commit(_ answer: Answer, to question: Question, of run: RunHistory) async throws -> RunHistory {
         // An answer may end the caller's right to see the run.
         func read(_ id: String) async throws -> RunHistory {
             guard let page = try await self.actors.journal(of: id, from: 0, detail: .shown) else {
@@ -40,10 +49,6 @@ package struct Questions: CallerService {
             }
             return page.entries.reduce(into: self.service.permissions.history(id, page.record)) { $0.apply($1) }
         }
-        let own = isOutsider ? run.questions.filter { self.mayAnswerAsOutsider($0, of: run.record) } : run.questions
-        let question = try Self.question(questionID, among: questionID == nil ? own : run.questions, of: run)
-        if let refusal = refusal(question) { throw refusal }
-        guard own.contains(where: { $0.id == question.id }) else { throw MeshError.noRun(run.id) }
         try Self.check(answer, to: question)
         var answer = answer
         answer.credential = self.caller.credential

@@ -13,6 +13,8 @@ package enum StepAudience: Sendable {
     case callers
     /// Like `callers`, and gets no requests at all.
     case otherTeam
+    /// Like `otherTeam`, and gets the values only of what the conversation shows too.
+    case browser
 
     private static let hidden = JSONValue.string("[not shown]")
 
@@ -20,7 +22,11 @@ package enum StepAudience: Sendable {
         let caller = service.caller
         // Only a draft is the caller's own without a definition. A deleted agent may have been anyone's.
         let isOwnDraft = run.isDraft && service.actors.mesh.definition(named: AgentCatalog.key(of: run.agent)) == nil
-        if let namespace = caller.namespace, service.permissions.namespace(of: run.agent) != namespace, !isOwnDraft {
+        if caller.browser != nil {
+            self = .browser
+        } else if let namespace = caller.namespace, service.permissions.namespace(of: run.agent) != namespace,
+            !isOwnDraft
+        {
             self = .otherTeam
         } else {
             self = caller.role == .invoker || !caller.mayUse(run.agent) ? .callers : .operators

@@ -16,6 +16,8 @@ package struct StepDetail: Sendable {
     }
 
     package var step: StepView
+    /// The value of `after` for a page that begins with it. Nil from an older node.
+    package var cursor: String?
     package var input = JSONValue.null
     package var output = JSONValue.null
     /// Only of a step that has an input of its own, and has also asked a model.
@@ -37,7 +39,7 @@ package struct StepDetail: Sendable {
 
 extension StepDetail: Codable {
     private enum CodingKeys: String, CodingKey {
-        case input, output, request, model, provider, tries, sources, notes, recorded, redacted
+        case input, output, request, model, provider, tries, sources, notes, recorded, redacted, preview, cursor
     }
 
     package init(from decoder: any Decoder) throws {
@@ -67,6 +69,8 @@ extension StepDetail: Codable {
         try fields.encode(self.sources, forKey: .sources)
         try fields.encode(self.notes, forKey: .notes)
         try fields.encode(self.isRecorded, forKey: .recorded)
+        try fields.encodeIfPresent(self.cursor, forKey: .cursor)
+        try fields.encodeIfPresent(self.preview, forKey: .preview)
         if self.isRedacted { try fields.encode(true, forKey: .redacted) }
     }
 }

@@ -7,6 +7,7 @@ internal import MeshStore
 /// Puts together what the steps of one run show. It does not apply guardrails, which `MeshAgents` knows.
 package struct StepReader: Sendable {
     private static let pageMax = (steps: 500, bytes: 4 << 20)
+    private static let hintedStepsMax = 20
 
     package private(set) var history: RunHistory
     /// The `spec.guardrails` under which its steps were taken.
@@ -17,20 +18,51 @@ package struct StepReader: Sendable {
     private var isRecordingOff = false
     /// By the key of their first try, with those that a crash has interrupted.
     private var executions: [String: [RunHistory.Step]] = [:]
+    private let page: JournalPage
+    private let isThorough: Bool
     private var pool = RequestPool([])
     private var conversations: Set<StepRecord.Conversation> = []
 
-    /// Throws `notFound` unless the caller may read the run.
-    package init(_ id: String, for service: AgentService) async throws {
-        guard SystemPath.isSegment(id), let (record, entries) = try await service.actors.journal(of: id, from: 0),
-            service.permissions.maySee(record)
+    /// A step refers to what another has recorded, which this reader has left out.
+    private struct IsIncomplete: Error {}
+
+    /// One step, with its request. Throws `notFound` unless the caller may read the run.
+    package static func step(_ key: String, ofRun id: String, for service: AgentService) async throws -> (
+        step: StepDetail, reader: StepReader
+    ) {
+        var reader = try await StepReader(id, for: service, from: 0, isThorough: true)
+        return (try await reader.step(key), reader)
+    }
+
+    /// The steps from a cursor to the end of its `JournalPage`, as far as they fit one answer.
+    package static func steps(ofRun id: String, after cursor: String?, for service: AgentService) async throws -> (
+        list: StepList, reader: StepReader
+    ) {
+        guard let first = Int(cursor ?? "0"), first >= 0 else {
+            throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the last answer")
+        }
+        var reader = try await StepReader(id, for: service, from: first, isThorough: false)
+        do { return (try await reader.steps(), reader) } catch is IsIncomplete {
+            reader = try await StepReader(id, for: service, from: first, isThorough: true)
+            return (try await reader.steps(), reader)
+        }
+    }
+
+    /// A reader that `isThorough` passes over all entries and their blobs.
+    private init(_ id: String, for service: AgentService, from first: Int, isThorough: Bool) async throws {
+        guard SystemPath.isSegment(id), var journal = try await JournalReader(of: id, from: 0, using: service.actors),
+            service.permissions.maySee(journal.record)
         else { throw MeshError.noRun(id) }
+        let record = journal.record
         (self.service, self.history) = (service, service.permissions.history(id, record))
         self.audience = StepAudience(service, reading: record)
+        (self.page, self.isThorough) = (try JournalPage(from: first, of: record), isThorough)
+        var scan = isThorough ? nil : JournalPage.Scan(of: self.page, record)
         var rules: Set<RawJSON> = []
         // The journal indexes of the steps that were waiting when the run parked. They were not tried in vain.
         var parked: Set<Int> = []
-        for entry in entries {
+        let room = ValueRoom(bytes: Self.pageMax.bytes)
+        while var entry = try await journal.next(.none) {
             if case .attempt(let attempt) = entry, attempt.wasParked == true {
                 parked.formUnion(self.history.openSteps.compactMap { self.history.steps[$0]?.index })
             }
@@ -40,20 +72,20 @@ package struct StepReader: Sendable {
                 }
                 if let own = start.guardrails, rules.insert(own).inserted { self.guardrails.append(own.value) }
             }
+            if case .ended(let end) = entry { entry = .ended(try await self.take(end, within: room)) }
             self.history.apply(entry)
-            // A step that a later execution has replaced may have added what others refer to.
-            guard case .ended(let end) = entry, let own = end.decodedRecord else { continue }
-            self.pool.load(own.additions ?? [])
-            if let conversation = own.conversation { self.conversations.insert(conversation) }
+            guard let index = scan?.skip(after: entry, at: journal.index - 1) else { continue }
+            journal.skip(to: index)
+            self.history.skip(to: index)
         }
         for step in self.history.orderedSteps { self.add(step) }
-        if self.history.steps.values.allSatisfy({ $0.end?.record == nil }) {
+        if self.history.steps.values.allSatisfy({ $0.end?.record == nil && $0.end?.isAbridged != true }) {
             let current = try? service.catalog.find(record.agent, in: service.actors.mesh)
             self.isRecordingOff = current?.agent.contract.recordsSteps == false
         }
         // An older node has kept neither records nor rules, so the current rules apply.
         let isOld = self.history.steps.values.contains {
-            $0.start.kind == .model && $0.end != nil && $0.end?.record == nil
+            $0.start.kind == .model && $0.end?.isAbridged == false && $0.end?.record == nil
         }
         guard rules.isEmpty, isOld,
             let stored = service.actors.mesh.definition(named: AgentCatalog.key(of: record.agent))
@@ -61,6 +93,29 @@ package struct StepReader: Sendable {
             let current = (try? JSON.decode(JSONValue.self, from: stored.spec.utf8))?["spec"]?["guardrails"]
         else { return }
         self.guardrails = [current]
+    }
+
+    /// Returns the end as the history keeps it.
+    private mutating func take(_ stored: StepEnd, within room: ValueRoom) async throws -> StepEnd {
+        let isKept = room.takes(stored, ofKind: self.history.steps[stored.key]?.start.kind ?? .step)
+        let end = try await isKept || self.isThorough ? self.service.actors.loadingLargeValues(of: stored) : stored
+        self.learn(from: end)
+        return isKept ? end : end.abridged()
+    }
+
+    /// A step that a later execution has replaced may have added what others refer to.
+    private mutating func learn(from end: StepEnd) {
+        guard let record = end.decodedRecord else { return }
+        self.pool.load(record.additions ?? [])
+        if let conversation = record.conversation { self.conversations.insert(conversation) }
+    }
+
+    private mutating func whole(_ step: RunHistory.Step) async throws -> RunHistory.Step {
+        guard step.end?.isAbridged == true else { return step }
+        let end = try await self.service.actors.end(of: step, in: self.history.id, self.history.record)
+        self.learn(from: end)
+        self.history.restore(end)
+        return self.history.steps[step.start.key] ?? step
     }
 
     private mutating func add(_ step: RunHistory.Step) {
@@ -77,19 +132,20 @@ package struct StepReader: Sendable {
             guard let name = start.name, !start.key.contains(name) else { return start.key }
             return "\(start.key) (\(name))"
         }
-        var hint = "name one of: " + titles.prefix(20).joined(separator: ", ") + (titles.count > 20 ? ", ..." : "")
+        var hint = "name one of: " + titles.prefix(Self.hintedStepsMax).joined(separator: ", ")
+        if titles.count > Self.hintedStepsMax { hint += ", ..." }
         if steps.contains(where: { $0.start.key.hasPrefix(key + "#") }) { hint += "; in a URL, write # as %23" }
         throw MeshError(
             .notFound, "run \(self.history.id) has \(named.isEmpty ? "no step" : "several steps") '\(key.prefix(128))'",
             hint: steps.isEmpty ? "it has no steps" : hint)
     }
 
-    package func step(_ key: String) async throws -> StepDetail {
-        let step = try self.find(key)
+    private mutating func step(_ key: String) async throws -> StepDetail {
+        let step = try await self.whole(self.find(key))
         let record = step.end?.decodedRecord
         var detail = try await self.detail(of: step, record)
         guard let record, let body = record.request, detail.isWithheld != true else { return detail }
-        guard self.audience != .otherTeam else {
+        guard self.audience != .otherTeam, self.audience != .browser else {
             detail.notes.append(self.audience.note(hiding: "The request is"))
             return detail
         }
@@ -103,30 +159,28 @@ package struct StepReader: Sendable {
         return detail
     }
 
-    package func steps(after cursor: String?) async throws -> StepList {
-        guard let first = Int(cursor ?? "0"), first >= 0 else {
-            throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the last answer")
-        }
+    private mutating func steps() async throws -> StepList {
         var (details, bytes) = ([StepDetail](), 0)
-        for step in self.history.orderedSteps where step.index >= first {
+        for step in self.history.orderedSteps where self.page.range.contains(step.index) {
             guard details.count < Self.pageMax.steps, bytes < Self.pageMax.bytes else {
                 return StepList(steps: details, next: String(step.index))
             }
+            let step = try await self.whole(step)
             let detail = try await self.detail(of: step, step.end?.decodedRecord)
             details.append(detail)
             bytes += JSON.encode(detail).count
         }
-        return StepList(steps: details, next: nil)
+        return StepList(steps: details, next: self.page.next)
     }
 
     private func detail(of step: RunHistory.Step, _ record: StepRecord?) async throws -> StepDetail {
-        var detail = StepDetail(step: self.history.view(of: step))
+        var detail = StepDetail(step: self.history.view(of: step), cursor: String(step.index))
         let (result, redactor) = (step.shownResult, Secrets.lastRedactor)
         let reply = step.start.kind == .model && result?["provider"] != nil ? result : nil
         let answered = record?.tries?.last.flatMap { $0.error == nil ? $0 : nil }
         detail.model = answered?.model ?? reply?["model"]?.string ?? step.end?.model
         detail.provider = answered?.provider ?? reply?["provider"]?.string
-        detail.tries = self.tries(of: step, record)
+        detail.tries = self.audience == .browser ? [] : self.tries(of: step, record)
         detail.sources = step.end?.findings?.sources ?? []
         guard step.start.isUnrecorded != true, !self.isRecordingOff else {
             (detail.isRecorded, detail.notes) = (false, ["The agent has turned recording off."])
@@ -140,12 +194,20 @@ package struct StepReader: Sendable {
         let quotesTools = step.start.kind == .recall || step.start.key.contains("/cut#")
         if self.audience != .operators,
             step.isPython && reply == nil || quotesTools || step.start.key == "memory/knowledge"
+                || self.audience == .browser && !self.isInConversation(step)
         {
             (detail.isWithheld, detail.notes) = (true, [self.audience.note(hiding: "Its input and output are")])
             return detail
         }
         var input = record?.input ?? step.start.arguments
-        if let packed = record?.arguments { input = self.pool.restore(packed) { _, _ in RequestPool.gap } }
+        if let packed = record?.arguments {
+            var isWhole = true
+            input = self.pool.restore(packed) { _, _ in
+                isWhole = false
+                return RequestPool.gap
+            }
+            guard isWhole || self.isThorough else { throw IsIncomplete() }
+        }
         if let question = detail.step.question {
             input = ["prompt": .string(question.prompt), "schema": question.schema]
         } else if let id = step.start.child {
@@ -161,6 +223,14 @@ package struct StepReader: Sendable {
         detail.input = redactor.redact(input ?? .null)
         detail.output = redactor.redact(Self.output(of: step, result, isReply: reply != nil))
         return detail
+    }
+
+    /// A model's answer, a call that it has asked for, or a question.
+    private func isInConversation(_ step: RunHistory.Step) -> Bool {
+        let key = step.start.key
+        let above = key.lastIndex(of: "/").flatMap { self.history.steps[String(key[..<$0])] }
+        let isCall = [.tool, .agent].contains(step.start.kind) && above?.start.kind == .model
+        return isCall || [.model, .question, .steer].contains(step.start.kind)
     }
 
     private static func output(of step: RunHistory.Step, _ result: JSONValue?, isReply: Bool) -> JSONValue {

@@ -13,7 +13,7 @@ package struct UsageReport: Codable, Sendable {
     package var total: UsageRow
     /// Nil if the caller sees none. They are today's, whatever the period.
     package var budgets: [NamespaceBudget.View]?
-    /// Of the key that the query names, or else the caller's.
+    /// The budget of the key that the query names, or else of the caller's key.
     package var keyBudget: KeyBudget?
 
     private enum CodingKeys: String, CodingKey {
@@ -28,6 +28,7 @@ package struct UsageReports: CallerService {
 
     private static let usageDaysMax = 366
     private static let usageRowsMax = 100_000
+    private static let pagesAtOnce = 16
 
     /// Sums the ledger of the whole mesh.
     package func usage(_ query: UsageQuery) async throws -> UsageReport {
@@ -39,7 +40,9 @@ package struct UsageReports: CallerService {
         if query.interval != nil { try await self.service.namespaces.mesh.awaitSupport(of: .usageIntervals) }
         let first = UsageHour(milliseconds: query.since).number
         let end = UsageHour(milliseconds: query.until - 1).number + 1
-        var wanted = (first / 24...(end - 1) / 24).map { (day: $0, page: UsageHour.page(ofDay: $0)) }
+        var wanted = (first / UsageHour.perDay...(end - 1) / UsageHour.perDay).map {
+            (day: $0, page: UsageHour.page(ofDay: $0))
+        }
         var sums: [UsageRow: UsageRow] = [:]
         let permissions = self.service.permissions
         let needsNamespace = query.namespace != nil || query.dimensions.contains(.namespace)
@@ -58,7 +61,7 @@ package struct UsageReports: CallerService {
         }
         try add(await UsageSums(hours: first..<end, interval: query.interval).rows(in: self.engine))
         while !wanted.isEmpty {
-            let batch = Array(wanted.suffix(16))
+            let batch = Array(wanted.suffix(Self.pagesAtOnce))
             wanted.removeLast(batch.count)
             for (day, page) in try await self.read(batch, hours: first..<end, by: query.interval) {
                 wanted += page.next.filter(SystemPath.isSegment).map { (day: day, page: $0) }
@@ -87,7 +90,7 @@ package struct UsageReports: CallerService {
         try await withThrowingTaskGroup(of: (Int, UsageActor.Page).self) { group in
             for (day, page) in pages {
                 let read = UsageActor.Command.read(
-                    from: hours.lowerBound - 24 * day, to: hours.upperBound - 24 * day,
+                    from: hours.lowerBound - UsageHour.perDay * day, to: hours.upperBound - UsageHour.perDay * day,
                     split: interval.map { UsageActor.Split(interval: $0, day: day) })
                 group.addTask {
                     let reply = try await self.actors.call(SystemPath.usage(page), read, as: UsageActor.Page.self)

@@ -88,6 +88,11 @@ package struct ScheduleService: Sendable {
         return view
     }
 
+    /// Whether the schedule at this segment of a path exists, and is not paused. True if that cannot be read.
+    package func isActive(segment: String) async -> Bool {
+        do { return try await self.read(segment).map { $0["paused"] != true } ?? false } catch { return true }
+    }
+
     /// Sorted by name.
     package func views() async throws -> [JSONValue] {
         var (names, after): ([String], String?) = ([], nil)

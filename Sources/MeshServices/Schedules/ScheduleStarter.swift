@@ -34,7 +34,18 @@ struct ScheduleStarter: SharedHandler {
                     "a scheduled run did not start", metadata: ["schedule": "\(name)", "reason": "\(message)"])
             }
         }
+        self.note(outcome, of: name)
         return TurnAnswer(JSON.encode(outcome))
+    }
+
+    private func note(_ outcome: ScheduleStart.Outcome, of name: String) {
+        let troubles = self.service.engine.troubles
+        if case .started = outcome { troubles.note(schedule: name, skippedFor: nil) }
+        // Only the first skip of a row is logged.
+        guard case .skipped(let run) = outcome, troubles.note(schedule: name, skippedFor: run) == 1 else { return }
+        self.logger.warning(
+            "a schedule skips its due times while its last run is open",
+            metadata: ["schedule": "\(name)", "run": "\(run)"])
     }
 
     private func start(_ request: ScheduleStart, of name: String) async throws -> ScheduleStart.Outcome {

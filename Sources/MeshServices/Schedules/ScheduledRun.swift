@@ -26,7 +26,7 @@ package struct ScheduledRun: Decodable, Sendable {
         if let label = [Self.nameLabel, Self.dueLabel].first(where: self.start.labels.keys.contains) {
             throw fields.error("labels", "has '\(label)', which the schedule sets itself", hint: "remove it")
         }
-        guard self.start.budget?.tokens ?? 0 >= 0, self.start.budget?.cost ?? 0 >= 0 else {
+        guard self.start.budget?.limits.allSatisfy({ $0 >= 0 }) != false else {
             throw fields.error("budget", "must not be negative")
         }
     }

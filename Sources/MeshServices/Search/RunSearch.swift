@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
 package import MeshRuns
@@ -16,6 +17,11 @@ package struct RunSearch: CallerService {
     package let service: AgentService
 
     private static let roundsMax = 64
+    private static let journalsAtOnce = 16
+    /// Each round reads four times as many entries as the one before, within these limits.
+    private static let doublingsMax = 12
+    private static let entriesPerRoundMax = 4_096
+    private static let viewsAtOnce = 64
 
     /// Lets the index leave out most runs that the caller may not see.
     func narrowed(_ filter: RunFilter) async throws -> RunFilter {
@@ -31,8 +37,10 @@ package struct RunSearch: CallerService {
         return filter
     }
 
-    /// Newest first.
-    package func runs(_ filter: RunFilter, after cursor: String?, limit: Int) async throws -> RunList {
+    /// Newest first. A list that `isBrief` has no steps, and only the starts of long inputs and outputs.
+    package func runs(_ filter: RunFilter, after cursor: String?, limit: Int, isBrief: Bool = false) async throws
+        -> RunList
+    {
         let filter = try await self.narrowed(filter)
         if let slot = cursor.flatMap({ Int($0) }), slot >= 0 {
             return try await self.oldRuns(filter, before: slot, limit: limit)
@@ -42,16 +50,17 @@ package struct RunSearch: CallerService {
         }
         var (runs, budget, position) = ([RunView](), RunIndex.candidatesMax, cursor)
         for round in 0..<Self.roundsMax {
-            // The matches may lie behind the children of a large batch.
-            let count = filter.words == nil ? min(limit << min(2 * round, 12), 4_096) : RunIndex.candidatesMax
+            // Few entries of the list may match the rest of the filter.
+            let widened = min(limit << min(2 * round, Self.doublingsMax), Self.entriesPerRoundMax)
+            let count = filter.words == nil ? widened : RunIndex.candidatesMax
             let page = try await self.engine.gather(
                 RunIndex(filter: filter, after: position, count: count))
             var matches = page.matches[...]
             while !matches.isEmpty {
-                let batch = matches.prefix(min(64, limit - runs.count))
+                let batch = matches.prefix(min(Self.viewsAtOnce, limit - runs.count))
                 matches.removeFirst(batch.count)
                 budget -= batch.count
-                runs += try await self.views(of: batch.map(\.run), matching: filter)
+                runs += try await self.views(of: batch.map(\.run), matching: filter, isBrief: isBrief)
                 guard runs.count >= limit || budget <= 0 else { continue }
                 let isLast = matches.isEmpty && page.horizon == nil
                 return RunList(runs: runs, next: isLast ? try await self.oldIndexCursor() : batch.last?.position)
@@ -72,39 +81,57 @@ package struct RunSearch: CallerService {
         repeat {
             let page = try await self.engine.gather(
                 RunIndex(filter: filter, after: position, count: RunIndex.candidatesMax))
-            (matches, position) = (matches + page.matches, page.horizon)
+            matches += page.matches
+            position = page.horizon
         } while position != nil
         var ids = (matches.filter { $0.isPending == true } + matches.filter { $0.isPending != true }).map(\.run)
         // The index knows neither the words nor what the caller may see, nor the parents of older runs.
         if filter.words != nil || filter.parent != nil || self.caller.agents != nil || !self.caller.isMeshAdmin {
             let candidates = exchange(&ids, with: [])
-            for first in stride(from: 0, to: candidates.count, by: 64) {
-                ids += try await self.views(of: Array(candidates[first...].prefix(64)), matching: filter).map(\.id)
+            for first in stride(from: 0, to: candidates.count, by: Self.viewsAtOnce) {
+                let batch = Array(candidates[first...].prefix(Self.viewsAtOnce))
+                ids += try await self.views(of: batch, matching: filter, isBrief: true).map(\.id)
             }
         }
         var cursor = try await self.oldIndexCursor()
         while let before = cursor.flatMap({ Int($0) }) {
             let page = try await self.oldRuns(filter, before: before, limit: RunIndex.candidatesMax)
-            (ids, cursor) = (ids + page.runs.map(\.id), page.next)
+            ids += page.runs.map(\.id)
+            cursor = page.next
         }
         return ids
     }
 
     /// In order, without the runs that were deleted meanwhile or do not match.
-    func views(of ids: [String], matching filter: RunFilter) async throws -> [RunView] {
-        try await withThrowingTaskGroup(of: RunView?.self) { group in
-            for id in ids {
-                group.addTask {
-                    guard let run = try await self.service.find(id, detail: filter.words == nil ? .none : .shown),
-                        filter.matches(run)
-                    else { return nil }
-                    return filter.words == nil ? run.view : try await self.service.find(id, detail: .none)?.view
-                }
+    func views(of ids: [String], matching filter: RunFilter, isBrief: Bool = false) async throws -> [RunView] {
+        var known: [String: RunHistory] = [:]
+        if isBrief, filter.words == nil, self.engine.mesh.supports(.summaries) {
+            for row in try await self.engine.gather(RunRows(of: ids, in: self.engine.mesh.placement)) {
+                known[row.id] = self.service.reader.history(of: row)
             }
-            var views: [String: RunView] = [:]
-            for try await case let view? in group { views[view.id] = view }
-            return ids.compactMap { views[$0] }
         }
+        var views = known.compactMapValues { filter.matches($0) ? $0.view : nil }
+        try await forEach(ids.filter { known[$0] == nil }, atOnce: Self.journalsAtOnce) { id in
+            try await self.view(fromJournalOf: id, matching: filter)
+        } then: { view in
+            if let view { views[view.id] = isBrief ? view.brief : view }
+        }
+        return ids.compactMap { views[$0] }
+    }
+
+    private func view(fromJournalOf id: String, matching filter: RunFilter) async throws -> RunView? {
+        guard
+            let run = try await self.service.reader.outline(of: id, detail: filter.words == nil ? .none : .shown)?.run,
+            filter.matches(run)
+        else { return nil }
+        return filter.words == nil ? run.view : try await self.service.reader.outline(of: id, detail: .none)?.run.view
+    }
+
+    /// How many runs below this one have not ended.
+    package func openDescendants(of text: String) async throws -> Int {
+        let id = try await self.runID(for: text)
+        guard try await self.service.record(of: id) != nil else { throw MeshError.noRun(text) }
+        return try await self.engine.gather(OpenRuns(below: id)).reduce(0) { $0 + $1.open }
     }
 
     /// The id of the one run that begins with these 8 to 31 digits. Any other text is returned as it is.

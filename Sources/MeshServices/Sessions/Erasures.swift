@@ -37,7 +37,7 @@ package protocol UserMemory: Sendable {
 package struct Erasures: CallerService {
     package let service: AgentService
 
-    /// Of the runs that evaluate a case which was made from a user's run. Its value is the `EndUser.key`.
+    /// The label of the runs that evaluate a case which was made from a user's run. Its value is the `EndUser.key`.
     static let copyLabel = "meshnode/copy-of"
     /// For canceled runs to end.
     private static let erasureWaitMax = Duration.seconds(20)

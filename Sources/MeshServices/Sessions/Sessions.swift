@@ -158,7 +158,8 @@ package struct Sessions: CallerService {
     static func noSession(_ name: String, _ agent: String) -> MeshError {
         MeshError(
             .notFound, "the agent '\(agent)' has no session '\(name)'",
-            hint: "check both names with 'meshnode sessions list'; a session begins with its first run")
+            hint: "check both names with 'meshnode sessions list', and name the owner of another key's session; "
+                + "a session begins with its first run")
     }
 
     /// The end user that one of the caller's sessions belongs to.

@@ -84,7 +84,7 @@ package struct WorkspaceView: Sendable {
 
     private static let diffPageMax = (changes: 1_000, bytes: 4 << 20)
 
-    /// Of a session: the run whose changes it does not have yet.
+    /// The run whose changes the session does not have yet.
     var openRun: String?
     private let manifest: Manifest
     private let earlier: Snapshot

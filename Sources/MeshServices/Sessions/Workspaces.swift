@@ -83,7 +83,10 @@ package struct Workspaces: CallerService {
             if replaces { for each in [draft, origin] { each.remove(top) } }
             for (path, entry) in try await draft.add(archive, below: top) {
                 if origin !== draft { origin.set(path, to: entry) }
-                if !entry.isDirectory { (put.files, put.bytes) = (put.files + 1, put.bytes + entry.size) }
+                if !entry.isDirectory {
+                    put.files += 1
+                    put.bytes += entry.size
+                }
             }
             try await draft.save()
             // If the two together are too large, the diff begins anew.

@@ -28,6 +28,9 @@ package final class SpanExporter: SpanSink {
     /// How long one batch is tried.
     private static let retryPeriod = Duration.seconds(60)
     private static let shutdownTimeout = Duration.seconds(2)
+    private static let queueCheckPause = Duration.milliseconds(50)
+    private static let backoffJitter = 0.8...1.2
+    private static let answerBytesMax = 64 << 10
 
     let settings: TraceSettings
     private let http: OutboundClient
@@ -69,7 +72,7 @@ package final class SpanExporter: SpanSink {
         for await _ in self.wakes.stream {
             let due = ContinuousClock.now + self.settings.delay
             while ContinuousClock.now < due, self.queue.withLock({ $0.spans.count }) < self.settings.batchMax {
-                guard (try? await Task.sleep(until: min(due, .now + .milliseconds(50)))) != nil else { break }
+                guard (try? await Task.sleep(until: min(due, .now + Self.queueCheckPause))) != nil else { break }
             }
             guard !Task.isCancelled else { break }
             await self.exportBatch(retryingFor: Self.retryPeriod)
@@ -123,7 +126,7 @@ package final class SpanExporter: SpanSink {
                 return spans
             case .retry(let reason, let requested):
                 self.warn(reason)
-                let pause = max(requested ?? .zero, backoff * Double.random(in: 0.8...1.2))
+                let pause = max(requested ?? .zero, backoff * Double.random(in: Self.backoffJitter))
                 guard .now + pause < deadline else { return spans }
                 try await Task.sleep(for: pause)
                 backoff *= 2
@@ -142,7 +145,7 @@ package final class SpanExporter: SpanSink {
                     name: "Content-Type", value: settings.isJSON ? "application/json" : "application/x-protobuf")
                 request.body = .bytes(ByteBuffer(bytes: body))
                 let response = try await http.execute(request, deadline: .distantFuture)
-                let answer = (try? await response.body.first(bytes: 64 << 10)) ?? []
+                let answer = (try? await response.body.first(bytes: Self.answerBytesMax)) ?? []
                 let reason = "the collector answered HTTP \(response.status.code)"
                 switch response.status.code {
                 case 200..<300: return .accepted(rejected: OTLP.rejectedSpans(in: answer, isJSON: settings.isJSON))

@@ -5,18 +5,23 @@ internal import MeshEngine
 /// How runs reach the service of their node that encrypts stored credentials.
 package enum Encryption {
     /// The first byte of a request. An empty answer is a failure.
-    package enum Request: UInt8 { case encrypt, open, keys }
+    package enum Request: UInt8 { case encrypt, open, keys, openKnown }
 
     package static let service = "sealing"
 
     /// The value's JSON, encrypted and in base64.
-    package static func seal(_ value: some Encodable, in mesh: any PartitionedMesh) async throws -> String {
+    package static func seal(_ value: some Encodable, in mesh: any MeshClient) async throws -> String {
         let sealed = try await self.ask(.encrypt, JSON.encode(value), in: mesh)
         guard !sealed.isEmpty else { throw MeshError(.unavailable, "this node has no key to encrypt with") }
         return Base64.encode(sealed)
     }
 
-    fileprivate static func ask(_ request: Request, _ value: [UInt8], in mesh: any PartitionedMesh) async throws
+    /// Empty unless a key that this node has can open the bytes. Anyone may have sent them, so no other node is asked.
+    package static func open(_ sealed: [UInt8], in mesh: any MeshClient) async throws -> [UInt8] {
+        try await self.ask(.openKnown, sealed, in: mesh)
+    }
+
+    fileprivate static func ask(_ request: Request, _ value: [UInt8], in mesh: any MeshClient) async throws
         -> [UInt8]
     {
         try await mesh.request([request.rawValue] + value, of: self.service, on: mesh.localNode, timeout: .seconds(10))

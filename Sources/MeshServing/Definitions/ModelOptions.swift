@@ -1,4 +1,5 @@
 internal import MeshDocuments
+internal import MeshRuns
 
 /// The fields that only `kind: Model` has.
 struct ModelOptions: Sendable {
@@ -17,6 +18,8 @@ struct ModelOptions: Sendable {
     var tokenizer: ModelSource?
     var health: String?
     var servesEmbeddings = false
+    /// Further names for requests. The engine gets the name that a request has.
+    var aliases: [String] = []
     /// Requests that one node sends to one replica at a time.
     var concurrencyMax = 128
     /// Requests that wait on one node.
@@ -46,10 +49,16 @@ extension ModelOptions {
             self.arguments = try spec.has("args") ? spec.arguments("args") : []
             self.servesEmbeddings = try spec.optional("embeddings") ?? false
         }
-        if case .hub(let file)? = self.source, file.path.isEmpty, ![.vllm, .tgi, nil].contains(self.engine) {
+        if case .hub(let file)? = self.source, file.path.isEmpty, ![.vllm, .tgi, .onnx, nil].contains(self.engine) {
             throw spec.error("source", "must name a file for this engine", hint: "write hf://OWNER/REPO/FILE")
         }
         if self.engine == .onnx { self.tokenizer = try spec.optional("tokenizer") ?? self.source?.tokenizer }
+        self.aliases = try spec.optional("aliases") ?? []
+        guard self.aliases.count <= 64,
+            self.aliases.allSatisfy({ $0.isIdentifier(bytesMax: 128, punctuation: "._-:/@") && !$0.hasPrefix("-") })
+        else {
+            throw spec.error("aliases", "must list up to 64 names", hint: "use up to 128 letters, digits and '._-:/@'")
+        }
         self.sha256 = try spec.optional("sha256", as: String.self)?.lowercased()
         if let sha256, !isSHA256(sha256) { throw spec.error("sha256", "must have 64 hexadecimal digits") }
         self.health = try spec.optional("health")
@@ -61,6 +70,18 @@ extension ModelOptions {
             let variables: [String: String] = try spec.optional("env") ?? [:]
             self.queueMax += self.concurrencyMax
             self.concurrencyMax = min(max(1, variables["OLLAMA_NUM_PARALLEL"].flatMap { Int($0) } ?? 1), 4_096)
+        }
+        if self.engine == .llamaCpp, !self.servesEmbeddings {
+            // llama.cpp queues what exceeds its slots, without regard to priority.
+            let variables: [String: String] = try spec.optional("env") ?? [:]
+            let given = self.values(of: "--parallel", "-np").last ?? variables["LLAMA_ARG_N_PARALLEL"]
+            self.queueMax += self.concurrencyMax
+            self.concurrencyMax = given.flatMap { Int($0) }.flatMap { 1...4_096 ~= $0 ? $0 : nil } ?? 4
+        }
+        if self.engine == .onnx, self.source?.isONNXFile == false, try !spec.has("tokenizer") {
+            // Such a model generates one answer at a time.
+            self.queueMax += self.concurrencyMax
+            self.concurrencyMax = 1
         }
         self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096) ?? self.concurrencyMax
         let queue = try spec.section("queue")
@@ -87,6 +108,16 @@ extension ModelOptions {
         self.engine == .vllm && !self.servesEmbeddings && !self.hasArgument("--tool-call-parser", "--config")
     }
 
+    /// The arguments that follow one of these options, up to the next option.
+    func values(of names: String...) -> [String] {
+        let words = self.arguments.flatMap { word in
+            word.hasPrefix("-") ? word.split(separator: "=", maxSplits: 1).map(String.init) : [word]
+        }
+        return words.indices.filter { names.contains(words[$0].replacing("_", with: "-")) }.flatMap { index in
+            words[(index + 1)...].prefix { !$0.hasPrefix("-") }
+        }
+    }
+
     /// Engines also take `--name=VALUE`, and `_` for `-`.
     func hasArgument(_ names: String...) -> Bool {
         self.arguments.contains { names.contains(String($0.prefix { $0 != "=" }.replacing("_", with: "-"))) }
@@ -106,6 +137,28 @@ enum ModelSource: Hashable, Sendable {
 
     case path(String)
     case hub(HubFile)
+
+    /// The files of a GGUF that is split like `NAME-00001-of-00003.gguf`, the first one first. Otherwise only itself.
+    var parts: [ModelSource] {
+        guard case .hub(var file) = self, file.path.hasSuffix(".gguf") else { return [self] }
+        let words = file.path.dropLast(".gguf".count).split(separator: "-", omittingEmptySubsequences: false)
+        let numbers = Array(words.suffix(3))
+        guard words.count > 3, numbers[1] == "of", numbers[0].count == 5, numbers[2].count == 5,
+            let own = Int(numbers[0]), let count = Int(numbers[2]), own >= 1, own <= count
+        else { return [self] }
+        let stem = words.dropLast(3).joined(separator: "-")
+        return (1...count).map { number in
+            file.path = "\(stem)-\(String(100_000 + number).dropFirst())-of-\(numbers[2]).gguf"
+            return .hub(file)
+        }
+    }
+
+    fileprivate var isONNXFile: Bool {
+        switch self {
+        case .path(let path): path.hasSuffix(".onnx") || path.hasSuffix(".ort")
+        case .hub(let file): !file.path.isEmpty
+        }
+    }
 
     /// `tokenizer.json` beside a local file, or at the top of a repository.
     fileprivate var tokenizer: ModelSource {

@@ -60,10 +60,14 @@ extension Engine {
                 self.command += ["--batch-size", "8192", "--ubatch-size", "8192"]
             }
         case .vllm:
-            self.init(command: [
-                "vllm", "serve", given.source, "--served-model-name", name, "--host", "127.0.0.1", "--port", port,
-                "--tensor-parallel-size", count,
-            ])
+            // vLLM knows its adapters by name. Any other alias is a name of the model itself.
+            let adapters = options.values(of: "--lora-modules").map {
+                (try? JSON.decode(JSONValue.self, from: $0.utf8))?["name"]?.string ?? String($0.prefix { $0 != "=" })
+            }
+            self.init(
+                command: ["vllm", "serve", given.source, "--served-model-name", name]
+                    + options.aliases.filter { !adapters.contains($0) }
+                    + ["--host", "127.0.0.1", "--port", port, "--tensor-parallel-size", count])
             if let share { self.command += ["--gpu-memory-utilization", share] }
             if let parser = options.toolParser { self.command += ["--tool-call-parser", parser] }
             if options.toolParser != nil || options.hasArgument("--tool-call-parser"),
@@ -78,12 +82,22 @@ extension Engine {
                 "\(given.directory)/tgi-\(port)",
             ])
             if let share { self.command += ["--cuda-memory-fraction", share] }
+        case .onnx where given.tokenizer.isEmpty:
+            let script = given.directory + "/onnx_chat_server.py"
+            self.init(
+                command: ["python3", script, port, name, given.source],
+                files: [
+                    script: PackageResources.onnx_chat_server_py,
+                    given.directory + "/onnx_server.py": PackageResources.onnx_server_py,
+                ])
         case .onnx:
             let script = given.directory + "/onnx_server.py"
             self.init(
                 command: ["python3", script, port, name, given.source, given.tokenizer],
                 files: [script: PackageResources.onnx_server_py])
-        case .ollama: self = Self.ollama(name, embeds: options.servesEmbeddings, given)
+        case .ollama:
+            self = Self.ollama(name, embeds: options.servesEmbeddings, given)
+            self.preparations += options.aliases.map { .run(["cp", name, $0]) }
         }
         if let revision = options.revision, options.engine != nil, !options.hasArgument("--revision") {
             self.command += ["--revision", revision]

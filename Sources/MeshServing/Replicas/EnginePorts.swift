@@ -17,7 +17,7 @@ final class EnginePorts: Sendable {
         var others: [String: (ports: Set<Int>, until: ContinuousClock.Instant)] = [:]
     }
 
-    /// Of the ports of a node that has gone silent.
+    /// How long the ports of a node that has gone silent are remembered.
     private static let lifetime = Duration.seconds(600)
 
     private let mesh: any MeshClient

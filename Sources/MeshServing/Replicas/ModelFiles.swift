@@ -25,9 +25,19 @@ final class ModelFiles: Sendable {
     /// Paths for the engine's command. A whole repository is passed by its name, and the engine downloads it.
     func fetch(_ options: ModelOptions, for replica: LocalReplica) async throws -> (source: String, tokenizer: String) {
         try Self.makeParent(of: self.directory + "/")
-        let source = try await self.fetch(options.source, sha256: options.sha256, for: replica)
-        let tokenizer = try await self.fetch(options.tokenizer, sha256: nil, for: replica)
-        return (source, tokenizer)
+        var paths: [String] = []
+        for part in options.source?.parts ?? [] {
+            paths.append(
+                try await self.fetch(part, sha256: part == options.source ? options.sha256 : nil, for: replica))
+        }
+        // A directory or a repository has its own tokenizer.
+        var isWhole = false
+        if case .path(let path)? = options.source {
+            _ = FileManager.default.fileExists(atPath: path, isDirectory: &isWhole)
+        }
+        if case .hub(let file)? = options.source { isWhole = file.path.isEmpty }
+        let tokenizer = isWhole ? "" : try await self.fetch(options.tokenizer, sha256: nil, for: replica)
+        return (paths.first ?? "", tokenizer)
     }
 
     /// Checks a cached file against the checksum that it had when it was downloaded.

@@ -88,7 +88,9 @@ struct ReplicaRunner: Sendable {
                 }
             }
         } catch let failure as ReplicaFailure where self.replica.phase == .starting {
-            guard await self.files.removeIfCorrupt(options.source) else { throw failure }
+            var wasCorrupt = false
+            for part in options.source?.parts ?? [] where await self.files.removeIfCorrupt(part) { wasCorrupt = true }
+            guard wasCorrupt else { throw failure }
             throw ReplicaFailure("the cached file \(paths.source) was corrupt and will be downloaded again")
         }
     }

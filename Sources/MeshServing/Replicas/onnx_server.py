@@ -1,6 +1,8 @@
 """Serves /v1/embeddings from an ONNX model, as the engine `onnx`. The daemon embeds this file.
 
 usage: onnx_server.py PORT NAME MODEL TOKENIZER [--pooling mean|cls] [--max-tokens N]
+
+onnx_chat_server.py imports the HTTP code, and needs other packages. So packages are imported where they are used.
 """
 
 import argparse
@@ -11,23 +13,71 @@ import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
-try:
-    import numpy as np
-    import onnxruntime
-    from tokenizers import Tokenizer
-except ImportError as error:
-    sys.exit(f"{sys.executable} lacks {error.name}; run 'pip install onnxruntime tokenizers', or set spec.program")
+# Otherwise ONNX Runtime reports its use to Microsoft.
+os.environ.setdefault("ORT_DISABLE_TELEMETRY", "1")
 
 INPUTS_MAX = 2048
 BATCH_SIZE = 32
 
 
 class BadRequest(Exception):
-    pass
+    def __init__(self, message: str, param: str | None = None, code: str | None = None) -> None:
+        super().__init__(message)
+        self.details = {"type": "invalid_request_error", "param": param, "code": code}
+
+
+class JSONHandler(BaseHTTPRequestHandler):
+    """Answers health checks, and reports errors in the format of the OpenAI API."""
+
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    @classmethod
+    def serve(cls, port: int) -> None:
+        ThreadingHTTPServer.request_queue_size = 256
+        ThreadingHTTPServer(("127.0.0.1", port), cls).serve_forever()
+
+    def answer(self, request: dict[str, Any]) -> None:
+        raise NotImplementedError
+
+    def do_GET(self) -> None:
+        self.reply(200, {"status": "ok"})
+
+    def do_POST(self) -> None:
+        try:
+            self.answer(self.read_request())
+        except ConnectionError:
+            self.close_connection = True
+        except BadRequest as error:
+            self.fail(400, {"message": str(error), **error.details})
+        except Exception as error:  # ONNX Runtime's errors share no base class.
+            self.fail(500, {"message": f"{type(error).__name__}: {error}", "type": "server_error"})
+
+    def read_request(self) -> dict[str, Any]:
+        try:
+            request = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))))
+        except ValueError as error:
+            raise BadRequest(f"the body is not JSON: {error}") from None
+        if not isinstance(request, dict):
+            raise BadRequest("the body must be a JSON object")
+        return request
+
+    def fail(self, status: int, error: dict[str, Any]) -> None:
+        self.reply(status, {"error": error})
+
+    def reply(self, status: int, value: dict[str, Any]) -> None:
+        body = json.dumps(value).encode()
+        self.send_response(status)
+        self.send_header("Content-Type", "application/json")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
 
 
 def load_tokenizer(path: str) -> Any:
     """Without the file's truncation and padding. Since version 1.0, a tokenizer must be compiled."""
+    from tokenizers import Tokenizer
+
     with open(path, "rb") as file:
         tokenizer = Tokenizer.from_str(json.dumps({**json.load(file), "truncation": None, "padding": None}))
     return tokenizer.compile() if hasattr(tokenizer, "compile") else tokenizer
@@ -35,6 +85,8 @@ def load_tokenizer(path: str) -> Any:
 
 class Embedder:
     def __init__(self, options: argparse.Namespace) -> None:
+        import onnxruntime
+
         self.options = options
         self.tokenizer = load_tokenizer(options.tokenizer)
         providers = ["CPUExecutionProvider"]
@@ -47,6 +99,8 @@ class Embedder:
 
     def embed(self, batch: list[list[int]]) -> Any:
         """One unit vector for each list of tokens."""
+        import numpy as np
+
         ids = np.zeros((len(batch), max(map(len, batch))), dtype=np.int64)
         mask = np.zeros_like(ids)
         for row, tokens in enumerate(batch):
@@ -58,12 +112,15 @@ class Embedder:
             output = output[:, 0] if self.options.pooling == "cls" else (output * mask[:, :, None]).sum(axis=1)
         return (output / np.maximum(np.linalg.norm(output, axis=1, keepdims=True), 1e-12)).astype("<f4")
 
-    def answer(self, request: Any) -> dict[str, Any]:
-        texts = request.get("input") if isinstance(request, dict) else None
+    def answer(self, request: dict[str, Any]) -> dict[str, Any]:
+        texts = request.get("input")
         texts = [texts] if isinstance(texts, str) else texts
         if not (isinstance(texts, list) and 0 < len(texts) <= INPUTS_MAX and all(isinstance(t, str) for t in texts)):
             raise BadRequest(f"input must be a string or a list of 1 to {INPUTS_MAX} strings")
-        tokens = [self.tokenize(text) for text in texts]
+        try:
+            tokens = [self.tokenize(text) for text in texts]
+        except (TypeError, ValueError) as error:
+            raise BadRequest(f"input cannot be tokenized: {error}") from None
         for index, each in enumerate(tokens):
             if len(each) > self.options.max_tokens:
                 raise BadRequest(f"input {index} has {len(each)} tokens, and the limit is {self.options.max_tokens}")
@@ -81,32 +138,13 @@ class Embedder:
         }
 
 
-class Handler(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
+class Handler(JSONHandler):
     embedder: Embedder
 
-    def do_GET(self) -> None:
-        self.reply(200, {"status": "ok"})
-
-    def do_POST(self) -> None:
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        try:
-            if self.path != "/v1/embeddings":
-                raise BadRequest("this model serves only /v1/embeddings")
-            self.reply(200, self.embedder.answer(json.loads(body)))
-        except (BadRequest, ValueError) as error:
-            self.reply(400, {"error": {"message": str(error), "type": "invalid_request_error"}})
-        except Exception as error:  # ONNX Runtime's errors share no base class.
-            self.reply(500, {"error": {"message": f"{type(error).__name__}: {error}", "type": "server_error"}})
-
-    def reply(self, status: int, value: dict[str, Any]) -> None:
-        body = json.dumps(value).encode()
-        self.send_response(status)
-        self.send_header("Content-Type", "application/json")
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
+    def answer(self, request: dict[str, Any]) -> None:
+        if self.path != "/v1/embeddings":
+            raise BadRequest("this model serves only /v1/embeddings")
+        self.reply(200, self.embedder.answer(request))
 
 
 def main() -> None:
@@ -117,9 +155,11 @@ def main() -> None:
     parser.add_argument("--pooling", choices=["mean", "cls"], default="mean")
     parser.add_argument("--max-tokens", type=int, default=512)
     options = parser.parse_args()
-    Handler.embedder = Embedder(options)
-    ThreadingHTTPServer.request_queue_size = 256
-    ThreadingHTTPServer(("127.0.0.1", options.port), Handler).serve_forever()
+    try:
+        Handler.embedder = Embedder(options)
+    except ImportError as error:
+        sys.exit(f"{sys.executable} lacks {error.name}; run 'pip install onnxruntime tokenizers', or set spec.program")
+    Handler.serve(options.port)
 
 
 if __name__ == "__main__":

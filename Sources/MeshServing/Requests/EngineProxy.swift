@@ -14,6 +14,8 @@ struct EngineProxy: Sendable {
         var replica: Int
         var path: String
         var traceparent: String?
+        /// Nil from 0.3.0, which sends only JSON.
+        var contentType: String?
     }
 
     /// The first byte of each message to the caller.
@@ -50,7 +52,7 @@ struct EngineProxy: Sendable {
             if body.isEmpty { body = try await pipe.receive() ?? [] }
             var post = HTTPClientRequest(url: "http://127.0.0.1:\(port)\(call.path)")
             post.method = .POST
-            post.headers = ["Content-Type": "application/json"]
+            post.headers = ["Content-Type": call.contentType ?? "application/json"]
             if let trace = call.traceparent { post.headers.add(name: "traceparent", value: trace) }
             post.body = .bytes(ByteBuffer(bytes: body))
             let response = try await self.http.execute(post, deadline: .distantFuture)
@@ -93,7 +95,9 @@ struct TokenCounter {
 
     var tokens: Int {
         let tail = String(decoding: self.tail.suffix(Self.tailBytes), as: UTF8.self)
-        let fields = [#""completion_tokens":"#, #""eval_count":"#].lazy.compactMap { tail.ranges(of: $0).last }
+        let fields = [#""completion_tokens":"#, #""output_tokens":"#, #""eval_count":"#].lazy.compactMap {
+            tail.ranges(of: $0).last
+        }
         guard let field = fields.first else { return self.events }
         return Int(tail[field.upperBound...].drop { $0 == " " }.prefix(9).prefix { $0.isNumber }) ?? self.events
     }

@@ -10,6 +10,7 @@ final class RequestRouter: Sendable {
     private struct Traffic {
         var requests = 0
         var waiting = 0
+        var queue = RequestQueue()
         /// Requests in progress, by replica.
         var active: [Int: Int] = [:]
         var lastEnd: ContinuousClock.Instant?
@@ -71,8 +72,9 @@ final class RequestRouter: Sendable {
     }
 
     func post(
-        _ path: String, body: [UInt8], to model: String, read: (ServedResponse) async throws -> Void
+        _ path: String, body: [UInt8], contentType: String, to name: String, read: (ServedResponse) async throws -> Void
     ) async throws {
+        let model = self.mesh.model(withAlias: name)
         let (key, began) = (try self.catalog.model(model).deployment.key, ContinuousClock.now)
         self.update(key) { $0.requests += 1 }
         defer {
@@ -86,7 +88,7 @@ final class RequestRouter: Sendable {
             let replica = try await self.acquire(for: &attempt)
             defer { self.release(replica) }
             do {
-                return try await self.send(path, body: body, to: replica) { response in
+                return try await self.send(path, body: body, contentType: contentType, to: replica) { response in
                     Metrics.Timer(label: "meshnode_serving_first_token", dimensions: [("model", model)])
                         .record(duration: .now - began)
                     try await read(response)
@@ -122,13 +124,21 @@ final class RequestRouter: Sendable {
     private func acquire(for attempt: inout Attempt) async throws -> Ledger.Replica {
         let (model, key) = (attempt.model, Deployment.Kind.model.key(of: attempt.model))
         var isWaiting = false
-        defer { if isWaiting { self.changeQueue(of: model, by: -1) } }
+        let caller = ModelCaller.current
+        let ticket = self.update(key) { $0.queue.join(priority: caller.priority, lane: caller.lane) }
+        defer {
+            if isWaiting { self.changeQueue(of: model, by: -1) }
+            // Its place may have kept a slot from another request.
+            if self.update(key, { $0.queue.leave(ticket, isServed: false) }) { self.changed.fire() }
+        }
         while true {
             let version = self.changed.version
             let (deployment, options) = try self.catalog.model(model)
             let replicas = self.ledger.current.replicas(of: key)
             let isLate = ContinuousClock.now > attempt.began + options.queueTimeout
-            if !isLate, let replica = self.take(among: replicas, limit: options.concurrencyMax, for: &attempt) {
+            if !isLate,
+                let replica = self.take(among: replicas, limit: options.concurrencyMax, ticket: ticket, for: &attempt)
+            {
                 return replica
             }
             let obstacle = self.update(key) { $0.obstacle }.flatMap {
@@ -149,21 +159,25 @@ final class RequestRouter: Sendable {
                         + (obstacle?.reason ?? attempt.lastMiss ?? state), hint: Self.hint(model),
                     retryAfter: .seconds(5))
             }
+            // A full queue refuses its last request, which need not be the newest.
+            guard self.update(key, { $0.queue.position(of: ticket) }) < options.queueMax else {
+                throw MeshError(
+                    .overloaded, "the queue of model '\(model)' is full: \(counted(options.queueMax, "request"))",
+                    hint: "retry later, or raise spec.queue.max or spec.replicas.max", retryAfter: .seconds(2))
+            }
             if !isWaiting {
                 isWaiting = true
                 let length = self.changeQueue(of: model, by: 1)
-                guard length <= options.queueMax else {
-                    throw MeshError(
-                        .overloaded, "the queue of model '\(model)' is full: \(counted(options.queueMax, "request"))",
-                        hint: "retry later, or raise spec.queue.max or spec.replicas.max", retryAfter: .seconds(2))
-                }
                 if length == 1 { self.onWaiting() }
+                if length > options.queueMax { self.changed.fire() }
             }
             try await self.changed.wait(after: version)
         }
     }
 
-    private func take(among replicas: [Ledger.Replica], limit: Int, for attempt: inout Attempt) -> Ledger.Replica? {
+    private func take(among replicas: [Ledger.Replica], limit: Int, ticket: Int, for attempt: inout Attempt) -> Ledger
+        .Replica?
+    {
         let ready = replicas.filter { replica in
             replica.isReady && attempt.missedAt[replica.id].map { .now - $0 >= Self.retryPause } ?? true
         }
@@ -171,7 +185,11 @@ final class RequestRouter: Sendable {
         let affinity = ready.count > 1 ? attempt.affinity : nil
         let id = self.update(key) { traffic -> Int? in
             let loads = Dictionary(uniqueKeysWithValues: ready.map { ($0.id, traffic.active[$0.id] ?? 0) })
-            guard let id = Affinity.choose(for: affinity, among: loads.filter { $0.value < limit }) else { return nil }
+            let slots = replicas.filter(\.isReady).reduce(0) { $0 + max(0, limit - (traffic.active[$1.id] ?? 0)) }
+            guard traffic.queue.position(of: ticket) < slots,
+                let id = Affinity.choose(for: affinity, among: loads.filter { $0.value < limit })
+            else { return nil }
+            traffic.queue.leave(ticket, isServed: true)
             traffic.active[id, default: 0] += 1
             return id
         }
@@ -181,7 +199,7 @@ final class RequestRouter: Sendable {
     private func release(_ replica: Ledger.Replica) {
         let hasQueue = self.update(replica.key) { traffic in
             traffic.active[replica.id] = traffic.active[replica.id].flatMap { $0 > 1 ? $0 - 1 : nil }
-            return traffic.waiting > 0
+            return traffic.queue.count > 0
         }
         if hasQueue { self.changed.fire() }
     }
@@ -204,12 +222,14 @@ final class RequestRouter: Sendable {
     // MARK: Sending
 
     private func send(
-        _ path: String, body: [UInt8], to replica: Ledger.Replica, read: (ServedResponse) async throws -> Void
+        _ path: String, body: [UInt8], contentType: String, to replica: Ledger.Replica,
+        read: (ServedResponse) async throws -> Void
     ) async throws {
         guard let node = NodeID(replica.node) else { throw Miss(reason: "its node is unknown") }
         let name = self.mesh.name(of: node)
         let isInline = 1...EngineProxy.Call.inlineBytesMax ~= body.count
-        let call = EngineProxy.Call(replica: replica.id, path: path, traceparent: StepActivity.current?.traceparent)
+        let call = EngineProxy.Call(
+            replica: replica.id, path: path, traceparent: StepActivity.current?.traceparent, contentType: contentType)
         let request = JSON.encode(call) + [0x0A] + (isInline ? body : [])
         try await self.pipes.withPipe(to: node, request: request) { pipe in
             let head: [UInt8]

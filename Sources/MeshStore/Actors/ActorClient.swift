@@ -73,14 +73,17 @@ package struct ActorClient: Sendable {
     }
 
     /// The next entries of a log from `index`, wherever they are. `read` is the owner's command for them.
-    package func page(of log: SegmentedLog, at owner: ActorPath, from index: Int) async throws -> [[UInt8]] {
+    package func page(of log: SegmentedLog, at owner: ActorPath, from index: Int, bytesMax: Int? = nil) async throws
+        -> [[UInt8]]
+    {
+        let read = SegmentActor.Command.read(from: index, bytes: bytesMax)
         guard let segment = log.segment(holding: index) else {
-            return try await self.call(owner, SegmentActor.Command.read(from: index), as: Ignored.self).entries
+            return try await self.call(owner, read, as: Ignored.self).entries
         }
         // The owner counts an entry before the segment has received it.
         var backoff = PollBackoff(for: self.timeout)
         repeat {
-            let page = try await self.call(segment, SegmentActor.Command.read(from: index), as: Ignored.self).entries
+            let page = try await self.call(segment, read, as: Ignored.self).entries
             if !page.isEmpty { return page }
         } while try await backoff.wait()
         throw MeshError(

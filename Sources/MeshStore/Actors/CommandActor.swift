@@ -13,12 +13,10 @@ package protocol CommandActor: InlineActor {
     /// A longer message is not examined by `isRead`, and goes through the log like any other.
     var readBytesMax: Int { get }
 
-    /// Decodes the command of a turn.
-    func command(in line: [UInt8]) throws -> Command
     /// Whether the command changes nothing, so that it needs no entry in the log.
     func isRead(_ command: Command) -> Bool
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError)
-    /// Of a command that is not a read.
+    /// The demand of a command that is not a read.
     func demand(of command: Command) -> MessageDemand
     /// A message that this actor sent was answered, or was given up.
     func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError)
@@ -28,8 +26,6 @@ extension CommandActor {
     package func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError) {}
 
     package var readBytesMax: Int { 64 << 10 }
-
-    package func command(in line: [UInt8]) throws -> Command { try JSON.decode(from: line) }
 
     package func onlyReads(_ body: [UInt8]) -> Bool {
         body.count <= self.readBytesMax && (try? JSON.decode(Command.self, from: body)).map(self.isRead) == true
@@ -53,7 +49,7 @@ extension CommandActor {
             try self.answered(envelope.reference, in: &turn)
         } else {
             let lines = Lines.split(envelope.message.body)
-            guard let first = lines.first, let command = try? self.command(in: first) else {
+            guard let first = lines.first, let command = try? JSON.decode(Command.self, from: first) else {
                 throw MeshError(
                     .invalidArgument, "\(path) is a system actor and does not understand this message",
                     hint: "use the routes below /v1/agents and /v1/runs", accepted: .yes)

@@ -7,8 +7,8 @@ internal import MeshRuns
 /// The owner holds the first entries itself. When it is full, later entries go to segment actors, which the owner
 /// creates one after the other.
 package struct SegmentedLog: Codable, Hashable {
-    /// Of the owner and of each segment; well below the limits of an actor's state.
-    static let entriesMax = 512
+    /// The most entries in the owner and in each segment. It is well below the limits of an actor's state.
+    package static let entriesMax = 512
     package static let bytesMax = 4 << 20
     /// A reply holds at least one entry, and no entry is larger than this.
     package static let pageBytesMax = 768 << 10
@@ -93,7 +93,7 @@ package struct SegmentedLog: Codable, Hashable {
         }
     }
 
-    /// The consecutive entries from `index` that this actor holds, as many as fit a reply.
+    /// The consecutive entries from `index` that this actor holds: the first, and further ones up to `bytesMax`.
     package static func page(from index: Int?, in state: ActorState, bytesMax: Int = pageBytesMax) -> [[UInt8]] {
         guard let index, index < Int.max - Self.entriesMax else { return [] }
         var (entries, bytes) = ([[UInt8]](), 0)
@@ -112,7 +112,7 @@ package struct SegmentedLog: Codable, Hashable {
 package struct SegmentActor: CommandActor {
     package enum Command: Codable {
         case put(index: Int, blob: Blob?, attached: Blob? = nil)
-        case read(from: Int?)
+        case read(from: Int?, bytes: Int? = nil)
         case replace(from: Int, to: Int, blob: Blob?, releases: [String])
         /// `since` tells a log's owner that no such entry is older.
         case forget(member: String, value: String, since: UInt64? = nil)
@@ -136,7 +136,9 @@ package struct SegmentActor: CommandActor {
             turn.state[SegmentedLog.key(index)] = turn.entries.first
             turn.own(blob)
             turn.own(attached)
-        case .read(let index): turn.reply(true, entries: SegmentedLog.page(from: index, in: turn.state))
+        case .read(let index, let bytes):
+            let page = SegmentedLog.page(from: index, in: turn.state, bytesMax: bytes ?? SegmentedLog.pageBytesMax)
+            turn.reply(true, entries: page)
         case .replace(let from, let to, let blob, let releases):
             guard from < to, to - from <= SegmentedLog.entriesMax else { return }
             SegmentedLog.replaceOwn(from..<to, with: turn.entries.first, blob: blob, releasing: releases, in: &turn)

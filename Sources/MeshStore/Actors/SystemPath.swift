@@ -3,7 +3,7 @@ internal import MeshRuns
 
 /// The kinds of system actors, and where each lives below `/meshnode/`.
 package enum SystemPath: String {
-    case memory, tool, webhook, budget, rate
+    case memory, tool, webhook, budget, rate, copy
     case run, attempt, session, limit, segment, index
     case indexPage = "index-page"
     case usage, audit, provider

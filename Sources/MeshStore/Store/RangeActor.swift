@@ -54,7 +54,7 @@ struct RangeActor: CommandActor {
     private struct Record: Codable {
         /// The first key of the next range.
         var end: String?
-        /// Of the latest write. A new range continues the count, so the revisions of a key only grow.
+        /// The revision of the latest write. A new range continues the count, so the revisions of a key only grow.
         var revision = 0
     }
 
@@ -186,7 +186,10 @@ struct RangeActor: CommandActor {
             (turn.state[Self.entryPrefix + $0]?.count ?? 0) + Self.stateMax.bytes / Self.stateMax.keys
         }
         var (middle, rest) = (0, weights.reduce(0, +) / 2)
-        while rest > 0, middle < keys.count - 1 { (middle, rest) = (middle + 1, rest - weights[middle]) }
+        while rest > 0, middle < keys.count - 1 {
+            rest -= weights[middle]
+            middle += 1
+        }
         let moved = keys[middle...].map { Self.entryPrefix + $0 }
         var entries = [Array(Self.recordKey.utf8), JSON.encode(record)]
         for name in moved + turn.state.keys(prefix: Self.receiptPrefix) {

@@ -11,7 +11,8 @@ public struct WorkerActorSpec: Codable, Sendable {
     public var name: String
     /// The `kind: Worker` that registered it.
     public var worker: String?
-    /// Of the key that registered it. Only callers and actors of this namespace, or without one, reach it.
+    /// The namespace of the key that registered it. Only callers and actors of this namespace, or without one, reach
+    /// it.
     public var namespace: String?
 
     public init(name: String, worker: String?) {

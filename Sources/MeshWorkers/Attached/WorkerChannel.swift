@@ -16,6 +16,8 @@ public struct WorkerChannel: Sendable {
     public let isOrdered: Bool
     /// See `WorkerView.diagnostics`.
     public let hasDiagnostics: Bool
+    /// See `WorkerView.features`.
+    public internal(set) var features: [String] = []
     /// The worker's frames. A `drain` frame says that it takes no new work. The queue ends when the worker has gone.
     public let incoming: MessageQueue
     /// The latest reading, if the worker is on this node and reports its clock.
@@ -87,7 +89,7 @@ final class WorkerSlot: Sendable {
             isOrdered: self.connection.isOrdered, hasDiagnostics: self.connection.hasDiagnostics,
             incoming: self.incoming
         ) { try await self.send($0) }
-        channel.clock = self.connection.clock
+        (channel.clock, channel.features) = (self.connection.clock, self.connection.features)
         return channel
     }
 

@@ -20,6 +20,7 @@ final class WorkerConnection: Sendable {
         var wasSentAway = false
         var isOrdered = false
         var hasDiagnostics = false
+        var features: [String] = []
         var contracts: [JSONValue] = []
         var clock: WorkerClock?
     }
@@ -55,6 +56,7 @@ final class WorkerConnection: Sendable {
 
     var versions: [String: WorkerVersion] { self.state.withLock { $0.versions } }
     var isOrdered: Bool { self.state.withLock { $0.isOrdered } }
+    var features: [String] { self.state.withLock { $0.features } }
     var hasDiagnostics: Bool { self.state.withLock { $0.hasDiagnostics } }
     var clock: WorkerClock? { self.state.withLock { $0.clock } }
     var contracts: [JSONValue] { self.state.withLock { $0.contracts } }
@@ -238,10 +240,13 @@ final class WorkerConnection: Sendable {
         let isOrdered = hello.features?.contains("order") == true
         self.state.withLock { ($0.instance, $0.versions, $0.isOrdered) = (hello.instance, hello.versions, isOrdered) }
         self.state.withLock { $0.hasDiagnostics = hello.features?.contains("diagnostics") == true }
+        let further = (hello.features ?? []).filter { !["order", "diagnostics"].contains($0) && $0.utf8.count <= 32 }
+        self.state.withLock { $0.features = Array(further.prefix(16)) }
         let welcome: JSONValue = [
             "type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node),
             "features": [
                 "deploys", "chat", "chat_options", "approvers", "search", "undo_on_failure", "flow_control", "triggers",
+                "end_user",
             ],
         ]
         guard case .attach(let register) = purpose else {
@@ -261,6 +266,7 @@ final class WorkerConnection: Sendable {
             slots: hello.slots ?? 64, agents: agents, actors: actors,
             inactive: agents.filter((hello.inactive ?? []).contains))
         (view.versions, view.namespace, view.ordered) = (self.versions, self.namespace, isOrdered ? true : nil)
+        view.features = self.features.isEmpty ? nil : self.features
         view.diagnostics = self.hasDiagnostics ? true : nil
         // Other nodes hear first, so that a call through any of them finds the worker once it was welcomed.
         var announced = view

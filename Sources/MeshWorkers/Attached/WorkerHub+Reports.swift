@@ -3,40 +3,40 @@ public import MeshAPI
 public import MeshCore
 internal import Synchronization
 
-// How nodes tell each other of their workers.
+// How nodes tell each other of their workers. A change of the workers goes to every member until that has acknowledged
+// it. A change of their load goes at once to the members that wait for them, and otherwise once a second.
 extension WorkerHub: MeshService {
-    /// A node that has workers or waiters repeats its report this often.
-    private static let reportPeriod = Duration.seconds(1)
+    /// Until the mesh is upgraded, reports are repeated and expire.
     private static let reportLife = Duration.seconds(15)
-    /// Between two reports.
+    /// Between two rounds of messages.
     private static let reportPause = Duration.milliseconds(5)
+    private static let acknowledgement = Array("true".utf8)
 
     public var name: String { "workers" }
 
     public func receive(notice: [UInt8]) {}
 
-    /// An empty request asks for this node's report. Any other is the report of the sender.
+    /// An empty request asks for this node's report. Any other is the report of the sender, or an update of that.
     public func answer(_ request: [UInt8]) async -> [UInt8] {
-        guard !request.isEmpty else { return self.report() }
-        self.take(report: request)
-        return []
+        guard !request.isEmpty else { return JSON.encode(self.unacknowledgedReport()) }
+        return self.take(update: request) ?? self.take(report: request) ? Self.acknowledgement : []
     }
 
     /// Learns the workers of these members now, and not with their next reports. Older members answer with nothing.
     public func fetchReports(of nodes: [NodeID]) async {
         await withDiscardingTaskGroup { group in
-            for node in nodes {
-                group.addTask {
-                    let report = try? await self.mesh.request([], of: self.name, on: node, timeout: .seconds(1))
-                    self.take(report: report ?? [])
-                }
-            }
+            for node in nodes { group.addTask { _ = self.take(report: await self.ask(node, [])) } }
         }
     }
 
-    private func take(report bytes: [UInt8]) {
+    /// Empty if the member does not answer.
+    private func ask(_ node: NodeID, _ request: [UInt8]) async -> [UInt8] {
+        (try? await self.mesh.request(request, of: self.name, on: node, timeout: .seconds(1))) ?? []
+    }
+
+    private func take(report bytes: [UInt8]) -> Bool {
         guard let report = try? JSON.decode(WorkerReport.self, from: bytes), let node = NodeID(report.node) else {
-            return
+            return false
         }
         self.change { table in
             if let known = table.remote[node]?.report, known.boot == report.boot, known.sequence > report.sequence {
@@ -45,6 +45,20 @@ extension WorkerHub: MeshService {
             table.remote[node] = WorkerTable.Remote(report: report, received: .now)
         }
         self.noteDeaths()
+        return true
+    }
+
+    /// Nil if these bytes are no update, and false if this node lacks the report that it belongs to.
+    private func take(update bytes: [UInt8]) -> Bool? {
+        guard let update = try? JSON.decode(WorkerLoad.Update.self, from: bytes), let node = NodeID(update.node) else {
+            return nil
+        }
+        var isTaken = false
+        self.change { table in
+            guard var report = table.remote[node]?.report, report.apply(update) else { return }
+            (table.remote[node], isTaken) = (WorkerTable.Remote(report: report, received: .now), true)
+        }
+        return isTaken
     }
 
     /// Sends reports, forgets those of lost nodes, and sends workers away from a node that is draining.
@@ -53,45 +67,93 @@ extension WorkerHub: MeshService {
             var (reported, lastSent, lastActive) = (
                 self.news.version, ContinuousClock.now, ContinuousClock.Instant?.none
             )
-            var members = self.mesh.members
             while (try? await self.news.wait(after: reported)) != nil {
-                let (version, current) = (self.news.version, self.mesh.members)
-                self.forgetNodes(except: current)
+                let (version, members) = (self.news.version, self.mesh.members)
+                let hasNews = exchange(&reported, with: version) != version
+                self.forgetNodes(except: members)
                 if self.mesh.isDraining { self.sendAway() }
                 for connection in self.state.withLock({ Array($0.connections.values) }) { connection.checkPulse() }
-                if self.state.withLock({ !$0.table.local.isEmpty }) || !self.waitingHere.isEmpty { lastActive = .now }
-                // Empty reports go on for a moment, in case the first one is lost.
-                let isActive = lastActive.map { .now - $0 < Self.reportPeriod * 3 } ?? false
-                if version != reported || isActive && (current != members || .now - lastSent >= Self.reportPeriod) {
+                if self.mesh.usesFourthRunFormat {
+                    let report = self.report()
+                    for (node, errand) in self.errands(for: report, among: members) {
+                        group.addTask { await self.perform(errand, with: report, at: node) }
+                    }
+                } else {
+                    if self.state.withLock({ !$0.table.local.isEmpty }) || !self.waitingHere.isEmpty {
+                        lastActive = .now
+                    }
+                    // Empty reports go on for a moment, in case the first one is lost.
+                    let isActive = lastActive.map { .now - $0 < ReportPeer.pause * 3 } ?? false
+                    guard hasNews || isActive && .now - lastSent >= ReportPeer.pause else { continue }
                     group.addTask { await self.broadcast() }
                     lastSent = .now
-                    try? await Task.sleep(for: Self.reportPause)
                 }
-                (reported, members) = (version, current)
+                if hasNews { try? await Task.sleep(for: Self.reportPause) }
             }
         }
     }
 
-    private func report() -> [UInt8] {
-        let waiting = self.waitingHere
-        return JSON.encode(
-            self.state.withLock { state in
-                state.sequence += 1
-                return WorkerReport(
-                    node: self.mesh.localNode.description, boot: self.boot, sequence: state.sequence,
-                    workers: Array(state.table.local.values), departed: state.table.departed,
-                    waiting: waiting)
-            })
+    private func errands(for report: WorkerReport, among members: [NodeID]) -> [(NodeID, ReportPeer.Errand)] {
+        let others = members.filter { $0 != self.mesh.localNode }
+        return self.state.withLock { state in
+            others.compactMap { node in
+                var peer = state.peers[node] ?? ReportPeer()
+                defer { state.peers[node] = peer }
+                guard let errand = peer.errand(for: report, knowing: state.table.remote[node]) else { return nil }
+                (peer.isBusy, peer.lastErrand) = (true, .now)
+                if errand != .fetchReport { peer.awaitsLoad = false }
+                return (node, errand)
+            }
+        }
+    }
+
+    private func perform(_ errand: ReportPeer.Errand, with report: WorkerReport, at node: NodeID) async {
+        let isDone =
+            switch errand {
+            case .fetchReport: self.take(report: await self.ask(node, []))
+            case .sendReport: await self.ask(node, JSON.encode(report)) == Self.acknowledgement
+            case .sendLoad: await self.ask(node, JSON.encode(report.update)) == Self.acknowledgement
+            }
+        let owesMore = self.state.withLock { state in
+            guard var peer = state.peers[node] else { return false }
+            (peer.isBusy, peer.hasFailed) = (false, !isDone)
+            if errand != .fetchReport { peer.told = isDone ? report : nil }
+            state.peers[node] = peer
+            return peer.errand(for: state.report ?? report, knowing: state.table.remote[node]) != nil
+        }
+        if owesMore { self.news.fire() }
+    }
+
+    private func report() -> WorkerReport {
+        let (waiting, node) = (self.waitingHere, self.mesh.localNode.description)
+        return self.state.withLock { state in
+            var report = WorkerReport(
+                node: node, boot: self.boot, sequence: (state.report?.sequence ?? 0) + 1,
+                workers: state.table.local.sorted { $0.key < $1.key }.map(\.value), departed: state.table.departed,
+                waiting: waiting)
+            report.roster = state.report.map(report.hasRoster) == true ? state.report?.roster : report.sequence
+            state.report = report
+            return report
+        }
+    }
+
+    /// A member that gets it no longer has the load that it was told last, so it is told again.
+    private func unacknowledgedReport() -> WorkerReport {
+        let report = self.report()
+        self.state.withLock { state in
+            for (node, peer) in state.peers where peer.isBusy || peer.told?.load != report.load {
+                state.peers[node]?.awaitsLoad = true
+            }
+        }
+        return report
     }
 
     /// Returns when every member has the report, or after a second.
     func broadcast() async {
-        let report = self.report()
+        let report = JSON.encode(self.unacknowledgedReport())
         await withDiscardingTaskGroup { group in
             for node in self.mesh.members where node != self.mesh.localNode {
-                group.addTask {
-                    _ = try? await self.mesh.request(report, of: self.name, on: node, timeout: .seconds(1))
-                }
+                group.addTask { _ = await self.ask(node, report) }
             }
         }
     }
@@ -125,10 +187,12 @@ extension WorkerHub: MeshService {
     }
 
     private func forgetNodes(except members: [NodeID]) {
+        let expires = !self.mesh.usesFourthRunFormat
         let hasChanged = self.state.withLock { state in
             let count = state.table.remote.count
+            state.peers = state.peers.filter { members.contains($0.key) }
             state.table.remote = state.table.remote.filter {
-                members.contains($0.key) && .now - $0.value.received < Self.reportLife
+                members.contains($0.key) && (!expires || .now - $0.value.received < Self.reportLife)
             }
             return state.table.remote.count < count
         }

@@ -28,7 +28,9 @@ public final class WorkerHub: Sendable {
         var table = WorkerTable()
         var connections: [Int: WorkerConnection] = [:]
         var lastNumber = 0
-        var sequence = 0
+        /// The latest that this node has made.
+        var report: WorkerReport?
+        var peers: [NodeID: ReportPeer] = [:]
         /// A worker of each agent that has one.
         var served: [String: WorkerView] = [:]
         /// The workers that take work, with their inactive agents.
@@ -76,7 +78,7 @@ public final class WorkerHub: Sendable {
         self.state.withLock { $0.table.all }.sorted { ($0.node, $0.instance) < ($1.node, $1.instance) }
     }
 
-    /// Of the workers that take runs of the agent.
+    /// The versions of the workers that take runs of the agent.
     public func versions(of agent: String) -> [WorkerVersion] {
         self.state.withLock { $0.table.all }.filter { $0.serves(.agent(agent)) }.compactMap { $0.versions?[agent] }
     }
@@ -125,7 +127,8 @@ public final class WorkerHub: Sendable {
 
     private func nodes(where isWanted: (WorkerView) -> Bool) -> [NodeID] {
         self.state.withLock { state in
-            let others = Set(state.table.remoteWorkers(where: isWanted).map(\.node)).shuffled()
+            let others = Set(state.table.remoteWorkers(where: isWanted).map(\.node)).shuffled(
+                using: &state.table.random)
             return state.table.local.values.contains(where: isWanted) ? [self.mesh.localNode] + others : others
         }
     }
@@ -155,12 +158,13 @@ public final class WorkerHub: Sendable {
                     defer { self.change { $0.release(grant, of: target) } }
                     // Without its report, nothing tells which code the worker has, or how it replays.
                     guard let view = self.state.withLock({ $0.table.worker(instance, on: node) }) else { return nil }
-                    let channel = WorkerChannel(
+                    var channel = WorkerChannel(
                         node: self.mesh.name(of: node), instance: instance,
                         versions: view.versions ?? [:], isOrdered: view.ordered == true,
                         hasDiagnostics: view.diagnostics == true,
                         incoming: pipe.incoming
                     ) { try await pipe.send($0) }
+                    channel.features = view.features ?? []
                     return .some(try await body(channel))
                 }
                 if let result { return result }
@@ -186,7 +190,10 @@ public final class WorkerHub: Sendable {
     func change(_ body: (inout WorkerTable) -> Void) {
         let (woken, isWanted) = self.state.withLock { state in
             body(&state.table)
-            return (state.table.dispatch(), state.table.isWantedElsewhere)
+            let woken = state.table.dispatch()
+            let wanting = state.table.remote.filter { state.table.isWanted(by: $0.value) }.keys
+            for node in wanting { state.peers[node]?.awaitsLoad = true }
+            return (woken, !wanting.isEmpty)
         }
         for signal in woken { signal.fire() }
         if isWanted { self.news.fire() }

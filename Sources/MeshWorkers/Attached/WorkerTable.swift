@@ -18,6 +18,8 @@ struct WorkerTable {
     struct Remote {
         var report: WorkerReport
         var received: ContinuousClock.Instant
+        /// This node has changed the report by a guess, which its sender does not know of.
+        var isGuessed = false
     }
 
     /// By the number of their connection.
@@ -27,16 +29,16 @@ struct WorkerTable {
     var waiters: [WorkerTarget: Deque<Waiter>] = [:]
     /// By the number of the waiter, until it has woken.
     var grants: [Int: Grant] = [:]
+    /// For choices among other nodes. The simulation sets its seed.
+    var random = RandomSource(seed: .random(in: 0 ... .max))
     /// The connection that was chosen last, so that idle workers take turns.
     private var lastChosen = 0
 
     var all: [WorkerView] { Array(self.local.values) + self.remote.values.flatMap(\.report.workers) }
 
-    /// Whether another node has executions that wait for one of this node's workers.
-    var isWantedElsewhere: Bool {
-        self.remote.values.contains { remote in
-            remote.report.waiting.keys.contains { target in self.local.values.contains { $0.hasRoom(for: target) } }
-        }
+    /// Whether that node has executions that wait for one of this node's workers, and that has room.
+    func isWanted(by remote: Remote) -> Bool {
+        remote.report.waiting.keys.contains { target in self.local.values.contains { $0.hasRoom(for: target) } }
     }
 
     /// Takes a slot of the least busy worker on this node.
@@ -55,9 +57,8 @@ struct WorkerTable {
 
     mutating func take(_ target: WorkerTarget) -> Grant? {
         if let connection = self.takeLocal(target) { return .local(connection: connection) }
-        guard let (node, worker) = self.remoteWorkers(where: { $0.hasRoom(for: target) }).randomElement() else {
-            return nil
-        }
+        let candidates = self.remoteWorkers { $0.hasRoom(for: target) }
+        guard let (node, worker) = candidates.randomElement(using: &self.random) else { return nil }
         self.change(worker.instance, on: node) { $0.count(target, 1) }
         return .remote(node, instance: worker.instance)
     }
@@ -75,6 +76,8 @@ struct WorkerTable {
             self.change(worker.instance, on: node) { worker in
                 if target.isActor { worker.draining = true } else { worker.busy = worker.slots }
             }
+            // An update of its load would not take that back, so none fits any more.
+            if target.isActor { self.remote[node]?.report.roster = nil }
         }
     }
 
@@ -117,6 +120,7 @@ struct WorkerTable {
             let index = remote.report.workers.firstIndex(where: { $0.instance == instance })
         else { return }
         body(&remote.report.workers[index])
+        remote.isGuessed = true
         self.remote[node] = remote
     }
 }

@@ -42,6 +42,8 @@ public struct WorkerView: Codable, Hashable, Sendable {
     public var ordered: Bool?
     /// It sends warnings, and describes the step at which a run stalls.
     public var diagnostics: Bool?
+    /// The further features of its `hello`, which the notes of a run may require.
+    public var features: [String]?
     /// It has stopped answering, and gets no new work.
     public var frozen: Bool?
     /// The sum of `AgentRoute.suspicion` over its executions.
@@ -89,4 +91,6 @@ struct WorkerReport: Codable, Sendable {
     var departed: [WorkerView]
     /// How many executions wait on this node for a worker.
     var waiting: [WorkerTarget: Int]
+    /// Grows when anything but the `WorkerLoad` changes. Nil from a node of 0.3.0.
+    var roster: Int?
 }

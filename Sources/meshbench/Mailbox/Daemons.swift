@@ -41,7 +41,7 @@ struct Daemons: Sendable {
         return child
     }
 
-    /// Of this process and of all daemons together.
+    /// The CPU time of this process and of all daemons together.
     var processorSeconds: Double {
         var clocks = [CLOCK_PROCESS_CPUTIME_ID]
         for process in self.processes {

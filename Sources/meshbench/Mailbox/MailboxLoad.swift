@@ -11,9 +11,9 @@ struct MailboxLoad: Sendable {
         var rate: Double
         var p50: Double
         var p99: Double
-        /// Of all nodes, in microseconds.
+        /// The CPU time of all nodes, in microseconds.
         var cpu: Double
-        /// Of this process.
+        /// The allocations of this process.
         var allocations: Double
         var switches: Double
     }

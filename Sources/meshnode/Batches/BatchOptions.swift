@@ -17,12 +17,14 @@ struct BatchOptions: ParsableArguments {
     var each: String?
     @Option(help: ArgumentHelp("How many rows run at once. Default \(BatchRun.concurrencyDefault).", valueName: "N"))
     var concurrency: Int?
+    @OptionGroup var text: EncodingOption
     @OptionGroup var results: BatchResults
 
     func validate() throws {
         guard self.each != nil || self.concurrency == nil && self.results.path == nil else {
             throw ValidationError("--output and --concurrency need --each; -o chooses a format")
         }
+        guard self.each != nil || self.text.name == nil else { throw ValidationError("--encoding needs --each") }
     }
 
     /// - Parameter call: the body of a single run, whose options all rows get.
@@ -33,7 +35,7 @@ struct BatchOptions: ParsableArguments {
         var options = call.object?.filter { $0.value != .null } ?? [:]
         options["concurrency"] = self.concurrency.map(JSONValue.integer)
         var body = JSON.encode(JSONValue.object(options))
-        try await Self.read(path, for: runs.contract(of: agent)) {
+        try await self.read(path, for: runs.contract(of: agent)) {
             body += [0x0A] + JSON.encode($0)
             guard body.count <= BatchRows.bytesMax else { throw BatchRows.tooLarge }
         }
@@ -46,7 +48,7 @@ struct BatchOptions: ParsableArguments {
         }
     }
 
-    private static func read(_ path: String, for contract: AgentContract, add: ([String: JSONValue]) throws -> Void)
+    private func read(_ path: String, for contract: AgentContract, add: ([String: JSONValue]) throws -> Void)
         throws
     {
         let schema = try? JSONSchema(contract.inputSchema)
@@ -68,16 +70,19 @@ struct BatchOptions: ParsableArguments {
             }
             for file in files.filter({ $0.exclusion == nil }).map(\.path) {
                 let bytes = try readInput(file, limit: RunFile.bytesMax, fix: "a run takes at most \(RunFile.limits)")
-                let input = InputFile.input(ofFile: bytes, name: file, schema: contract.inputSchema)
-                var row: [String: JSONValue] = ["input": input ?? .string(file), "file": .string(file)]
-                if input == nil { row["files"] = .array(try AgentOptions.files(at: [file])) }
+                let text = InputFile.input(
+                    ofFile: bytes, name: file, schema: contract.inputSchema, encoding: self.text.encoding)
+                if text?.isGuessed == true { EncodingOption.warnOfGuess(in: file) }
+                var row: [String: JSONValue] = ["input": text?.input ?? .string(file), "file": .string(file)]
+                if text == nil { row["files"] = .array(try AgentOptions.files(at: [file])) }
                 try take(row, at: file)
             }
         } else {
             do {
                 let file = try InputFile(
                     readInput(path, limit: BatchRows.bytesMax, fix: "split it"), name: path,
-                    schema: contract.inputSchema)
+                    schema: contract.inputSchema, encoding: self.text.encoding)
+                if file.isGuessed { EncodingOption.warnOfGuess(in: path) }
                 if let line = file.lateHeader { warn("the header is line \(line); the lines above it are left out") }
                 mistakes = file.mistakes.map(\.description)
                 for (line, input) in file.rows {

@@ -46,7 +46,7 @@ struct BatchResults: ParsableArguments {
             do {
                 try await runs.ask { node in
                     rows = []
-                    try await node.follow(RunClient.path(ofRun: id) + "/rows") { event in
+                    try await node.follow(NodeAPI.path(ofRun: id) + "/rows") { event in
                         lastContact = .now
                         if event.kind == "progress" { bar.draw(try JSON.decode(from: event.data)) }
                         if event.kind == "row" { rows.append(try JSON.decode(from: event.data)) }

@@ -1,8 +1,8 @@
 internal import FoundationEssentials
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshClient
 internal import MeshCore
+internal import MeshKnowledge
 internal import MeshSupport
 
 /// Sends files to a RAG pipeline and removes documents from it. Progress goes to standard error.
@@ -31,6 +31,9 @@ struct DocumentLoader {
     private let assumesMoves: Bool
     private(set) var paths: DocumentPaths
     private(set) var report = Report()
+    /// Further parameters of each document.
+    var metadata: String?
+    var encoding: String?
 
     init(pipeline: String, node: NodeAPI, assumesMoves: Bool = false) async throws {
         (self.node, self.route, self.assumesMoves) = (node, Self.route(of: pipeline), assumesMoves)
@@ -122,9 +125,15 @@ struct DocumentLoader {
         let bytes = try Self.content(of: path)
         let target = self.paths.target(of: path, assumesMoves: self.assumesMoves)
         let identity = DocumentPaths.identity(of: path)
+        // A document that lost its metadata would no longer be found by the filters that are meant for it.
+        let metadata = self.metadata ?? self.paths.metadata(of: target.source).map { JSONValue.object($0).json }
         // A slow model embeds about two passages a second.
         let result = try await self.node.decoded(
-            RAGPipeline.Ingested.self, self.route + query(["source": target.source, "path": identity]), method: "PUT",
+            RAGPipeline.Ingested.self,
+            self.route
+                + query([
+                    "source": target.source, "path": identity, "metadata": metadata, "encoding": self.encoding,
+                ]), method: "PUT",
             body: bytes, timeout: Self.timeout + .seconds(bytes.count >> 10)
         ).value
         self.paths.add(RAGDocument(source: result.source, path: identity, chunks: result.chunks))

@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 internal import Glibc
-internal import MeshAgents
+internal import MeshAPI
+internal import MeshKnowledge
 
 /// Relates the files of this machine to the documents of a pipeline.
 ///
@@ -53,6 +54,8 @@ struct DocumentPaths {
             Self.isGone(other) ? "; if that file has moved here, remove its document with 'meshnode rag remove'" : ""
         return Target(source: path, note: "stored as \(path), since \(given) is the source of \(other)" + advice)
     }
+
+    func metadata(of source: String) -> [String: JSONValue]? { self.bySource[source]?.metadata }
 
     func hasDocument(of file: String) -> Bool { self.byPath[Self.identity(of: file)]?.isEmpty == false }
 

@@ -83,7 +83,7 @@ struct LineReader: ~Copyable {
             }
             return
         }
-        // Of a large file or a pipe, only the beginning is known.
+        // Only the beginning of a large file or a pipe is known.
         guard self.isAtEnd ? isJSON(self.rest) : first.count == 1 || first.starts(with: #"[{""#.utf8) else { return }
         throw CommandFailure(
             "\(self.name) is a JSON \(isArray ? "array" : "object") on several lines, not one message per line",

@@ -47,7 +47,9 @@ final class LocalArchive: Sendable {
                 }
                 let kind: TarHeader.Kind
                 switch status.kind {
-                case .file: (kind, bytes) = (.file(size: status.size), bytes + status.size)
+                case .file:
+                    kind = .file(size: status.size)
+                    bytes += status.size
                 case .directory: kind = .directory
                 case .link: kind = .link(to: try directory.target(of: path.name) ?? "")
                 case .special:

@@ -205,6 +205,6 @@ extension NodeAPI {
 }
 
 extension NodeAPI.Answer {
-    /// Of the message that the request was, if it was one.
+    /// The id of the message that the request was, if it was one.
     var messageID: String { self.headers.first(name: "Meshnode-Message-Id") ?? "" }
 }

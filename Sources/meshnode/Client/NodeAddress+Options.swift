@@ -48,6 +48,10 @@ extension NodeAddress {
                 .host(address.host, port: Int(address.port), isTLS: isTLS), description: url,
                 token: try Self.token(tokenFile, of: url, directory: directory, environment: environment),
                 trustRoots: isTLS ? try Self.certificates(in: environment["MESHNODE_CA_FILE"] ?? "") : nil)
+            self.namespace = environment["MESHNODE_NAMESPACE"].flatMap { $0.isEmpty ? nil : $0 }
+            guard self.namespace.map({ ActorDefinition.isDottedName($0) }) != false else {
+                throw CommandFailure("MESHNODE_NAMESPACE is not the name of a namespace", status: .usage)
+            }
             return
         }
         if tokenFile != nil || environment["MESHNODE_API_KEY"]?.isEmpty == false {

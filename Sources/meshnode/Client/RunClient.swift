@@ -12,16 +12,19 @@ internal import Synchronization
 private let isInterrupted = Atomic(false)
 
 /// Starts and follows runs through whichever of the given nodes answers.
+///
+/// A request tries each node once, in order, so that a command fails quickly. The library's `NodeClient` instead stays
+/// with the node that has answered, and waits for an election.
 struct RunClient: Sendable {
     /// How long all nodes may be away before a command gives up on a run that it follows.
     static let outageMax = Duration.seconds(60)
+    private static let postTimeout = Duration.seconds(45)
+    private static let reconnectPause = Duration.milliseconds(200)
 
     private let nodes: [NodeAPI]
     private let prefixes = KeyPrefixes()
 
     init(addresses: [NodeAddress]) { self.nodes = addresses.map { NodeAPI($0) } }
-
-    static func path(ofRun id: String) -> String { "/v1/runs/\(percentEncoded(id))" }
 
     func contract(of agent: String) async throws -> AgentContract {
         try await self.ask { node in
@@ -36,42 +39,30 @@ struct RunClient: Sendable {
 
     /// The key makes it safe to ask the next node when one does not answer.
     func start(_ agent: String, body: JSONValue, key: String?) async throws -> (run: RunView, json: [UInt8]) {
-        let headers = [
-            ("Content-Type", "application/json"), ("Prefer", "respond-async"),
-            ("Idempotency-Key", key ?? self.newKey(for: agent)),
-        ]
-        let answer = try await self.ask {
-            try await $0.request(
-                "POST", "/v1/agents/\(percentEncoded(agent))/run", headers: headers, body: JSON.encode(body),
-                timeout: .seconds(45)
-            )
-        }
+        let headers = [("Prefer", "respond-async"), ("Idempotency-Key", key ?? self.newKey(for: agent))]
+        let answer = try await self.post(JSON.encode(body), to: "/v1/agents/\(percentEncoded(agent))/run", headers)
         self.prefixes.note(answer, about: agent)
         return (try JSON.decode(from: answer.body), answer.body)
     }
 
     func cancel(_ id: String) async throws -> (value: RunView, bytes: [UInt8]) {
-        try await self.ask { try await $0.decoded(RunView.self, Self.path(ofRun: id) + "/cancel", method: "POST") }
+        try await self.ask { try await $0.decoded(RunView.self, NodeAPI.path(ofRun: id) + "/cancel", method: "POST") }
     }
 
     /// The key makes it safe to ask the next node when one does not answer.
     func signal(_ id: String, _ name: String, input: JSONValue, key: String?) async throws -> [UInt8] {
-        let headers = [("Content-Type", "application/json"), ("Idempotency-Key", key ?? UUID().uuidString)]
-        return try await self.ask {
-            try await $0.request(
-                "POST", Self.path(ofRun: id) + "/signals/\(percentEncoded(name))", headers: headers,
-                body: JSON.encode(["input": input]), timeout: .seconds(45)
-            ).body
-        }
+        let path = NodeAPI.path(ofRun: id) + "/signals/\(percentEncoded(name))"
+        let headers = [("Idempotency-Key", key ?? UUID().uuidString)]
+        return try await self.post(JSON.encode(["input": input]), to: path, headers).body
     }
 
     func run(_ id: String) async throws -> RunView {
-        try await self.ask { try await $0.decoded(RunView.self, Self.path(ofRun: id)).value }
+        try await self.ask { try await $0.decoded(RunView.self, NodeAPI.path(ofRun: id)).value }
     }
 
     /// The run, or the latest that continues it. An older node refuses the parameter, and gives the run itself.
     func current(_ id: String, query: String = "") async throws -> RunView {
-        let path = Self.path(ofRun: id) + "?follow=true" + query
+        let path = NodeAPI.path(ofRun: id) + "?follow=true" + query
         do { return try await self.ask { try await $0.decoded(RunView.self, path).value } } catch let failure
             as CommandFailure where failure.code == .invalidArgument
         {
@@ -94,12 +85,7 @@ struct RunClient: Sendable {
         let by = by ?? ProcessInfo.processInfo.environment["USER"]
         var body = ["question": question, "by": by, "comment": comment].compactMapValues { $0.map(JSONValue.string) }
         body["input"] = input
-        let json = try await self.ask {
-            try await $0.request(
-                "POST", Self.path(ofRun: id) + "/resume", headers: [("Content-Type", "application/json")],
-                body: JSON.encode(body), timeout: .seconds(45)
-            ).body
-        }
+        let json = try await self.post(JSON.encode(body), to: NodeAPI.path(ofRun: id) + "/resume").body
         return (try JSON.decode(from: json), json)
     }
 
@@ -138,13 +124,14 @@ struct RunClient: Sendable {
         var (wasConnected, lastContact) = (false, ContinuousClock.now)
         var ended: RunView?
         var tries = 0
+        let path = NodeAPI.path(ofRun: id) + "/events"
         while true {
             do {
                 var isConnected = false
                 defer { if isConnected { (wasConnected, lastContact) = (true, .now) } }
                 func onConnect() { isConnected = true }
                 let node = self.nodes[tries % self.nodes.count]
-                try await node.follow(Self.path(ofRun: id) + "/events", after: cursor, onConnect: onConnect) { event in
+                try await node.follow(path, after: cursor, onConnect: onConnect) { event in
                     cursor = event.id
                     guard let kind = RunEvent.Kind(rawValue: event.kind) else { return }
                     let body = try JSON.decode(RunEvent.Body.self, from: event.data)
@@ -160,7 +147,7 @@ struct RunClient: Sendable {
             }
             if let ended { return ended }
             tries += 1
-            try await Task.sleep(for: .milliseconds(200))
+            try await Task.sleep(for: Self.reconnectPause)
         }
     }
 
@@ -181,6 +168,15 @@ struct RunClient: Sendable {
         return try await body()
     }
 
+    private func post(_ json: [UInt8], to path: String, _ headers: [(String, String)] = []) async throws
+        -> NodeAPI.Answer
+    {
+        let all = [("Content-Type", "application/json")] + headers
+        return try await self.ask {
+            try await $0.request("POST", path, headers: all, body: json, timeout: Self.postTimeout)
+        }
+    }
+
     func ask<Result>(_ body: (NodeAPI) async throws -> Result) async throws -> Result {
         for node in self.nodes.dropLast() {
             do { return try await body(node) } catch let failure as CommandFailure
@@ -197,6 +193,7 @@ extension Question {
         let parts = [
             self.approvers.map { "only " + $0.joined(separator: ", ") },
             self.excludesOwner == true ? "not the run's owner" : nil,
+            self.isForEndUser == true ? "also the end user" : nil,
         ].compactMap(\.self)
         return parts.isEmpty ? nil : parts.joined(separator: "; ")
     }

@@ -7,8 +7,10 @@ internal import MeshSupport
 
 struct APIKeyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "apikey", abstract: "Create, list or revoke the API keys of clients.",
-        subcommands: [APIKeyCreateCommand.self, APIKeyListCommand.self, APIKeyRevokeCommand.self])
+        commandName: "apikey", abstract: "Create, list, update or revoke the API keys of clients.",
+        subcommands: [
+            APIKeyCreateCommand.self, APIKeyListCommand.self, APIKeyUpdateCommand.self, APIKeyRevokeCommand.self,
+        ])
 }
 
 struct APIKeyCreateCommand: DataDirectoryCommand {
@@ -106,6 +108,40 @@ struct APIKeyListCommand: DataDirectoryCommand {
                     ] + (hasNamespaces ? [key.namespace ?? "-"] : []) + (hasOwners ? [key.owner ?? key.name] : []))
             }
             printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
+        }
+    }
+}
+
+struct APIKeyUpdateCommand: DataDirectoryCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "update", abstract: "Change the limits of a key, and keep its secret.",
+        discussion: "Each limit is a number, or 'none' to remove it. The limits that you do not name stay.")
+
+    @Argument(help: "The key's name.") var name: String
+    @Option(help: ArgumentHelp("On each node.", valueName: "COUNT")) var requestsPerMinute: String?
+    @Option(help: ArgumentHelp("On all nodes together.", valueName: "COUNT")) var meshRequestsPerMinute: String?
+    @Option(help: ArgumentHelp("Model tokens, in the whole mesh.", valueName: "COUNT")) var tokensPerDay: String?
+    @Option(help: ArgumentHelp("The same for each end user.", valueName: "COUNT")) var userTokensPerDay: String?
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var directory: DataDirectoryOptions
+
+    func run() async throws {
+        let given = [
+            "requests_per_minute": self.requestsPerMinute, "mesh_requests_per_minute": self.meshRequestsPerMinute,
+            "tokens_per_day": self.tokensPerDay, "user_tokens_per_day": self.userTokensPerDay,
+        ].compactMapValues(\.self)
+        let wrong = given.values.first { $0 != "none" && Int($0) ?? 0 < 1 }
+        guard !given.isEmpty, wrong == nil else {
+            throw CommandFailure(
+                "give a limit, as a whole number from 1 or as 'none'"
+                    + (wrong.map { ", not '\(printable($0))'" } ?? ""), hint: "for example: --tokens-per-day 500000",
+                status: .usage)
+        }
+        let body = JSON.encode(given.mapValues { Int($0).map(JSONValue.integer) ?? .null })
+        try await self.printResponse(
+            APIKeyView.self, "/v1/apikeys/" + percentEncoded(self.name), method: "PATCH", body: body
+        ) {
+            printLine("updated \(printable($0.name))")
         }
     }
 }

@@ -234,7 +234,7 @@ struct ChatCommand: DataDirectoryCommand {
 
 struct AgentsCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
-        commandName: "agents", abstract: "List the agents, or print the contract of one.")
+        commandName: "agents", abstract: "List the agents, or describe one with its schemas.")
 
     struct List: Decodable, Sendable { var agents: [AgentContract] }
 

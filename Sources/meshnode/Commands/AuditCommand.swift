@@ -37,7 +37,8 @@ struct AuditCommand: DataDirectoryCommand {
                     "until": self.until, "after": cursor, "limit": String(min(1_000, self.limit - entries.count)),
                 ])
                 page = try await node.decoded(AuditPage.self, "/v1/audit" + parameters).0
-                (entries, cursor) = (entries + page.entries, page.next)
+                entries += page.entries
+                cursor = page.next
             } while cursor != nil && entries.count < self.limit
             page.entries = entries
             try self.output.show(JSON.encode(page)) {

@@ -8,9 +8,10 @@ struct BackupCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup", abstract: "Write a consistent backup of the whole mesh, or verify one.",
         discussion: """
-            Writes pause for a moment. A backup holds all messages, states and definitions, unencrypted. Once it is \
-            written whole, the mesh records its time for meshnode_backup_age_seconds. If a pipe's reader may still fail \
-            to store it, pass --no-record, and read the stored copy back with --verify --record.
+            Writes pause for a moment. A backup holds all messages, states and definitions, compressed with LZ4 and \
+            unencrypted. Once it is written whole, the mesh records its time for meshnode_backup_age_seconds. If a \
+            pipe's reader may still fail to store it, pass --no-record, and read the stored copy back with --verify \
+            --record.
             """)
 
     private struct Result: Encodable {
@@ -26,8 +27,12 @@ struct BackupCommand: DataDirectoryCommand {
     @Flag(help: "Read the backup instead, and check all of it. This needs no node.") var verify = false
     @Flag(inversion: .prefixedNo, help: "Record it as the mesh's last backup. The default, except with --verify.")
     var record: Bool?
+    @Flag(help: "Write it without compression, as release 0.3.0 reads it.") var uncompressed = false
 
     func validate() throws {
+        if self.uncompressed, self.verify {
+            throw ValidationError("--verify reads either form; leave out --uncompressed")
+        }
         guard self.file == "-", !self.verify, !self.output.isText else { return }
         throw ValidationError("standard output carries the backup; leave out --format, or name a file")
     }
@@ -37,11 +42,16 @@ struct BackupCommand: DataDirectoryCommand {
         var (result, start) = (Result(file: self.file, bytes: 0), [UInt8]())
         try await self.withNode(silenceMax: NodeAPI.downloadSilenceMax) { node in
             try await BackupOutput.write(to: self.file) { write in
+                let compressor = self.uncompressed ? nil : try BackupCompressor()
                 try await node.download("POST", "/v1/backup", headers: [("Prefer", "no-record")]) { bytes in
-                    try write(bytes)
-                    result.bytes += bytes.count
+                    let stored = try compressor?.compress(bytes) ?? bytes
+                    try write(stored)
+                    result.bytes += stored.count
                     start += bytes.prefix(BackupOrigin.bytesMax - start.count)
                 }
+                let end = try compressor?.compress(nil) ?? []
+                try write(end)
+                result.bytes += end.count
             }
         }
         // The backup is good, also if the node is too old to record it.
@@ -53,9 +63,10 @@ struct BackupCommand: DataDirectoryCommand {
     }
 
     private func check() async throws {
-        let report = try BackupInput(self.file).verify()
+        let input = try BackupInput(self.file)
+        let report = try input.verify()
         if self.record == true { try await self.note(report.origin) }
-        try self.output.show(ReportView(report)) {
+        try self.output.show(ReportView(report, of: input)) {
             printLine(
                 "the backup is intact: mesh \(report.origin.mesh) at \(report.origin.time), "
                     + "with \(counted(report.openRuns.count, "open run"))")
@@ -89,7 +100,7 @@ struct RestoreCommand: AsyncParsableCommand {
     func run() async throws {
         let (path, input) = (dataDirectoryPath(named: self.data), try BackupInput(self.file))
         let report = try await DataDirectory(creating: path).restore(from: input, paused: self.paused)
-        var view = ReportView(report)
+        var view = ReportView(report, of: input)
         (view.data, view.paused) = (path, self.paused)
         try self.output.show(view) {
             printLine("restored the backup of \(report.origin.time); 'meshnode start --data \(path)' starts the mesh")
@@ -125,8 +136,10 @@ private struct ReportView: Encodable {
     var mesh: String
     var takenAt: String
     var openRuns: Int
+    /// After decompression.
+    var stateBytes: Int
     var caveats: [BackupReport.Caveat]
-    /// Of a restore.
+    /// The data directory of a restore.
     var data: String?
     var paused: Bool?
 
@@ -134,9 +147,11 @@ private struct ReportView: Encodable {
         case mesh, caveats, data, paused
         case takenAt = "taken_at"
         case openRuns = "open_runs"
+        case stateBytes = "state_bytes"
     }
 
-    init(_ report: BackupReport) {
+    init(_ report: BackupReport, of input: BackupInput) {
+        self.stateBytes = input.stateBytes
         (self.mesh, self.takenAt) = (report.origin.mesh, report.origin.time)
         (self.openRuns, self.caveats) = (report.openRuns.count, report.caveats)
     }

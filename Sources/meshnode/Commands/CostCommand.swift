@@ -52,7 +52,10 @@ struct CostCommand: DataDirectoryCommand {
         let amounts: [Table.Column] = [.right("STEPS"), .right("TOKENS IN"), .right("TOKENS OUT"), .right("COST")]
         var table = Table(names.map { Table.Column.left($0.uppercased()) } + amounts)
         for row in report.rows {
-            let known = ["agent": row.agent, "model": row.model, "key": row.key, "namespace": row.namespace]
+            let known = [
+                "agent": row.agent == "" ? nil : row.agent, "model": row.model, "key": row.key,
+                "namespace": row.namespace,
+            ]
             let labels = names.map { known[$0, default: nil] ?? "-" }
             table.add(labels + Self.amounts(of: row))
         }

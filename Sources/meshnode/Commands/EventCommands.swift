@@ -50,7 +50,7 @@ struct EventOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Only events after this id, such as 7-1042.", valueName: "ID"))
     var after: String?
 
-    /// Of the query.
+    /// The parameters of the query.
     var parameters: [String] {
         let types = self.type ?? EventKind.allCases.filter { $0 != .logs }.map(\.rawValue).joined(separator: ",")
         return ["type=\(percentEncoded(types))"] + (self.after.map { ["after=\(percentEncoded($0))"] } ?? [])

@@ -35,7 +35,7 @@ struct WorkspaceSelection: ParsableArguments {
     /// The route, up to its last segment.
     var root: String {
         let session = "/v1/agents/\(percentEncoded(self.agent ?? ""))/sessions/\(percentEncoded(self.session ?? ""))"
-        return (self.run.map(RunClient.path) ?? session) + "/workspace"
+        return (self.run.map(NodeAPI.path) ?? session) + "/workspace"
     }
 
     func parameters(from first: String? = nil) -> String {
@@ -155,7 +155,8 @@ struct FilesListCommand: DataDirectoryCommand {
                 let route = root + self.selection.parameters(from: next)
                 let page = try await node.decoded(WorkspaceView.Listing.self, route, timeout: .seconds(120)).value
                 if next == nil { noteOpenRun(page.openRun) }
-                (files, next) = (files + page.files, page.next)
+                files += page.files
+                next = page.next
             } while next != nil
         }
         try self.output.show(["files": files]) {
@@ -190,7 +191,8 @@ struct FilesDiffCommand: DataDirectoryCommand {
                 let route = root + "/diff" + self.selection.parameters(from: next)
                 let page = try await node.decoded(WorkspaceView.Diff.self, route, timeout: .seconds(120)).value
                 if next == nil { noteOpenRun(page.openRun) }
-                (changes, next) = (changes + page.changes, page.next)
+                changes += page.changes
+                next = page.next
             } while next != nil
         }
         try self.output.show(["changes": changes]) {

@@ -38,7 +38,7 @@ struct FlowFiles: ParsableArguments {
 struct FlowValidateCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "validate",
-        abstract: "Check flows for missing agents, contracts that do not fit, and endless loops.",
+        abstract: "Check flows for missing agents, schemas that do not fit, and endless loops.",
         discussion: "Agents that the files do not define are looked up at the node. Exits with 1 if there is a problem."
     )
 

@@ -13,13 +13,14 @@ struct NewCommand: ParsableCommand {
         commandName: "new", abstract: "Write a working project, agent, flow or tool to start from.",
         discussion: """
             A project is an agent in Python or TypeScript, its test and a .env, in the directory NAME. Without a name it \
-            is written to the current directory.
+            is written to the current directory. With --template it is a larger project, whose README.md says how to run it.
             """)
 
     @Argument(help: "What to start.") var kind: Kind
     @Argument(help: ArgumentHelp("Its name, and that of the file or directory.", valueName: "name"))
     var given: String?
     @Flag(help: "Write the project in TypeScript.") var typescript = false
+    @Option(help: "Write the project from a template.") var template: BundledTemplate?
 
     /// Whether a project goes into the current directory.
     private var isHere: Bool { self.kind == .project && (self.given ?? ".") == "." }
@@ -30,6 +31,11 @@ struct NewCommand: ParsableCommand {
         guard self.kind == .project || !self.typescript else {
             throw ValidationError("--typescript is only for a project: meshnode new project --typescript")
         }
+        guard let template = self.template else { return }
+        guard self.kind == .project else {
+            throw ValidationError("--template is only for a project: meshnode new project --template \(template)")
+        }
+        guard !self.typescript else { throw ValidationError("give either --template or --typescript") }
     }
 
     func run() throws {
@@ -50,27 +56,37 @@ struct NewCommand: ParsableCommand {
     /// Settings that are already there stay as they are.
     private func writeProject() throws {
         let prefix = self.isHere ? "" : self.name + "/"
-        if !self.isHere { _ = unsafe mkdir(self.name, 0o777) }
-        let files =
-            self.typescript
-            ? TypeScriptTemplate(name: self.name).files
-            : ProjectTemplate(name: self.name).files + [(ProjectTemplate.ignoreFile, ".env\n.venv/\n__pycache__/")]
+        let files = self.projectFiles
         let own = [
             ProjectTemplate.environmentFile, ProjectTemplate.ignoreFile, TypeScriptTemplate.packageFile,
             TypeScriptTemplate.compilerFile,
         ]
         let kept = files.map(\.name).filter { own.contains($0) && FileManager.default.fileExists(atPath: prefix + $0) }
-        let install = self.typescript ? "\(TypeScriptTemplate.install)\n  " : ""
         try self.write(
             files.filter { !kept.contains($0.name) }.map { (prefix + $0.name, $0.text) },
-            next: """
-                put your OPENAI_API_KEY into \(prefix).env, and run
-                  \(self.isHere ? "" : "cd \(self.name) && ")\(install)meshnode dev
-                  meshnode run \(self.name) "Where is order 7?"    # in a second terminal
-                  \(self.typescript ? "node --test" : "pytest")
-                """)
+            next: self.nextSteps(prefix: prefix))
         if !kept.isEmpty { printLine("kept \(kept.joined(separator: " and ")); check that git ignores .env") }
         if kept.contains(TypeScriptTemplate.packageFile) { printLine(#"package.json needs "type": "module""#) }
+        if let template = self.template, kept.contains(ProjectTemplate.environmentFile) {
+            for line in template.variables { printLine("add to .env: \(line)") }
+        }
+    }
+
+    private var projectFiles: [(name: String, text: String)] {
+        if self.typescript { return TypeScriptTemplate(name: self.name).files }
+        let files = self.template?.files ?? ProjectTemplate(name: self.name).files
+        return files + [(name: ProjectTemplate.ignoreFile, text: ".env\n.venv/\n__pycache__/")]
+    }
+
+    private func nextSteps(prefix: String) -> String {
+        guard self.template == nil else { return "follow \(prefix)README.md" }
+        let install = self.typescript ? "\(TypeScriptTemplate.install)\n  " : ""
+        return """
+            put your OPENAI_API_KEY into \(prefix).env, and run
+              \(self.isHere ? "" : "cd \(self.name) && ")\(install)meshnode dev
+              meshnode run \(self.name) "Where is order 7?"    # in a second terminal
+              \(self.typescript ? "node --test" : "pytest")
+            """
     }
 
     /// Writes nothing if one of the files exists.
@@ -79,7 +95,13 @@ struct NewCommand: ParsableCommand {
             throw CommandFailure("\(taken.path) exists", hint: "choose another name, or remove the file")
         }
         for (path, text) in files {
-            do { try Data((text + "\n").utf8).write(to: URL(filePath: path), options: .withoutOverwriting) } catch {
+            let directory = path.split(separator: "/").dropLast().joined(separator: "/")
+            do {
+                if !directory.isEmpty {
+                    try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+                }
+                try Data((text + "\n").utf8).write(to: URL(filePath: path), options: .withoutOverwriting)
+            } catch {
                 throw CommandFailure("cannot write \(path)", hint: "check that this directory is writable")
             }
             if path.hasSuffix(ProjectTemplate.environmentFile) { _ = unsafe chmod(path, 0o600) }

@@ -34,6 +34,7 @@ struct NodeOptions: ParsableArguments {
     @Option(help: .of("max-runs")) var maxRuns: String?
     @Option(help: .of("max-backlog")) var maxBacklog: String?
     @Option(help: .of("run-retention")) var runRetention: String?
+    @Option(help: .of("session-retention")) var sessionRetention: String?
     @Option(help: .of("push-host")) var pushHost: [String] = []
     @Option(help: .of("file-host")) var fileHost: [String] = []
     @Option(help: .of("sandbox-environment")) var sandboxEnvironment: [String] = []
@@ -62,7 +63,8 @@ struct NodeOptions: ParsableArguments {
             "jwt-subject-claim": self.jwtSubjectClaim, "oidc-client-id": self.oidcClientID,
             "oidc-secret-file": self.oidcSecretFile, "oidc-scope": self.oidcScope, "oidc-token": self.oidcToken,
             "a2a-names": self.a2aNames, "max-connections": self.maxConnections, "max-runs": self.maxRuns,
-            "max-backlog": self.maxBacklog, "run-retention": self.runRetention, "profile": self.profile,
+            "max-backlog": self.maxBacklog, "run-retention": self.runRetention,
+            "session-retention": self.sessionRetention, "profile": self.profile,
             "zone": self.zone, "nvml": self.nvml, "replicas": self.replicas, "memory": self.memory,
             "definitions": self.definitions, "log-format": self.logFormat, "log-level": self.logLevel,
             "token-file": self.tokenFile, "token": self.token,

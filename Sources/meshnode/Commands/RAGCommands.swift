@@ -1,8 +1,8 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshClient
+internal import MeshKnowledge
 internal import MeshRuns
 
 struct RAGCommand: AsyncParsableCommand {
@@ -12,6 +12,35 @@ struct RAGCommand: AsyncParsableCommand {
             RAGIngestCommand.self, RAGSyncCommand.self, RAGListCommand.self, RAGQueryCommand.self,
             RAGRemoveCommand.self,
         ])
+}
+
+/// How `ingest` and `sync` store files.
+struct IngestOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("Give the documents this metadata; may be repeated.", valueName: "NAME=VALUE"))
+    var metadata: [String] = []
+    @OptionGroup var text: EncodingOption
+
+    func validate() throws {
+        guard try metadataValues(self.metadata, of: "--metadata").values.allSatisfy({ $0.count == 1 }) else {
+            throw ValidationError("--metadata gives one name two values; a document has one for each name")
+        }
+    }
+
+    func apply(to loader: inout DocumentLoader) throws {
+        let values = try metadataValues(self.metadata, of: "--metadata").mapValues { $0[0] }
+        (loader.metadata, loader.encoding) = (values.isEmpty ? nil : JSONValue.object(values).json, self.text.name)
+    }
+}
+
+/// The values of each name. All are texts, as those of a filter's templates are.
+private func metadataValues(_ pairs: [String], of option: String) throws -> [String: [JSONValue]] {
+    try pairs.reduce(into: [:]) { values, pair in
+        let parts = pair.split(separator: "=", maxSplits: 1).map(String.init)
+        guard parts.count == 2 else {
+            throw ValidationError("\(option) takes NAME=VALUE, for example: \(option) customer=acme")
+        }
+        values[parts[0], default: []].append(.string(parts[1]))
+    }
 }
 
 struct RAGIngestCommand: DataDirectoryCommand {
@@ -28,12 +57,14 @@ struct RAGIngestCommand: DataDirectoryCommand {
     @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The name of the pipeline.") var pipeline: String
     @Argument(help: "Files and directories.", completion: .file()) var paths: [String]
+    @OptionGroup var options: IngestOptions
 
     func run() async throws {
         let files = try DocumentLoader.files(at: self.paths)
         try await self.withNode { node in
             // A job that ingests from a new checkout each time must not add a copy each time.
             var loader = try await DocumentLoader(pipeline: self.pipeline, node: node, assumesMoves: true)
+            try self.options.apply(to: &loader)
             try await loader.ingest(files, named: self.paths)
             try self.output.show(loader.report) {
                 let (count, chunks) = (
@@ -56,6 +87,7 @@ struct RAGSyncCommand: DataDirectoryCommand {
     @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The pipeline, unless there is only one, and the directory.", completion: .directory)
     var arguments: [String]
+    @OptionGroup var options: IngestOptions
 
     func run() async throws {
         let example = "meshnode rag sync docs ./handbook"
@@ -77,6 +109,7 @@ struct RAGSyncCommand: DataDirectoryCommand {
         try await self.withNode { node in
             let pipeline = self.arguments.count == 2 ? self.arguments[0] : try await node.onlyPipeline(example: example)
             var loader = try await DocumentLoader(pipeline: pipeline, node: node)
+            try self.options.apply(to: &loader)
             try await loader.ingest(files, named: [])
             for document in loader.paths.documents(below: directory)
             where DocumentPaths.isGone(DocumentPaths.path(of: document)) {
@@ -137,6 +170,12 @@ struct RAGQueryCommand: DataDirectoryCommand {
     @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The pipeline, unless there is only one, and the question.") var arguments: [String]
     @Option(help: ArgumentHelp("How many passages, instead of the pipeline's top_k.", valueName: "N")) var limit: Int?
+    @Option(
+        help: ArgumentHelp(
+            "Search only documents with this metadata, which is text; may be repeated.", valueName: "NAME=VALUE"))
+    var filter: [String] = []
+
+    func validate() throws { _ = try metadataValues(self.filter, of: "--filter") }
 
     func run() async throws {
         let example = #"meshnode rag query docs "How do I rotate keys?""#
@@ -153,6 +192,7 @@ struct RAGQueryCommand: DataDirectoryCommand {
         struct Answer: Decodable { var results: [Passage] }
         let body: JSONValue = [
             "pipeline": .string(pipeline), "query": .string(text), "top_k": self.limit.map(JSONValue.integer) ?? .null,
+            "filter": .object(try metadataValues(self.filter, of: "--filter").mapValues(JSONValue.array)),
         ]
         let (answer, json) = try await node.decoded(
             Answer.self, "/v1/rag/query", method: "POST", body: JSON.encode(body), timeout: DocumentLoader.timeout)

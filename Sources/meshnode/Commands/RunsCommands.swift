@@ -8,11 +8,12 @@ internal import MeshSupport
 
 struct RunsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "runs", abstract: "List, inspect, follow, answer, retry, cancel and delete the runs of agents.",
+        commandName: "runs",
+        abstract: "List, inspect, follow, answer, retry, cancel, export and delete the runs of agents.",
         subcommands: [
             RunsListCommand.self, RunsShowCommand.self, RunsWatchCommand.self, RunsCancelCommand.self,
             RunsResumeCommand.self, RunsSignalCommand.self, RunsRetryCommand.self, RunsDeleteCommand.self,
-            RunsCasesCommand.self,
+            RunsCasesCommand.self, RunsExportCommand.self,
         ], defaultSubcommand: RunsListCommand.self)
 }
 
@@ -30,10 +31,12 @@ struct RunsListCommand: DataDirectoryCommand {
         try await self.withNode { node in
             // Made once, so that a duration means the same time on every page.
             let path = self.filter.path("/v1/runs", self.open ? [("open", "true")] : [])
-            var list = try await Self.page(of: path, after: self.after, limit: self.limit, node)
+            let isBrief = self.output.isText
+            var list = try await node.runs(at: path, after: self.after, limit: self.limit, isBrief: isBrief)
             // A node looks at a bounded part of the index for each page.
             while list.runs.count < self.limit, let cursor = list.next {
-                let page = try await Self.page(of: path, after: cursor, limit: self.limit - list.runs.count, node)
+                let page = try await node.runs(
+                    at: path, after: cursor, limit: self.limit - list.runs.count, isBrief: isBrief)
                 list.runs += page.runs
                 list.next = page.next
             }
@@ -43,77 +46,6 @@ struct RunsListCommand: DataDirectoryCommand {
                 if let next = list.next { warn(raw: printable("There may be more: add --after \(next)")) }
             }
         }
-    }
-
-    private static func page(of path: String, after: String?, limit: Int, _ node: NodeAPI) async throws -> RunList {
-        let paging = query(["after": after, "limit": String(limit)]).dropFirst()
-        return try await node.decoded(RunList.self, path + (path.hasSuffix("?") ? "" : "&") + paging).value
-    }
-}
-
-struct RunsShowCommand: DataDirectoryCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Show a run with its steps as a waterfall, and what it waits for.")
-    private static let childrenMax = 100
-
-    @OptionGroup var client: ClientOptions
-    @OptionGroup var directory: DataDirectoryOptions
-    @Argument(help: "The id of the run.", transform: runID) var id: String
-    @Option(help: ArgumentHelp("Show this step, with all of its input and output.", valueName: "KEY")) var step: String?
-    @Flag(help: "Show only the latest run that continues it.") var follow = false
-
-    func validate() throws {
-        if self.step?.isEmpty == true {
-            throw ValidationError("--step is empty; 'meshnode runs show ID' lists the keys")
-        }
-    }
-
-    func run() async throws {
-        try await self.withNode { node in
-            let id = try await self.follow ? RunClient(addresses: self.addresses()).current(self.id).id : self.id
-            if let key = self.step {
-                let path = RunClient.path(ofRun: id) + "/steps/" + percentEncoded(key)
-                let (step, bytes) = try await node.decoded(StepDetail.self, path)
-                return try self.output.show(bytes) { printLine(StepText.details(step)) }
-            }
-            guard let latest = try await self.show(id, node).latest, self.output.isText else { return }
-            printLine("\nThe latest run that continues it:\n")
-            _ = try await self.show(latest, node)
-        }
-    }
-
-    private func show(_ id: String, _ node: NodeAPI) async throws -> RunView {
-        let (run, bytes) = try await node.decoded(RunView.self, RunClient.path(ofRun: id))
-        var children: [String: RunView] = [:]
-        // Open children first: the run may wait for one that is stalled.
-        let steps = run.steps.filter { $0.ended == nil } + run.steps.filter { $0.ended != nil }
-        var wanted = self.output.isText ? steps.compactMap(\.child)[...] : []
-        while children.count < Self.childrenMax, let id = wanted.popFirst() {
-            // A child may have expired.
-            guard let child = try? await node.decoded(RunView.self, RunClient.path(ofRun: id)).value else {
-                continue
-            }
-            children[id] = child
-            wanted += child.steps.compactMap(\.child)
-        }
-        let details = self.output.isText && !run.steps.isEmpty ? await Self.steps(of: run.id, node) : []
-        try self.output.show(bytes) {
-            printLine(RunText().details(run, children: children, models: Set(details.compactMap(\.model)).sorted()))
-            if let summary = StepText.summary(of: details, run: run.id) { printLine("\n" + summary) }
-        }
-        return run
-    }
-
-    /// None from an older node, or for a caller that may only answer questions.
-    private static func steps(of run: String, _ node: NodeAPI) async -> [StepDetail] {
-        var (steps, cursor) = ([StepDetail](), String?.some("0"))
-        while let after = cursor,
-            let page = try? await node.decoded(StepList.self, RunClient.path(ofRun: run) + "/steps?after=\(after)")
-                .value
-        {
-            (steps, cursor) = (steps + page.steps, page.next)
-        }
-        return steps
     }
 }
 
@@ -162,6 +94,7 @@ struct RunsWatchCommand: DataDirectoryCommand {
 struct RunsCancelCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "cancel", abstract: "Cancel a run and its children, or all open runs that match a filter.")
+    private static let standstillMax = Duration.seconds(15)
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var directory: DataDirectoryOptions
@@ -181,6 +114,9 @@ struct RunsCancelCommand: DataDirectoryCommand {
                 } else if run.status == .canceled { "canceled" } else { "had already \(run.status.rawValue)" }
             printLine(printable("\(run.id) \(state)"))
         }
+        if self.output.isText, run.children?.canceled ?? 0 > 0, run.status.isFinal {
+            try await self.withNode { await Self.followDescendants(of: run.id, $0) }
+        }
         if let error = run.error, error.code == "undo_failed" {
             throw CommandFailure(printable(error.message), hint: "'meshnode runs show \(run.id)' lists the steps")
         }
@@ -190,6 +126,20 @@ struct RunsCancelCommand: DataDirectoryCommand {
                 raw:
                     "The cancel has undone nothing, and a bulk retry may still take the run; 'meshnode runs delete' prevents that."
             )
+        }
+    }
+
+    /// The cancel passes down the tree by itself. This only reports on that, for as long as the number falls.
+    private static func followDescendants(of id: String, _ node: NodeAPI) async {
+        var (fewest, since) = (Int.max, ContinuousClock.now)
+        let path = NodeAPI.path(ofRun: id) + "/descendants"
+        while let open = try? await node.decoded([String: Int].self, path, timeout: .seconds(60)).value["open"] {
+            guard open > 0 else { return fewest == .max ? () : warn(raw: "All runs below it have ended.") }
+            warn(raw: "Still stopping: \(counted(open, "run")) below it.")
+            if open < fewest { (fewest, since) = (open, .now) }
+            guard .now - since < Self.standstillMax, (try? await Task.sleep(for: .seconds(1))) != nil else {
+                return warn(raw: "They go on stopping or undoing their steps; 'meshnode runs list --open' shows them.")
+            }
         }
     }
 }
@@ -212,7 +162,7 @@ struct RunsDeleteCommand: DataDirectoryCommand {
             guard let id = self.selection.id else {
                 return try await self.selection.perform(.delete, at: node, output: self.output)
             }
-            _ = try await node.request("DELETE", RunClient.path(ofRun: id) + (self.follow ? "?follow=true" : ""))
+            _ = try await node.request("DELETE", NodeAPI.path(ofRun: id) + (self.follow ? "?follow=true" : ""))
             try self.output.show(["id": id, "change": "deleted"]) { printLine(printable("\(id) deleted")) }
         }
     }

@@ -42,11 +42,11 @@ struct RunsRetryCommand: DataDirectoryCommand {
                     .retry, acceptsChanges: self.acceptChanges, at: node, output: self.output)
             }
             if self.follow || self.from == nil { id = try await RunClient(addresses: self.addresses()).current(id).id }
-            let wasStalled = try await node.decoded(RunView.self, RunClient.path(ofRun: id)).value.stalled != nil
+            let wasStalled = try await node.decoded(RunView.self, NodeAPI.path(ofRun: id)).value.stalled != nil
             var body = ["accept_changes": JSONValue.bool(self.acceptChanges)]
             body["from"] = self.from.map(JSONValue.string)
             let (new, bytes) = try await node.decoded(
-                RunView.self, RunClient.path(ofRun: id) + "/retry", method: "POST",
+                RunView.self, NodeAPI.path(ofRun: id) + "/retry", method: "POST",
                 headers: [("Content-Type", "application/json")], body: JSON.encode(body), timeout: .seconds(600))
             try self.output.show(bytes) { printLine(printable(new.id)) }
             if self.output.isText, let keys = new.discards, !keys.isEmpty {
@@ -54,7 +54,7 @@ struct RunsRetryCommand: DataDirectoryCommand {
                 warn(raw: printable("[discards \(counted(keys.count, "completed step")): \(list)]"))
             }
             guard self.output.isText,
-                let old = try? await node.decoded(RunView.self, RunClient.path(ofRun: new.forkedFrom ?? id)).value
+                let old = try? await node.decoded(RunView.self, NodeAPI.path(ofRun: new.forkedFrom ?? id)).value
             else { return }
             for note in self.notes(old, new, wasStalled: wasStalled) { warn(raw: printable("[\(note)]")) }
         }

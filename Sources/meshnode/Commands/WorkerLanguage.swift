@@ -37,26 +37,8 @@ enum WorkerLanguage {
         }
     }
 
-    private static let startPython = """
-        import importlib.util, runpy, sys
-        found = importlib.util.find_spec("meshnode")
-        if not found or not found.origin:
-            sys.exit(f"error: {sys.executable} lacks the meshnode SDK; pip install meshnode's wheel, or cluster/sdk/python of its source")
-        runpy.run_module("meshnode", run_name="__main__", alter_sys=True)
-        """
-    /// The worker drains when its input closes, and is ended if that takes long.
-    private static let watchInputInPython = """
-        import os, signal, threading, time
-        def watch(input):
-            os.read(input, 1)
-            os.kill(os.getpid(), signal.SIGTERM)
-            time.sleep(3)
-            os.write(2, b"dev ends a worker after 3 s; its unfinished steps will execute again\\n")
-            os._exit(0)
-        threading.Thread(target=watch, args=(os.dup(0),), daemon=True).start()
-        os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-
-        """
+    private static let startPython = String(decoding: PackageResources.start_worker_py, as: UTF8.self)
+    private static let watchInputInPython = String(decoding: PackageResources.watch_input_py, as: UTF8.self)
 
     /// The package is the one that the first file imports.
     private static let startNode = #"""

@@ -176,7 +176,8 @@ struct DevCommand: AsyncParsableCommand {
         var isFirst = true
         await DefinitionWatcher(directory: self.directory, interval: .milliseconds(200)).run { files in
             do {
-                return try await mesh.withClient { try await $0.apply(files, isWatched: true).definitions }
+                let definitions = try await mesh.withClient { try await $0.apply(files, isWatched: true).definitions }
+                return readiness.warnings.filter(definitions, of: files)
             } catch let failure as CommandFailure {
                 throw MeshError(failure.code ?? .unavailable, failure.message, hint: failure.hint)
             }

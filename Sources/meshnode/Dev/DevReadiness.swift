@@ -16,6 +16,7 @@ final class DevReadiness: Sendable {
     /// How long workers may take before they are named.
     private static let waitLimit = Duration.seconds(10)
 
+    let warnings: DevWarnings
     private let mesh: DevMesh
     private let workers: DevWorkers
     private let applied = Mutex<Result<[DefinitionView], MeshError>?>(nil)
@@ -23,6 +24,7 @@ final class DevReadiness: Sendable {
     init(mesh: DevMesh, workers: DevWorkers) {
         self.mesh = mesh
         self.workers = workers
+        self.warnings = DevWarnings(hasWorkers: !workers.isEmpty)
     }
 
     func note(_ result: Result<[DefinitionView], MeshError>) { self.applied.withLock { $0 = result } }
@@ -37,11 +39,13 @@ final class DevReadiness: Sendable {
                 guard .now - began > Self.waitLimit, !hasBeenReady else { continue }
                 printLine(printable("Waiting for \(names.joined(separator: "; ")) to serve its agents"))
             case .failed(let names):
+                await self.warnings.release(in: self.mesh)
                 let text = "Not ready: \(names.joined(separator: "; ")) failed. Fix the error above, and save."
                 let lines = said == nil ? DevText.dashboard(of: self.mesh.nodes[0]) : []
                 (lines + [Style.bad.applied(to: printable(text), color: Terminal.hasColor)]).forEach(printLine)
             case .ready where hasBeenReady: printLine("Ready.")
             case .ready:
+                await self.warnings.release(in: self.mesh)
                 let definitions = self.applied.withLock { try? $0?.get() } ?? []
                 let hasWorkers = self.workers.states?.isEmpty == false
                 DevText.nextSteps(for: self.mesh.nodes[0], definitions: definitions, hasWorkers: hasWorkers)

@@ -43,6 +43,7 @@ struct EvalCommand: DataDirectoryCommand {
     var label: [String] = []
     @Option(help: ArgumentHelp("Also write the results as JUnit XML.", valueName: "FILE")) var junit: String?
     @Option(help: ArgumentHelp("Also write the results as CSV.", valueName: "FILE")) var csv: String?
+    @OptionGroup var text: EncodingOption
 
     func validate() throws {
         guard 1...64 ~= self.parallel else { throw ValidationError("--parallel is a whole number from 1 to 64") }
@@ -113,7 +114,11 @@ struct EvalCommand: DataDirectoryCommand {
                 "there is no file \(self.file)", hint: "the agent comes first, and then the cases", status: .usage)
         }
         let bytes = try readInput(self.file, limit: CaseFile.bytesMax, fix: "split the file")
-        do { return try CaseFile(bytes, name: self.file).cases } catch {
+        do {
+            let file = try CaseFile(bytes, name: self.file, encoding: self.text.encoding)
+            if file.isGuessed { EncodingOption.warnOfGuess(in: self.fileName) }
+            return file.cases
+        } catch {
             throw CommandFailure(error.all.map { "\(self.fileName): \($0)" }.joined(separator: "\n  "), status: .usage)
         }
     }

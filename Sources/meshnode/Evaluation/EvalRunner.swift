@@ -183,7 +183,8 @@ struct ProgressBar {
     var failed = 0
 
     mutating func count(isFailure: Bool) {
-        (self.done, self.failed) = (self.done + 1, self.failed + (isFailure ? 1 : 0))
+        self.done += 1
+        self.failed += isFailure ? 1 : 0
     }
 
     var text: String {

@@ -46,7 +46,7 @@ struct EvalSubject: Sendable {
         (self.agent, self.fields["definition"]) = (name, body["definition"])
     }
 
-    /// Of several definitions, the only agent or flow, on the lines that it has in the file.
+    /// The only agent or flow among a file's definitions, on the lines that it has in the file.
     private static func definition(inFile path: String) throws -> String {
         guard !path.hasSuffix(".py") else {
             throw CommandFailure(

@@ -10,7 +10,7 @@ struct RunsCasesCommand: DataDirectoryCommand {
         commandName: "cases", abstract: "Print stored runs as cases for 'meshnode eval', with their tools' results.",
         discussion: "Prints JSON Lines, so that '>> cases.jsonl' adds them to a file. '-o yaml' prints a list in YAML.")
 
-    /// Of one request, whose answer has a limit on its size.
+    /// The most cases in one request, whose answer has a limit on its size.
     private static let pageSize = 10
 
     @OptionGroup var client: ClientOptions
@@ -50,7 +50,9 @@ struct RunsCasesCommand: DataDirectoryCommand {
         var all = SavedCases()
         func add(_ path: String) async throws {
             let page = try await node.decoded(SavedCases.self, path, timeout: .seconds(60)).value
-            (all.cases, all.skipped, all.next) = (all.cases + page.cases, all.skipped + page.skipped, page.next)
+            all.cases += page.cases
+            all.skipped += page.skipped
+            all.next = page.next
         }
         for id in self.ids { try await add("/v1/cases?run=\(percentEncoded(id))") }
         guard self.ids.isEmpty else { return all }

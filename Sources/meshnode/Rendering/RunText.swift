@@ -6,6 +6,7 @@ internal import MeshRuns
 /// Runs, for people.
 struct RunText {
     private static let barWidth = 30
+    private static let filesMax = 10
 
     /// Milliseconds since 1970.
     var now = Date.now.timeIntervalSince1970 * 1_000
@@ -68,7 +69,10 @@ struct RunText {
         }
         fields += Set(run.steps.flatMap { $0.warnings ?? [] }).sorted().map { ("warning", $0) }
         let files = run.files?.map { "\($0.name) (\($0.mediaType), \(Human.bytes($0.size)))" }
-        fields.append(("files", files?.joined(separator: "\n")))
+        let moreFiles = files.flatMap {
+            $0.count > Self.filesMax ? ["and \($0.count - Self.filesMax) more; -o json lists all"] : nil
+        }
+        fields.append(("files", files.map { ($0.prefix(Self.filesMax) + (moreFiles ?? [])).joined(separator: "\n") }))
         fields.append(("sources", run.sources?.map(\.source).joined(separator: "\n")))
         fields.append(("traceback", run.error?.details?["traceback"]?.string))
         for question in run.questions {

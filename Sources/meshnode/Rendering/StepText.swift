@@ -19,8 +19,10 @@ enum StepText {
                 step.kind == "agent"
                 && step.key.lastIndex(of: "/").map { models.contains(String(step.key[..<$0])) } == true
             if detail.isRecorded, step.kind == "tool" || isCall || step.kind == "step" && detail.input != .null {
-                if detail.input != .null { fields.append(("arguments", detail.input.text)) }
+                if let preview = detail.preview { fields.append(("arguments", preview)) }
                 if step.ended != nil, step.error == nil { fields.append(("result", detail.output.text)) }
+            } else if let preview = detail.preview, let label = self.label(ofPreview: detail) {
+                fields.append((label, preview))
             } else if step.kind == "guardrail", let reason = detail.output["reason"]?.string {
                 fields.append((detail.output["action"]?.text ?? "", reason))
             }
@@ -39,9 +41,18 @@ enum StepText {
             return ([self.title(of: step)] + lines).joined(separator: "\n")
         }
         guard !blocks.isEmpty else { return nil }
-        let rest = blocks.count > self.stepsMax ? "\(blocks.count - self.stepsMax) more steps are left out. " : ""
+        // The end of a long run says most about what it is doing.
+        let rest = blocks.count > self.stepsMax ? "\(blocks.count - self.stepsMax) earlier steps are left out. " : ""
         let hint = "\(rest)'meshnode runs show \(printable(String(run.prefix(12)))) --step KEY' shows a whole step."
-        return (blocks.prefix(self.stepsMax) + ["", hint]).joined(separator: "\n")
+        return (blocks.suffix(self.stepsMax) + ["", hint]).joined(separator: "\n")
+    }
+
+    /// Nil if the preview adds nothing. The run's output is shown apart, and so are its calls.
+    private static func label(ofPreview detail: StepDetail) -> String? {
+        let isAside =
+            detail.output["tool_calls"]?.array?.isEmpty == false && detail.output["text"]?.string?.isEmpty == false
+        return detail.step.kind == "model" && isAside
+            ? "said" : ["cut": "summary", "steer": "message"][detail.step.kind]
     }
 
     /// All of one step.

@@ -34,7 +34,7 @@ public enum Style: String, Sendable {
     case bad = "31"
     case faint = "2"
 
-    /// Of a member's or a node's state, or of the mesh's health.
+    /// The style for a member's or a node's state, or for the mesh's health.
     public init(state: String) {
         switch state {
         case "alive", "ready", "healthy", "active": self = .good

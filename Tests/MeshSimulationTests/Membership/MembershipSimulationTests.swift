@@ -68,6 +68,7 @@ struct MembershipSimulationTests {
     func lateNews() {
         let report = self.run(1_798_575_614_048) { ($0.faults, $0.duration) = (.swarm, .seconds(300)) }
         #expect(report.violation == nil)
+        #expect(report.virtualTime > .seconds(300), "the news must arrive so late that the run goes on")
     }
 
     @Test("is one mesh again after a partition of half a minute", arguments: Scenario.Profile.allCases)

@@ -10,6 +10,7 @@
 //   instances N                every GPU is split into so many
 //   memory N                   what nvmlDeviceGetMemoryInfo returns for a whole GPU
 //   denied I                   GPU I is not ours
+//   full-uuids 1               UUIDs have 16 bytes, as CUDA's do
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -87,6 +88,9 @@ unsigned nvmlDeviceGetName(struct device *device, char *text, unsigned length) {
 
 unsigned nvmlDeviceGetUUID(struct device *device, char *text, unsigned length) {
     snprintf(text, length, device->instance < 0 ? "GPU-%08u-fake" : "MIG-%08u-%d-fake", device->index, device->instance);
+    if (setting("full-uuids", 0))
+        snprintf(text, length, "%s-%08u-%04d-0000-0000-000000000000", device->instance < 0 ? "GPU" : "MIG",
+                 device->index, device->instance + 1);
     return lost(device);
 }
 

@@ -90,6 +90,9 @@ backup:
   schedule: "17 * * * *"
   # 0 keeps all backups.
   keepDays: 30
+  # Of the backups that are older than these numbers of days, one a day and one a week are kept. 0 turns each off.
+  keepAllDays: 0
+  keepDailyDays: 0
   # With TLS, the key of that Secret which the job trusts. The certificate must have the name SERVICE.NAMESPACE.svc.
   caKey: ca.crt
   serviceAccountName: ""

@@ -2,6 +2,7 @@ public import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshStore
 
 /// A tool that the daemon brings along. Each is made from the `config` of its entry in `spec.tools`.
@@ -14,8 +15,9 @@ public struct Builtin: Sendable {
         var owner: String?
         var user: EndUser?
         var idempotencyKey = randomID()
-        /// The agent's `knowledge.pipeline`.
-        var pipeline: String?
+        var knowledge: MemorySpec.Knowledge?
+        /// What a `FilterTemplate` sees.
+        var variables: [String: JSONValue] = [:]
         /// Asks the agent's model, with an instruction and a text.
         var summarize: (@Sendable (String, String) async throws -> String)?
     }

@@ -1,6 +1,8 @@
 internal import MeshAPI
+internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshKnowledge
 internal import MeshRuns
 internal import MeshStore
 
@@ -78,11 +80,18 @@ extension Builtin.Kind {
         ["query": "string", "top_k?": ["type": "integer", "minimum": 1, "maximum": .integer(RAGSpec.resultsMax)]],
         needs: .pipeline
     ) { config in
-        let name: String? = try config?.optional("pipeline")
+        let (name, filter): (String?, _) = (try config?.optional("pipeline"), try FilterTemplate(in: config))
         return { arguments, context in
-            let pipeline = try context.pipeline(named: name)
+            let (pipeline, allowed) = try context.pipeline(named: name, filter: filter)
+            // A tool with its own `parameters` may let the model narrow the search.
+            let wanted: MetadataFilter
+            do throws(MeshError) { wanted = try MetadataFilter(arguments["filter"]) } catch {
+                throw AgentError(.invalidArguments, error.message, hint: error.hint)
+            }
             return JSONValue(
-                encoding: try await pipeline.query(arguments.string(at: "query"), limit: arguments["top_k"]?.integer))
+                encoding: try await pipeline.query(
+                    arguments.string(at: "query"), limit: arguments["top_k"]?.integer,
+                    filter: allowed.narrowed(by: wanted)))
         }
     }
 
@@ -90,13 +99,16 @@ extension Builtin.Kind {
         "Adds a document to the knowledge base.", ["document": "string", "metadata?": "object"], needs: .pipeline
     ) {
         config in
-        let name: String? = try config?.optional("pipeline")
+        let (name, filter): (String?, _) = (try config?.optional("pipeline"), try FilterTemplate(in: config))
         return { arguments, context in
+            let (pipeline, allowed) = try context.pipeline(named: name, filter: filter)
             // The text's digest is the source, so that a model cannot replace a document.
-            let text = arguments.string(at: "document")
-            let ingested = try await context.pipeline(named: name).ingest(
-                text, source: "doc-" + digest(text).prefix(16),
-                metadata: arguments["metadata"]?.object?.dictionary ?? [:])
+            let (text, given) = (arguments.string(at: "document"), arguments["metadata"]?.object?.dictionary ?? [:])
+            let fixed = try allowed.values(choosing: given)
+            let name = fixed.isEmpty ? digest(text) : digest(text, JSONValue.object(fixed).canonical)
+            let ingested = try await pipeline.ingest(
+                text, source: RAGDocument.unnamedPrefix + name.prefix(16),
+                metadata: given.merging(fixed) { $1 })
             return JSONValue(encoding: ingested)
         }
     }
@@ -131,12 +143,15 @@ extension Builtin.Kind {
 }
 
 extension Builtin.Context {
-    fileprivate func pipeline(named name: String?) throws -> RAGPipeline {
-        guard let name = name ?? self.pipeline else {
+    /// The filter of the agent's `knowledge` also holds for its tools on the same pipeline.
+    fileprivate func pipeline(named name: String?, filter: FilterTemplate?) throws -> (RAGPipeline, MetadataFilter) {
+        guard let name = name ?? self.knowledge?.pipeline else {
             throw AgentError(
                 .toolUnavailable, "the tool has no RAG pipeline",
                 hint: "set its config.pipeline, or knowledge.pipeline")
         }
-        return try self.environment.memory().pipeline(name)
+        let templates = [name == self.knowledge?.pipeline ? self.knowledge?.filter : nil, filter].compactMap(\.self)
+        let allowed = try templates.reduce(MetadataFilter()) { try $0.narrowed(by: $1.filter(with: self.variables)) }
+        return (try self.environment.memory().pipeline(name), allowed)
     }
 }

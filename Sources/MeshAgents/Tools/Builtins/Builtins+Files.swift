@@ -1,6 +1,7 @@
 internal import Glibc
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshKnowledge
 internal import MeshRuns
 internal import MeshServices
 

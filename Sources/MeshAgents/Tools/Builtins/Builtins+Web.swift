@@ -1,6 +1,7 @@
 internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshKnowledge
 internal import MeshModels
 internal import MeshRuns
 internal import MeshServices

@@ -146,7 +146,8 @@ extension MCPConnection {
                 let url = response.headers.first(name: "Location").flatMap({ Self.url($0, beside: request.url) })
             else { return response }
             _ = try await response.body.first(bytes: 4_096)
-            (request.url, redirects) = (url, redirects + 1)
+            request.url = url
+            redirects += 1
         }
     }
 

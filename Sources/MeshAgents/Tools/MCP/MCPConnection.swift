@@ -13,10 +13,10 @@ final class MCPConnection: Sendable {
         var pending: [Int: AsyncThrowingStream<JSONValue, any Error>.Continuation] = [:]
         var isInitialized = false
         var end: AgentError?
-        /// Of streamable HTTP.
+        /// The session id of streamable HTTP.
         var session: String?
         var version: String?
-        /// Of SSE: where messages are posted.
+        /// Where messages are posted with SSE.
         var postURL: String?
     }
 

@@ -28,10 +28,15 @@ public struct MetaState: ReplicatedState {
     public var version: LogIndex { self.mesh.version }
 
     public var definitions: DefinitionTable {
-        guard !self.recovered.isEmpty else { return self.table }
         var table = self.table
+        table.capacity = self.namesMax
         table.merge(self.recovered)
         return table
+    }
+
+    /// An older replica refuses further names, and all replicas must decide alike.
+    private var namesMax: Int {
+        self.entryVersion >= MeshVersion.fourthRunFormat ? DefinitionTable.capacityMax : DefinitionTable.countMax
     }
 
     public func member(_ id: NodeID) -> AdmittedMember? {
@@ -59,6 +64,7 @@ public struct MetaState: ReplicatedState {
     }
 
     public mutating func apply(_ entries: [LogEntry], into batch: inout StateBatch) -> [Outcome] {
+        self.table.capacity = self.namesMax
         if !self.recovered.isEmpty {
             self.table.merge(self.recovered)
             self.recovered = []
@@ -250,6 +256,7 @@ public struct MetaState: ReplicatedState {
                 hint: "upgrade or evict it first")
         }
         self.mesh.entryVersion = version
+        self.table.capacity = self.namesMax
         self.record(.versionRaised, nil, "\(version)", at: time, &changes)
         return .done
     }

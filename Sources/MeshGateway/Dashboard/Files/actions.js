@@ -30,7 +30,9 @@ export const discardsOf = (ids) => Object.fromEntries(ids.filter((id) => discard
 export const canRetry = (run) =>
   !isDraft(run) && !run.retried_as && !run.undoing && Boolean(run.stalled || run.status === "failed" || run.status === "canceled");
 export const canForkFrom = (step) => step.kind !== "body" && step.kind !== "undo";
-export const canFork = (run) => !isDraft(run) && !run.rows && run.steps.some(canForkFrom);
+/** All that a brief run can tell. */
+export const mayFork = (run) => !isDraft(run) && !run.rows;
+export const canFork = (run) => mayFork(run) && run.steps.some(canForkFrom);
 
 /** Resolves to the body of the request, or to nothing if the user goes back. */
 async function askToRetry(count, { hasStalled, isBatch, note }) {

@@ -2,10 +2,11 @@
 
 import { api, poll, url } from "./api.js";
 import { chat } from "./chat.js";
+import { actionButton, isAdmin } from "./controls.js";
 import { h, patch } from "./dom.js";
 import { simplified } from "./form.js";
 import { drawGraph, graphOf } from "./graph.js";
-import { card, empty, facts, heading, loading, problemArea, tag, value } from "./widgets.js";
+import { card, empty, facts, heading, loading, notice, problemArea, tag, value } from "./widgets.js";
 
 const labels = (agent) => [...agent.tags, ...Object.entries(agent.labels).sort().map(([key, text]) => `${key}=${text}`)];
 const workers = ({ workers: count }) => count != null
@@ -40,7 +41,7 @@ const contract = (agent) => card("Contract",
 const agentCard = (agent) => h("a.card.agent", { href: url`#/agents/${agent.name}`, "data-key": agent.name },
   h("div.row.apart", h("h3.clip", agent.name), h("span.kind", agent.kind)),
   h("p.muted", agent.description || "No description."),
-  h("div.row", workers(agent), [...agent.tools, ...labels(agent)].slice(0, 4).map(tag)));
+  h("div.row", agent.paused && h("span.badge.warn", "Paused"), workers(agent), [...agent.tools, ...labels(agent)].slice(0, 4).map(tag)));
 
 export function agentsPage({ caller, signal }) {
   const list = h("div.stack", loading());
@@ -68,11 +69,20 @@ export function agentsPage({ caller, signal }) {
 export function agentPage({ name, caller, signal }) {
   const [top, flow, side, conversation] = [h("div.stack", loading()), h("div.stack"), h("div"), h("div")];
   const [problems, report] = problemArea(top);
-  poll(signal, 5000, async () => {
+  const [queueProblems, reportQueue] = problemArea();
+  const queueButton = (title, action, outcome) => actionButton("button", title, reportQueue, async () => {
+    await api(url`/v1/agents/${name}/${action}`, { body: {}, signal });
+    refresh();
+    return outcome;
+  }, { "data-key": action });
+  const refresh = poll(signal, 5000, async () => {
     const agent = await api(url`/v1/agents/${name}`, { signal });
     patch(top, heading(agent.name, agent.description,
       caller?.role === "admin" && agent.kind !== "Function" && h("a.button", { href: url`#/builder/${name}` }, "Edit"),
-      h("a.button", { href: url`#/runs?agent=${name}` }, "View runs")));
+      isAdmin(caller) && (agent.paused ? queueButton("Resume queue", "resume", `Resumed the queue of ${name}`)
+        : agent.invocable && queueButton("Pause queue", "pause", `Paused the queue of ${name}`)),
+      h("a.button", { href: url`#/runs?agent=${name}` }, "View runs")),
+    agent.paused && notice("warn", "The queue is paused", "New runs wait until an admin resumes it. Runs that have begun continue."));
     patch(side, contract(agent));
     const form = JSON.stringify([agent.invocable, agent.input_schema]);
     if (conversation.dataset.key !== form) {
@@ -84,5 +94,5 @@ export function agentPage({ name, caller, signal }) {
     patch(flow, graph && card("Flow", drawGraph(graph)));
   }, report);
   return [h("p.small", h("a", { href: "#/agents" }, "Agents"), h("span.muted", ` / ${name}`)),
-    problems, top, flow, h("div.split", conversation, side)];
+    problems, top, queueProblems, flow, h("div.split", conversation, side)];
 }

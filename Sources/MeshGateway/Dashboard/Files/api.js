@@ -14,6 +14,12 @@ export const credentials = {
   /** What else the identity provider has sent. Null with a key. */
   get login() { return JSON.parse(sessionStorage.getItem("login")); },
   set login(value) { sessionStorage.setItem("login", JSON.stringify(value)); },
+  /** The one that the person has chosen, for as long as the token offers it. */
+  get namespace() {
+    const { namespace, namespaces } = this.login ?? {};
+    return namespaces?.includes(namespace) ? namespace : null;
+  },
+  set namespace(namespace) { this.login = { ...this.login, namespace }; },
   /** Replaces a token that is about to expire, or that the node has refused. login.js sets it. */
   renew: async (_isRefused) => {},
 };
@@ -57,13 +63,14 @@ export const remember = (values) => history.replaceState(null, "", withQuery(loc
 export async function send(path, options = {}) {
   const { method, body, headers, signal, isAnonymous, isRepeated } = options;
   if (!isAnonymous) await credentials.renew(false);
-  const token = isAnonymous ? null : credentials.token;
+  const { token, namespace } = isAnonymous ? {} : credentials;
   const isJSON = body && !(body instanceof Blob || body instanceof FormData);
   const response = await fetch(path, {
     method: method ?? (body ? "POST" : "GET"),
     body: isJSON ? JSON.stringify(body) : body,
     headers: {
-      ...(token && { Authorization: `Bearer ${token}` }), ...(isJSON && { "Content-Type": "application/json" }), ...headers,
+      ...(token && { Authorization: `Bearer ${token}` }), ...(namespace && { "Meshnode-Namespace": namespace }),
+      ...(isJSON && { "Content-Type": "application/json" }), ...headers,
     },
     credentials: "omit",
     cache: "no-store",
@@ -131,11 +138,14 @@ export function poll(signal, milliseconds, action, report = () => {}) {
   return () => wake?.();
 }
 
-/** Up to `limit` runs. The API may return short or empty pages, so this reads several. */
-export async function listRuns({ after, ...filter }, limit, signal) {
-  const runs = [];
+/**
+ * Up to `limit` runs. The API may return short or empty pages, so this reads several.
+ * The runs are brief unless `steps` is given: they have no steps, and only the start of each value.
+ */
+export async function listRuns({ after, steps, ...filter }, limit, signal) {
+  const [runs, detail] = [[], steps === undefined ? { brief: true } : { steps }];
   for (let page = 0; page < 20 && runs.length < limit; page++) {
-    const list = await api(withQuery("/v1/runs", { ...filter, after, steps: STEPS_MAX, limit: limit - runs.length }), { signal });
+    const list = await api(withQuery("/v1/runs", { ...filter, ...detail, after, limit: limit - runs.length }), { signal });
     runs.push(...list.runs);
     after = list.next;
     if (!after) break;

@@ -122,11 +122,36 @@ async function returnFromProvider() {
   start();
 }
 
+/** Null after a failure, which is left to the page. A person who must choose a namespace begins in the first. */
+async function identify(signal) {
+  try {
+    return await api("/v1/whoami", { signal });
+  } catch (error) {
+    const first = credentials.login?.namespaces?.[0];
+    if (error.status !== 403 || !first || credentials.namespace || signal.aborted) return null;
+    credentials.namespace = first;
+    return identify(signal);
+  }
+}
+
+function namespaceChoice() {
+  const names = credentials.login?.namespaces;
+  const onchange = ({ target }) => {
+    credentials.namespace = target.value;
+    // What the address names belongs to the other namespace.
+    history.replaceState(null, "", location.hash.match(/^#\/\w*/)?.[0] ?? "#/");
+    start();
+  };
+  return names && caller?.namespace && h("label.field.namespace", h("span", "Namespace"),
+    h("select", { onchange }, names.map((name) => h("option", { selected: name === caller.namespace }, name))));
+}
+
 /** A renewed token can have another role or namespace. */
 async function checkIdentity() {
   const { signal } = session;
-  const identity = await api("/v1/whoami", { signal }).catch(() => null);
-  const rights = (each) => JSON.stringify([each?.id, each?.role, each?.added_roles?.map(({ role, namespace }) => [role, namespace])]);
+  const identity = await identify(signal);
+  const rights = (each) => JSON.stringify([each?.id, each?.role, each?.namespace, each?.namespaces,
+    each?.added_roles?.map(({ role, namespace }) => [role, namespace])]);
   if (identity && !signal.aborted && rights(identity) !== rights(caller)) start();
 }
 
@@ -154,8 +179,7 @@ async function start() {
   if (!credentials.token) return showSignIn();
   session = new AbortController();
   const { signal } = session;
-  // Any failure but a refusal is left to the page, which retries.
-  const identity = await api("/v1/whoami", { signal }).catch(() => null);
+  const identity = await identify(signal);
   if (signal.aborted) return;
   caller = identity;
   const offered = SECTIONS.filter(({ path, roles, isMeshWide }) => caller?.role === "approver" ? path === "inbox"
@@ -165,7 +189,7 @@ async function start() {
   main = h("main", { tabindex: -1 });
   document.body.replaceChildren(
     h("button.skip", { onclick: () => main.focus() }, "Skip to content"),
-    h("aside", brand(),
+    h("aside", brand(), namespaceChoice(),
       navigation(offered, count, signal),
       h("footer",
         h("div.caller", { title: caller?.id }, h("strong", credentials.login?.name ?? caller?.id ?? "Signed in"),

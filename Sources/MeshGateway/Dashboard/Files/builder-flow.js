@@ -25,6 +25,7 @@ const TEMPLATES = {
 };
 
 // By a node's key: its title, and its fields as `[key, label, how]`. `how` has the options of a text, or is a word.
+const END_USER = ["end_user", "End user may answer", "flag"];
 const TIMEOUT = ["timeout", "Timeout", { isNumber: true }];
 const NODES = {
   agent: ["Call an agent", ["agent", "Agent", AGENT], ["timeout", "Timeout", { isNumber: true, placeholder: "30" }]],
@@ -46,8 +47,8 @@ const NODES = {
   loop: ["Loop", ["max_iter", "Iterations, at most", { isNumber: true, placeholder: "10" }], ["loop", "", "flow"]],
   and_then: ["And then", ["and_then", "", "flow"]],
   divert_to: ["Divert", ["when", "When", { isCode: true }], ["divert_to", "", "flow"]],
-  approval: ["Ask for approval", ["approval", "Question", { isRequired: true }], TIMEOUT],
-  ask: ["Ask a question", ["ask", "Question", { isRequired: true }], TIMEOUT],
+  approval: ["Ask for approval", ["approval", "Question", { isRequired: true }], TIMEOUT, END_USER],
+  ask: ["Ask a question", ["ask", "Question", { isRequired: true }], TIMEOUT, END_USER],
   receive: ["Wait for a signal", ["receive", "Signal", { isRequired: true }], TIMEOUT],
   sleep: ["Sleep", ["sleep", "Duration", { isNumber: true, isRequired: true }]],
   fail: ["Fail", ["fail", "Message", { isWide: true, isRequired: true }]],
@@ -60,6 +61,7 @@ function step(fields, path, title, isFixed) {
   const [note, ...parts] = NODES[Object.keys(NODES).find((key) => key in value)] ?? ["See the YAML"];
   return fields.item(path, title, parts.map(([key, label, how]) => {
     if (typeof how !== "string") return fields.text(label, [...path, key], how);
+    if (how === "flag") return fields.flag(label, [...path, key], false);
     if (how === "present" && !(key in value)) return null;
     return [label && h("span.whole.slot", label), (how === "branches" ? branches : flow)(fields, [...path, key])];
   }), { note, isFixed });

@@ -74,6 +74,7 @@ function tool(fields, path, { type, command }) {
     type === "builtin" && fields.choice("Built-in", at("builtin"), BUILTINS, "as the name"),
     type === "rag" && fields.text("Pipeline", at("pipeline")),
     fields.flag("Needs approval", at("requires_approval"), false),
+    fields.flag("End user may approve", at("end_user"), false),
     fields.number("Timeout", at("timeout")),
   ];
 }

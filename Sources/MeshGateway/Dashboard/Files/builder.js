@@ -5,6 +5,7 @@ import { applied, conflict, difference, reviewed } from "./builder-diff.js";
 import { Draft, savedDrafts } from "./builder-draft.js";
 import { yamlEditor } from "./builder-editor.js";
 import { draftForm } from "./builder-form.js";
+import { isTemplate, loadTemplate, templateList, templateTitle } from "./builder-templates.js";
 import { chat } from "./chat.js";
 import { h, patch } from "./dom.js";
 import { download } from "./download.js";
@@ -12,32 +13,8 @@ import * as format from "./format.js";
 import { drawGraphDownward } from "./graph.js";
 import { card, confirmed, empty, heading, loading, notice, problem, problemArea, table, tabs, toast } from "./widgets.js";
 
-const TEMPLATES = new Map([
-  ["Agent", `apiVersion: meshnode/v1
-kind: Agent
-metadata:
-  name: my-agent
-spec:
-  prompts:
-    system: You are a helpful assistant.
-  model:
-    primary:
-      provider: openai_compat
-      endpoint: http://127.0.0.1:8080/v1
-      model: small
-`],
-  ["Flow", `apiVersion: meshnode/v1
-kind: Flow
-metadata:
-  name: my-flow
-spec:
-  flow:
-    - map: input
-`],
-]);
-
 const address = (id) => (id.startsWith("+") ? url`#/builder?new=${id.slice(1)}` : url`#/builder/${id}`);
-const title = (id) => (id.startsWith("+") ? `New ${id.slice(1).toLowerCase()}` : id);
+const title = (id) => (id.startsWith("+") ? templateTitle(id.slice(1)) : id);
 const sentences = ({ message, hint }) => [message, hint].filter(Boolean).map(format.sentence).join(". ");
 
 export function builderPage({ name, query, caller, signal }) {
@@ -46,15 +23,17 @@ export function builderPage({ name, query, caller, signal }) {
       `It has the role ${caller.role}. Reading, trying and applying a draft need the role admin, in the mesh or in a namespace.`))];
   }
   const kind = query.get("new");
-  if (!name && !TEMPLATES.has(kind)) return startPage(caller, signal);
+  if (!name && !isTemplate(kind)) return startPage(caller, signal);
   const content = h("div.stack", loading());
   const [problems, report] = problemArea(content);
   const opened = new AbortController();
   poll(AbortSignal.any([signal, opened.signal]), 2000, async () => {
-    const base = name ? await applied(name, signal) : { definition: TEMPLATES.get(kind) };
+    const template = name ? null : await loadTemplate(kind, signal);
+    const base = template ? { definition: template.definition } : await applied(name, signal);
     report(null);
     opened.abort();
-    content.replaceChildren(...[openedPage(name ?? `+${kind}`, base, query.get("run"), caller, signal)].flat());
+    const [top, ...rest] = [openedPage(name ?? `+${kind}`, base, query.get("run"), caller, signal)].flat();
+    content.replaceChildren(...[top, template?.advice, ...rest].filter(Boolean));
   }, report);
   return [h("p.small", h("a", { href: "#/builder" }, "Builder"), h("span.muted", ` / ${name ?? title(`+${kind}`)}`)), problems, content];
 }
@@ -73,10 +52,11 @@ function startPage(caller, signal) {
       ["Kind", ({ kind }) => kind],
       ["Description", ({ description }) => h("span.muted", description), "fill wide"],
       ["Draft", ({ id }) => drafts.includes(id) && h("span.badge.warn", "Unsaved")],
-    ], rows, ({ id }) => id)) : h("div.card", empty("builder", "Nothing to edit yet", "Begin with a new agent or a new flow.")));
+    ], rows, ({ id }) => id)) : h("div.card", empty("builder", "Nothing to edit yet", "Begin with a new agent, a new flow or a template.")));
   }, report);
   return [heading("Builder", "Edit an agent or a flow, and try it before you apply it.",
-    h("a.button", { href: address("+Agent") }, "New agent"), h("a.button", { href: address("+Flow") }, "New flow")), problems, list];
+    h("a.button", { href: address("+Agent") }, "New agent"), h("a.button", { href: address("+Flow") }, "New flow")),
+    problems, list, templateList()];
 }
 
 function openedPage(id, base, run, caller, signal) {

@@ -3,6 +3,7 @@
 import { absent, api, follow, hasEnded, randomID, url } from "./api.js";
 import { acceptDrops, Attachments, fileChip, filePicker } from "./attachments.js";
 import { h, patch, throttled } from "./dom.js";
+import { filesOf, runFileTree } from "./files.js";
 import { field, jsonOrText, simplified } from "./form.js";
 import * as format from "./format.js";
 import { showQuestions } from "./inbox.js";
@@ -10,6 +11,10 @@ import { markdown } from "./markdown.js";
 import { stepTitle, Trace } from "./trace.js";
 import { badge, empty, icon, problem, problemArea, tone } from "./widgets.js";
 
+/** Of so many earlier replies, a reload shows the files. */
+const REPLIES_WITH_FILES = 10;
+
+const writtenFiles = (run) => filesOf(run).filter((file) => !file.note);
 const storageKey = (agent) => `session/${agent}`;
 
 /** The agent's page will show this session of the caller. */
@@ -130,11 +135,12 @@ export function chat(agent, pageSignal, draft) {
 
   async function watch(run) {
     const [trace, content, questions, current] = [new Trace(), h("div.reply"), h("div.stack"), signal];
-    const reasoning = new Reasoning();
+    const [reasoning, files] = [new Reasoning(), runFileTree(current)];
     replyStart = reasoning.element;
     const render = () => current.aborted || changeLog(() => {
       reasoning.render(!run.ended);
       patch(content, reply(run, trace));
+      files.show(writtenFiles(run));
       showQuestions(questions, run);
     });
     const renderSoon = throttled(render, 50);
@@ -144,7 +150,7 @@ export function chat(agent, pageSignal, draft) {
       if (view && !run.ended) run = view;
       render();
     }, 400);
-    changeLog(() => log.append(...bubble("user", run.input, run.files?.filter(({ step }) => !step)), reasoning.element, content, questions));
+    changeLog(() => log.append(...bubble("user", run.input, run.files?.filter(({ step }) => !step)), reasoning.element, content, files.element, questions));
     render();
     log.scrollTop = log.scrollHeight;
     setBusy(true);
@@ -215,14 +221,26 @@ export function chat(agent, pageSignal, draft) {
 
   async function restore(current) {
     const path = url`/v1/agents/${agent.name}/sessions/${session}`;
+    const replies = new Map();
     let view = { next: "0" };
     while (view?.next) {
       view = await api(path + url`?after=${view.next}`, { signal: current }).catch(absent);
       if (view?.title) title.textContent = view.title;
       const said = view?.messages.filter(({ role }) => role === "user" || role === "assistant");
-      if (said) changeLog(() => log.append(...said.flatMap(({ role, content, files }) => bubble(role, content, files))));
+      if (!said) break;
+      changeLog(() => {
+        for (const { role, content, files, run } of said) {
+          log.append(...bubble(role, content, files));
+          if (role === "assistant" && run) replies.set(run, log.lastElementChild);
+        }
+      });
     }
     if (view?.running) show(await api(url`/v1/runs/${view.running}`, { signal: current }));
+    for (const [id, last] of [...replies].slice(-REPLIES_WITH_FILES).reverse()) {
+      const [run, files] = [await api(url`/v1/runs/${id}?steps=0`, { signal: current }).catch(absent), runFileTree(current)];
+      files.show(run ? writtenFiles(run) : []);
+      changeLog(() => last.after(files.element));
+    }
   }
 
   function open(saved) {

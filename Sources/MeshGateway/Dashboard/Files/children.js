@@ -36,6 +36,5 @@ export function progressCard(run, oldest) {
       h("div.track", states.map((state) => h("div", { class: TONES[state], style: { width: `${children[state] / totalOf(run) * 100}%` } }))),
     ],
     oldest?.waiting_for && h("p.muted", `The oldest open one waits for ${format.clip(oldest.waiting_for, 300)}.`),
-    run.rows && h("p.muted.small", "Save the results with ", h("code", `meshnode runs watch ${format.shortID(id)} --output results.csv`)),
     run.progress != null && h("p", progressText(run)));
 }

@@ -52,7 +52,7 @@ function report({ rows, total }, filter, { start, end, step }) {
   const { by } = filter;
   const measure = MEASURES[filter.show || (total.cost ? "cost" : "tokens")];
   const groups = groupsOf(rows, by, measure);
-  const nameOf = ({ name }) => name ?? (by === "key" ? "No key" : "Unknown");
+  const nameOf = ({ name }) => name || (by === "key" ? "No key" : by === "agent" ? "No agent" : "Unknown");
   const series = new Map(groups.map(({ name }, index) => [name, Math.min(index, SERIES_MAX)]));
   const names = [...groups.slice(0, SERIES_MAX).map(nameOf), ...(groups.length > SERIES_MAX ? ["Others"] : [])];
 
@@ -77,7 +77,7 @@ function report({ rows, total }, filter, { start, end, step }) {
     card([title, h("span.muted.small", " (UTC)")], columnChart({ name: title, series: names, columns, ...measure })),
     h("div.card", table([
       [GROUPS.find(([each]) => each === by)[1], (group) => h("span.entry", swatch(series.get(group.name)),
-        group.name == null ? nameOf(group) : h("a.clip", { href: narrowed(group) }, group.name)), "fill"],
+        !group.name ? nameOf(group) : h("a.clip", { href: narrowed(group) }, group.name)), "fill"],
       ["Steps", (group) => format.number(group.steps), "wide number"],
       ["Tokens", (group) => format.tokens(group), "number"],
       ["Cost", (group) => format.cost(group), "number"],

@@ -6,6 +6,8 @@ import * as format from "./format.js";
 // The table of the longest common subsequence. Beyond it, all between the common start and end counts as changed.
 const CELLS_MAX = 4_000_000;
 const CONTEXT_LINES = 3;
+const PATCH_LINES_MAX = 5000;
+const LINE_CLASSES = { "+": "added", "-": "removed", "@": "hunk" };
 
 /** Pairs `[left, right]` in order, with as many equal keys as possible. An item without a partner has undefined beside it. */
 export function align(left, right, keyOf = (item) => item) {
@@ -51,6 +53,32 @@ function changedRow({ left, right }) {
   const side = (name, tag, lines) => h("pre", { class: lines.length ? name : "absent" },
     parts.map((part) => part[name].length > 0 && (part.isSame ? part[name].join("") : h(tag, part[name].join("")))));
   return h("div.pair", side("left", "del", left), side("right", "ins", right));
+}
+
+/** The lines that differ, each after its sign as in a patch. */
+export function changedLines(before, after) {
+  const lines = (text) => (text ? text.replace(/\n$/, "").split("\n") : []);
+  return stretches(align(lines(before), lines(after))).filter((part) => !part.isSame)
+    .flatMap(({ left, right }) => [...left.map((line) => `-${line}`), ...right.map((line) => `+${line}`)]);
+}
+
+export const diffLines = (lines, limit) => lines.length > 0 && h("pre.excerpt",
+  lines.slice(0, limit).map((line) => h("div", { class: LINE_CLASSES[line[0]] }, format.clip(line, 1000))),
+  lines.length > limit && h("div.hunk", `… ${format.counted(lines.length - limit, "more line")}`));
+
+/** A page of a workspace's diff. Beyond a limit of lines, files are only named. */
+export function patches({ changes, next }) {
+  let room = PATCH_LINES_MAX;
+  return [
+    changes.map(({ path, change, patch }) => {
+      const start = patch.search(/^@@/m);
+      const lines = start < 0 ? [] : patch.slice(start).replace(/\n$/, "").split("\n");
+      const shown = diffLines(lines, Math.max(0, room));
+      room -= lines.length;
+      return h("div.patch", h("div.row", h("code", path), h("span.tag", change)), shown);
+    }),
+    (next || room < 0) && h("p.muted", "This is not the whole diff. ", h("code", "meshnode files diff"), " prints all of it."),
+  ];
 }
 
 /** Two texts beside each other, with changed words marked. Long stretches of equal lines are folded. */

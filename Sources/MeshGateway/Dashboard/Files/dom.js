@@ -60,6 +60,27 @@ export function keyed(parent, items, keyOf, create) {
   for (const [key, item] of wanted) parent.appendChild(create(item)).dataset.key = key;
 }
 
+const versions = new WeakMap();
+
+/** Like `patch` for a long list of `{key, version, build}`. An element is built again only if its `version` is new or missing. */
+export function patchList(parent, items) {
+  const [keys, present] = [new Set(items.map((item) => item.key)), new Map()];
+  for (const child of [...parent.children]) keys.has(child.dataset.key) ? present.set(child.dataset.key, child) : child.remove();
+  let next = parent.firstElementChild;
+  for (const { key, version, build: create } of items) {
+    let element = present.get(key);
+    if (!element || !version || versions.get(element) !== version) {
+      const fresh = create();
+      fresh.dataset.key = key;
+      if (element) morph(element, fresh);
+      element ??= fresh;
+      versions.set(element, version);
+    }
+    if (element === next) next = next.nextElementSibling;
+    else parent.insertBefore(element, next);
+  }
+}
+
 /** A function that calls `action` once within `milliseconds`, however often it is called. */
 export function throttled(action, milliseconds) {
   let timer;

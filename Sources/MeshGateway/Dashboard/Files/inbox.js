@@ -1,6 +1,6 @@
 // Questions to a person: the inbox, and the form that answers one.
 
-import { api, credentials, listRuns, poll, url } from "./api.js";
+import { STEPS_MAX, api, credentials, listRuns, poll, url } from "./api.js";
 import { h, keyed, patch } from "./dom.js";
 import { field, simplified } from "./form.js";
 import * as format from "./format.js";
@@ -12,7 +12,7 @@ const keyOf = (question) => `${question.run}/${question.id}`;
 
 /** The open questions, oldest run first. Also tells the navigation how many there are. */
 export async function openQuestions(signal) {
-  const { runs, next } = await listRuns({ status: "input_required" }, RUNS_MAX, signal);
+  const { runs, next } = await listRuns({ status: "input_required", steps: STEPS_MAX }, RUNS_MAX, signal);
   // A question is listed by the run that asks and by each ancestor. The oldest of them is the root.
   const byKey = new Map();
   for (const run of runs.toReversed()) {

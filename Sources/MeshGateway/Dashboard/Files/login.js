@@ -52,11 +52,16 @@ async function renew(login) {
   try {
     const answer = await step("token", { refresh_token: login.refresh_token, verifier: login.verifier, method: login.method });
     if (!isCurrent()) return;
-    keep({ ...login, ...answer });
+    if (!answer.token) {
+      // The provider sends no new ID token, so asking again is futile. Signing out still revokes the new refresh token.
+      credentials.login = { ...credentials.login, ...answer, isLastToken: true };
+      return;
+    }
+    keep({ ...credentials.login, namespaces: undefined, ...answer });
     dispatchEvent(new Event("renewed"));
   } catch (error) {
     if (!isCurrent()) return;
-    if (error.isTransient) credentials.login = { ...login, renews: Date.now() + RETRY_MS };
+    if (error.isTransient) credentials.login = { ...credentials.login, renews: Date.now() + RETRY_MS };
     else dispatchEvent(new CustomEvent("refused", { detail: error }));
     throw error;
   }
@@ -65,7 +70,7 @@ async function renew(login) {
 // Concurrent requests share one renewal, since a provider may accept a refresh token only once.
 credentials.renew = async (isRefused) => {
   const { login } = credentials;
-  if (!login?.refresh_token) return;
+  if (!login?.refresh_token || login.isLastToken) return;
   const isNeeded = isRefused || Date.now() >= login.expires;
   if (!isNeeded && Date.now() < login.renews) return;
   renewal ??= renew(login).finally(() => { renewal = null; });

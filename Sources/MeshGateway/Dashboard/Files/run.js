@@ -1,19 +1,25 @@
-// One run, live: its questions, its flow, its steps, and its input and output.
+// One run, live: its questions, its flow, its steps, its files, and its input and output.
 
 import * as actions from "./actions.js";
-import { absent, api, follow, hasEnded, listRuns, poll, remember, send, url, withQuery } from "./api.js";
+import { absent, api, follow, hasEnded, listRuns, poll, remember, url, withQuery } from "./api.js";
+import { failedRows, saveResults } from "./batch.js";
 import { failedLink, progressCard } from "./children.js";
 import { comparePage } from "./compare.js";
+import { callsCard, contextCard } from "./context.js";
 import { mayChange } from "./controls.js";
 import { h, patch, throttled } from "./dom.js";
-import { download } from "./download.js";
 import { saveAsCase } from "./evaluate.js";
+import { runFiles } from "./files.js";
 import * as format from "./format.js";
 import { drawGraph, graphOf } from "./graph.js";
 import { showQuestions } from "./inbox.js";
+import { markdown } from "./markdown.js";
 import { progress } from "./progress.js";
+import { Records } from "./records.js";
 import { StepViews, sourceList, traceback } from "./step.js";
+import { StepList } from "./steplist.js";
 import { Trace } from "./trace.js";
+import { Transcript } from "./transcript.js";
 import { Waterfall } from "./waterfall.js";
 import {
   card, confirmed, facts, heading, isDraft, labelPairs, loading, notice, problem, problemArea, runBadge, stateName, stats, time, value,
@@ -21,9 +27,10 @@ import {
 
 const KINDS_IN_YAML = ["Agent", "Flow", "Workflow"];
 
-function flowCard(graph, run, steps) {
+function flowCard(graph, run, steps, page) {
   const { states, strays } = progress(graph, run, steps);
   return card("Flow", drawGraph(graph, states),
+    page && h("p.padded.muted", "The graph marks only the steps of this page."),
     strays > 0 && h("p.padded.muted", "Some steps are not in this graph. It shows the current definition, which may have changed."));
 }
 
@@ -31,6 +38,15 @@ const isEditable = (agent) => KINDS_IN_YAML.includes(agent?.kind);
 const oldestOpenChild = (run) => run.steps.find((step) => step.child && !step.ended)?.child;
 const link = (href, text) => h("a", { href }, text);
 const runLink = (id) => id && h("a.mono", { href: url`#/runs/${id}` }, id);
+
+/** `turn` gets a page's number, or "last", which stays the last page while the run grows. */
+function pager({ number, count }, turn) {
+  const button = (title, target, disabled) => h("button", { onclick: () => turn(target), "data-key": title, disabled }, title);
+  return h("div.row.apart", { role: "group", "aria-label": "Pages of steps" },
+    h("span.muted", { role: "status" }, `Steps: page ${format.number(number)} of ${format.number(count)}`),
+    h("div.row", button("First", 1, number === 1), button("Earlier", number - 1, number === 1),
+      button("Later", number + 1 < count ? number + 1 : "last", number === count), button("Last", "last", number === count)));
+}
 
 function stallNotice({ id, stalled, undoing }) {
   return notice("bad", stalled.step ? `Stalled at ${stalled.step}` : "Stalled", [
@@ -45,7 +61,7 @@ function stallNotice({ id, stalled, undoing }) {
   ]);
 }
 
-function provenance(run, downloadFile) {
+function provenance(run) {
   const labels = labelPairs(run).map((pair) => h("a.tag", { href: url`#/runs?label=${pair}` }, format.clip(pair, 40)));
   const entries = [
     ["Version", run.version && link(url`#/runs?agent=${run.agent}&version=${run.version}`, run.version)],
@@ -54,9 +70,8 @@ function provenance(run, downloadFile) {
     ["User", run.user && link(url`#/runs?user=${run.user}`, run.user)],
     ["Owner", run.owner && link(url`#/runs?owner=${run.owner}`, run.owner)],
     ["Sources", run.sources && sourceList(run.sources)],
-    ["Files", run.files && h("div.row", run.files.map(({ name, size }, index) =>
-      h("button", { onclick: () => downloadFile(index) }, `${format.clip(name, 32)} (${format.bytes(size)})`)))],
     ["Fork of", run.forked_from && h("div.row", runLink(run.forked_from), link(url`#/runs/${run.forked_from}/compare/${run.id}`, "Show the differences"))],
+    ["Waits behind", run.waiting_behind && h("div.row", run.waiting_behind.map(runLink))],
     ["Joined", runLink(run.joined)],
     ["Retried as", runLink(run.retried_as)],
     ["Continues", runLink(run.continued_from)],
@@ -82,6 +97,7 @@ function summary(run, agent, act, caller, trace) {
         !run.question && !run.stalled && run.waiting_for && ` · waiting for ${format.clip(run.waiting_for, 300)}`],
       isEditable(agent) && mayChange(caller) && h("a.button", { href: url`#/builder/${run.agent}?run=${run.id}` }, "Edit agent"),
       run.ended && !run.rows && button("Save as case", "save"),
+      run.ended && run.rows && [button("Download CSV", "csv"), button("Download JSON Lines", "jsonl")],
       !run.rows && button("Compare", "compare"),
       actions.canFork(run) && button("Fork", "fork"),
       actions.canRetry(run) && button("Retry", "retry"),
@@ -92,16 +108,19 @@ function summary(run, agent, act, caller, trace) {
     run.warnings?.length > 0 && notice("warn", format.counted(run.warnings.length, "warning"),
       run.warnings.map(({ message }) => [format.sentence(message), h("br")])),
     run.truncated && notice("warn", "The answer ended at the model's token limit"),
-    progressCard(run, trace.isLarge && trace.runs.get(oldestOpenChild(run))),
-    stats([
-      ["Duration", format.elapsed(run.created, run.ended)],
-      ["Tokens", format.tokens(run.usage), format.tokensInAndOut(run.usage)],
-      ["Cost", format.cost(run.usage, run.unpriced)],
-      ["Attempts", run.attempts],
-    ]),
-    provenance(run, act.download),
+    progressCard(run, trace.isLarge && !trace.pageOf(run.id) && trace.runs.get(oldestOpenChild(run))),
   ];
 }
+
+const figures = (run) => [
+  stats([
+    ["Duration", format.elapsed(run.created, run.ended)],
+    ["Tokens", format.tokens(run.usage), format.tokensInAndOut(run.usage)],
+    ["Cost", format.cost(run.usage, run.unpriced)],
+    ["Attempts", run.attempts],
+  ]),
+  provenance(run),
+];
 
 /** Offers the run's relatives first, and then the newest runs of its agent. */
 async function chooseAndCompare(run, signal) {
@@ -122,9 +141,11 @@ async function chooseAndCompare(run, signal) {
 export function runPage({ name: id, rest, query, caller, signal }) {
   if (rest[0] === "compare" && rest[1]) return comparePage([id, rest[1]], signal);
   const [top, questions, body] = [h("div.stack", loading()), h("div.stack"), h("div.stack")];
+  const [aboveFiles, belowFiles, bottom] = [h("div.stack"), h("div.stack"), h("div.stack")];
+  const [files, showFiles] = runFiles(signal);
   const [problems, report] = problemArea(top);
-  const [actionProblems, reportAction] = problemArea();
-  const [trace, stream] = [new Trace(), new AbortController()];
+  const [[actionProblems, reportAction], [recordProblems, reportRecords]] = [problemArea(), problemArea()];
+  const [trace, stream] = [new Trace(id, query.get("page") ?? "last"), new AbortController()];
   let run, agent, graph;
   // The address names the step that was opened last, and the child run that it belongs to.
   let isSeeking = query.has("step");
@@ -148,33 +169,65 @@ export function runPage({ name: id, rest, query, caller, signal }) {
   const act = {
     cancel: changing(() => actions.cancel([run]), update),
     retry: changing(() => actions.retry([run]), visit),
-    fork: changing(async (step) => actions.fork([await api(url`/v1/runs/${step?.run ?? id}`, { signal })], null, step?.key), visit),
+    fork: changing(async (step) => {
+      const origin = step?.run ?? id;
+      const view = await api(withQuery(url`/v1/runs/${origin}`, { page: trace.pageOf(origin)?.number }), { signal });
+      return actions.fork([view], null, step?.key);
+    }, visit),
     save: reporting(() => saveAsCase([run])),
     compare: reporting(() => chooseAndCompare(run, signal)),
-    download: reporting(async (index) => download(run.files[index].name,
-      await (await send(url`/v1/runs/${id}/files/${index}`, { signal })).blob(), "application/octet-stream")),
+    csv: reporting(() => saveResults(run, "csv", signal)),
+    jsonl: reporting(() => saveResults(run, "jsonl", signal)),
   };
+  const records = new Records(trace);
   const views = new StepViews({
-    trace, signal, redraw: render, fork: (step) => mayChange(caller) && actions.canFork(run) && actions.canForkFrom(step) && (() => act.fork(step)),
+    trace, records, signal, redraw: render,
+    fork: (step) => mayChange(caller) && actions.canFork(run) && actions.canForkFrom(step) && (() => act.fork(step)),
   });
-  const waterfall = new Waterfall({
-    trace, views, redraw: render, didFold: () => trace.isLarge && [refresh(), refreshChildren()],
-    didToggle: (step) => remember({ step: step?.key, of: step?.run !== id && step?.run }),
+  const list = new StepList({
+    trace, views, redraw: render, didFold: () => [trace.isPolled && [refresh(), refreshChildren()], refreshRecords()],
+    didToggle: (step) => remember({ page: trace.pageOf(id) && (step ? trace.pageOf(id).number : trace.page), step: step?.key, of: step?.run !== id && step?.run }),
   });
-  if (isSeeking) waterfall.open(query.get("of") ?? id, query.get("step"));
+  const [waterfall, transcript] = [new Waterfall(list), new Transcript(list, records)];
+  const story = h("div.story", transcript.element, h("div.stack", aboveFiles, files, belowFiles));
+  if (isSeeking) list.open(query.get("of") ?? id, query.get("step"));
+
+  const isStory = () => !trace.isLarge && (agent?.kind === "Agent" || run.steps.some((step) => step.kind === "model"));
+  const showMoreRows = list.changing(() => { trace.stepsMax *= 2; });
+
+  function turn(page) {
+    trace.page = page;
+    remember({ page });
+    transcript.turn(page === "last" && !run.ended);
+    refresh();
+  }
+
+  function outputCard() {
+    if (isStory() && !run.ended && !trace.pageOf(id)?.next) return card("Now", transcript.now());
+    const output = run.ended ? run.output : !trace.isPolled && trace.streamed(id) || null;
+    if (output === null) return card("Output", h("p.padded.muted", run.ended ? "No output." : "No output yet."));
+    const isProse = isStory() && typeof output === "string" && !/^\s*[[{]/.test(output);
+    return card("Output", isProse ? h("div.markdown.outcome", { tabindex: 0 }, markdown(output)) : value(output));
+  }
 
   function render() {
     if (!run || signal.aborted) return;
-    const output = run.ended ? run.output : !trace.isLarge && trace.streamed(id) || null;
-    patch(top, summary(run, agent, act, caller, trace));
+    const [isTold, steps, page] = [isStory(), trace.steps(id), trace.pageOf(id)];
+    transcript.element.hidden = !isTold;
+    story.classList.toggle("has-transcript", isTold);
+    patch(top, summary(run, agent, act, caller, trace), !isTold && figures(run));
     showQuestions(questions, run);
+    if (isTold) transcript.render(run);
     patch(body,
-      !run.rows && h("div.halves", card("Input", value(run.input)),
-        card("Output", output === null ? h("p.padded.muted", run.ended ? "No output." : "No output yet.") : value(output))),
-      h("div.stack", graph && flowCard(graph, run, trace.steps(id))),
-      card("Steps", waterfall.render(run)),
-      run.error?.details?.traceback && card("Traceback", traceback(run.error.details.traceback)));
-    const opened = isSeeking && body.querySelector(".details:not(:has(.loading))");
+      run.rows ? h("div.stack", failedRows(trace.runs.get(id) ?? run, showMoreRows)) : h("div.halves", card("Input", value(run.input)), outputCard()),
+      h("div.stack", graph && flowCard(graph, run, steps, page)),
+      page && pager(page, turn),
+      !isTold && card("Steps", waterfall.render(run)));
+    patch(aboveFiles, isTold && [figures(run), contextCard(steps)]);
+    patch(belowFiles, isTold && callsCard(steps));
+    showFiles(run);
+    patch(bottom, run.error?.details?.traceback && card("Traceback", traceback(run.error.details.traceback)));
+    const opened = isSeeking && (isTold ? story : body).querySelector(".details:not(:has(.loading))");
     if (!opened) return;
     isSeeking = false;
     opened.parentElement.scrollIntoView();
@@ -182,40 +235,53 @@ export function runPage({ name: id, rest, query, caller, signal }) {
 
   function update(view) {
     const cause = !run && !isSeeking && view.status === "failed" && view.steps.findLast((step) => step.error?.message === view.error?.message);
-    if (cause) waterfall.open(id, cause.key);
+    if (cause) list.open(id, cause.key);
     // The stream and a request may overtake each other.
-    if (!run?.ended) run = view;
+    if (!run?.ended || view.ended && trace.isPolled && view.page) run = view;
     render();
   }
 
   const refresh = poll(signal, 3000, async () => {
     if (run?.ended && graph !== undefined && !trace.isStale(id)) return;
-    const view = await trace.read(id, signal);
+    let view = await trace.read(id, signal);
     // Events name a run by its whole id, and the address may have a prefix.
     if (view.id !== id) return location.replace(withQuery(url`#/runs/${view.id}`, Object.fromEntries(query)));
-    if (trace.isLarge) stream.abort();
+    // A long run opens at the step in the address. Otherwise it opens at its end, unless it has completed.
+    const isSought = isSeeking && !query.has("of");
+    if (!run && trace.pageOf(id) && !query.has("page") && (isSought || view.status === "completed")) {
+      if (isSought) await trace.seek(query.get("step"), signal);
+      else trace.page = 1;
+      view = await trace.read(id, signal);
+    }
+    if (trace.isPolled) stream.abort();
     else if (!run) follow(id, AbortSignal.any([signal, stream.signal]), receive, report);
     update(view);
     refreshChildren();
+    if (trace.isPolled) refreshRecords();
     if (graph !== undefined) return;
     agent = await api(url`/v1/agents/${run.agent}`, { signal }).catch(absent);
     graph = !run.rows && await graphOf(agent, signal);
     render();
   }, report);
-  const refreshChildren = poll(signal, 3000, () =>
-    run && trace.isLarge && trace.refresh(new Set([...waterfall.unfoldedRuns, oldestOpenChild(run)].filter(Boolean)), signal).then(render));
+  const refreshChildren = poll(signal, 3000, () => run && trace.isPolled
+    && trace.refresh(new Set([...(isStory() ? transcript : waterfall).unfoldedRuns, oldestOpenChild(run)].filter(Boolean)), signal).then(render));
+  const refreshRecords = poll(signal, 700, async () => {
+    for (const each of run && isStory() ? transcript.shownRuns : []) await records.update(each, signal, renderSoon);
+  }, reportRecords);
   const [renderSoon, refreshSoon] = [throttled(render, 100), throttled(refresh, 400)];
 
   function receive(name, event) {
-    if (trace.isLarge) return refreshSoon();
+    if (trace.isPolled) return refreshSoon();
     trace.receive(name, event);
-    if (trace.isLarge) stream.abort();
-    if (event.run === id && hasEnded(name)) run = event.data;
-    else if (name !== "chunk" && name !== "reasoning") refreshSoon();
+    if (trace.isPolled) stream.abort();
+    if (event.run === id && hasEnded(name)) {
+      run = event.data;
+      refreshRecords();
+    } else if (name !== "chunk" && name !== "reasoning") refreshSoon();
     renderSoon();
   }
 
   poll(signal, 500, () => run?.ended || render());
   addEventListener("answered", refresh, { signal });
-  return [problems, top, actionProblems, questions, body];
+  return [problems, top, actionProblems, questions, body, recordProblems, story, bottom];
 }

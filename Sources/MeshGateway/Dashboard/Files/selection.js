@@ -1,7 +1,7 @@
 // The selected runs of a list, and the bar that acts on them.
 
-import { READ_ONLY, actOnMatching, canFork, canRetry, cancel, discardsNotice, discardsOf, fork, retry } from "./actions.js";
-import { ApiError, listRuns, url } from "./api.js";
+import { READ_ONLY, actOnMatching, canRetry, cancel, discardsNotice, discardsOf, fork, mayFork, retry } from "./actions.js";
+import { ApiError, STEPS_MAX, api, listRuns, url } from "./api.js";
 import { h } from "./dom.js";
 import { downloadCSV } from "./download.js";
 import { saveAsCase } from "./evaluate.js";
@@ -33,6 +33,8 @@ const CSV_COLUMNS = {
   parent: (run) => run.parent,
   forked_from: (run) => run.forked_from,
 };
+
+const isClipped = (run) => [run.input, run.output, run.error?.message].some((part) => typeof part === "string" && part.endsWith("…"));
 
 export class Selection {
   #runs = new Map();
@@ -67,12 +69,12 @@ export class Selection {
     this.redraw();
   }
 
-  async #matching(limit) {
+  async #matching(limit, steps) {
     const [runs, filter] = [[], this.filter()];
     let after;
     do {
       this.#show(`Reading runs… ${format.number(runs.length)}`);
-      const page = await listRuns({ ...filter, after }, PAGE_MAX, this.signal);
+      const page = await listRuns({ ...filter, after, steps }, PAGE_MAX, this.signal);
       runs.push(...page.runs);
       after = page.next;
       if (runs.length > limit) throw new ApiError(400, { message: `More than ${format.number(limit)} runs match`, hint: "Narrow the filters." });
@@ -81,7 +83,18 @@ export class Selection {
     return runs;
   }
 
-  #chosen(limit) { return this.#isAll || !this.#runs.size ? this.#matching(limit) : [...this.#runs.values()]; }
+  /** With `steps`, the runs have their whole values and that many steps of each name. The list's own runs are brief. */
+  async #chosen(limit, steps) {
+    if (this.#isAll || !this.#runs.size) return this.#matching(limit, steps);
+    const runs = [];
+    for (const run of [...this.#runs.values()]) {
+      const isEnough = steps === undefined || steps === 0 && !isClipped(run);
+      if (!isEnough) this.#show(`Reading runs… ${format.number(runs.length)}`);
+      runs.push(isEnough ? run : await api(url`/v1/runs/${run.id}?steps=${steps}`, { signal: this.signal }));
+    }
+    this.#show(null);
+    return runs;
+  }
 
   /** A button for `work(progress)`. If that resolves to the outcome of a change, `done` is the verb that reports it. */
   #button(title, isEnabled, work, done) {
@@ -117,7 +130,7 @@ export class Selection {
   bar(page, hasMore) {
     const [runs, isAll] = [[...this.#runs.values()], this.#isAll];
     const exporting = this.#button("Export CSV", page.length > 0 || hasMore, async () => downloadCSV("runs.csv",
-      [Object.keys(CSV_COLUMNS), ...(await this.#chosen(EXPORT_MAX)).map((run) => Object.values(CSV_COLUMNS).map((cell) => cell(run)))]));
+      [Object.keys(CSV_COLUMNS), ...(await this.#chosen(EXPORT_MAX, 0)).map((run) => Object.values(CSV_COLUMNS).map((cell) => cell(run)))]));
     const status = (text) => h("span", { role: "status" }, this.#activity ?? text);
     if (!runs.length) return h("header.selection", h("div.row.muted", status("Select runs to retry, fork, cancel or compare them.")), h("div.row", exporting));
     const link = (title, action) => h("button.link", { onclick: () => { action(); this.redraw(); } }, title);
@@ -136,7 +149,7 @@ export class Selection {
           location.hash = url`#/runs/${older.id}/compare/${newer.id}`;
         }),
         this.#button("Retry", isAll || runs.some(canRetry), change("retry", retry), "Retried"),
-        this.#button("Fork", isAll || runs.some(canFork), async (progress) => fork(await this.#chosen(ACTION_MAX), progress), "Forked"),
+        this.#button("Fork", isAll || runs.some(mayFork), async (progress) => fork(await this.#chosen(ACTION_MAX, STEPS_MAX), progress), "Forked"),
         this.#button("Cancel", isAll || runs.some((run) => !run.ended), change("cancel", cancel), "Canceled"),
         this.#button("Save as cases", true, async () => saveAsCase(await this.#chosen(ACTION_MAX))),
         exporting));

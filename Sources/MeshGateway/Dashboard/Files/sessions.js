@@ -1,17 +1,18 @@
 // The list of sessions, and one session with its conversation, its memory and its files.
 
-import { absent, api, send, url, withQuery } from "./api.js";
+import { absent, api, poll, url, withQuery } from "./api.js";
 import { bubble, continueSession } from "./chat.js";
 import { actionButton, agentField, breadcrumb, filters, isAdmin, liveArea, mayChange, textField } from "./controls.js";
 import { passage } from "./documents.js";
 import { h } from "./dom.js";
 import { download } from "./download.js";
+import { FileTree, save } from "./files.js";
 import * as format from "./format.js";
 import { badge, card, confirmed, empty, facts, heading, notice, problem, problemArea, table, tag, time, value } from "./widgets.js";
 
 const PAGE_SIZE = 25;
 const MESSAGES_SHOWN = 100;
-const [EPISODES_SHOWN, PASSAGES_SHOWN, FILES_SHOWN] = [20, 10, 100];
+const [EPISODES_SHOWN, PASSAGES_SHOWN, FILES_SHOWN] = [20, 10, 5000];
 
 /** An empty owner is the admin token, so it is not left out. */
 const ownerQuery = (owner) => (owner == null ? "" : url`owner=${owner}&`);
@@ -73,7 +74,7 @@ function sessionPage({ name: agent, rest: [session], query, caller, signal }) {
   const owner = query.get("owner");
   const path = (base, values = {}) => `${base}?${ownerQuery(owner)}${withQuery("", values).slice(1)}`;
   const [base, memory] = [url`/v1/agents/${agent}/sessions/${session}`, url`/v1/memory/${agent}`];
-  const [conversation, episodes, recall, files] = [3000, 10_000, 600_000, 10_000].map((period) => liveArea(signal, period));
+  const [conversation, episodes, recall] = [3000, 10_000, 600_000].map((period) => liveArea(signal, period));
   const [problems, report] = problemArea();
   let [messages, shown, version] = [[], MESSAGES_SHOWN, null];
 
@@ -154,17 +155,16 @@ function sessionPage({ name: agent, rest: [session], query, caller, signal }) {
   showRecall();
 
   const filesPath = url`/v1/agents/${agent}/files`;
-  async function save(file) {
-    const response = await send(path(`${filesPath}/${file.path.split("/").map(encodeURIComponent).join("/")}`, { session }), { signal });
-    download(file.path.split("/").at(-1), await response.blob(), "application/octet-stream");
-  }
-  files.show(async (current) => {
-    const list = await api(path(filesPath, { session, limit: FILES_SHOWN }), { signal: current }).catch(absent);
-    return list?.files.length > 0 && card("Files", table([
-      ["Path", (file) => file.path, "fill mono"], ["Size", (file) => format.bytes(file.size), "number"],
-      ["", (file) => actionButton("button.slight", "Download", report, () => save(file), { "aria-label": `Download ${file.path}` }), "number"],
-    ], list.files, (file) => file.path), list.next && h("footer.muted.small", `The first ${FILES_SHOWN}`));
-  });
+  const tree = new FileTree((file) => path(`${filesPath}/${file.path.split("/").map(encodeURIComponent).join("/")}`, { session }), signal);
+  const partial = h("span.muted.small", `The first ${format.number(FILES_SHOWN)}`);
+  const files = card("Files", tree.element, h("footer.row.apart",
+    actionButton("button.slight", "Download workspace", tree.report, () => save(path(`${base}/workspace/archive`), "workspace.tar", signal)), partial));
+  files.hidden = true;
+  poll(signal, 10_000, async () => {
+    const list = await api(path(filesPath, { session, limit: FILES_SHOWN }), { signal }).catch(absent);
+    tree.show(list?.files ?? []);
+    [files.hidden, partial.hidden] = [!list?.files.length, !list?.next];
+  }, (error) => error && tree.report(error));
 
   async function remove() {
     if (!await confirmed("Delete this session?", "Its conversation, its files, its runs and their memories are deleted.", "Delete")) return null;
@@ -185,7 +185,7 @@ function sessionPage({ name: agent, rest: [session], query, caller, signal }) {
       }),
       mayChange(caller) && actionButton("button.danger", "Delete", report, remove)),
     problems,
-    h("div.split", h("div.stack", conversation.element), h("div.stack", semantic, episodes.element, files.element)),
+    h("div.split", h("div.stack", conversation.element), h("div.stack", semantic, episodes.element, files)),
   ];
 }
 

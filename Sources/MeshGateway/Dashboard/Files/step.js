@@ -1,6 +1,7 @@
 // What went into a step, and what came out.
 
-import { api, url } from "./api.js";
+import { absent, api, url } from "./api.js";
+import { patches } from "./diff.js";
 import { h } from "./dom.js";
 import { download } from "./download.js";
 import * as format from "./format.js";
@@ -14,7 +15,8 @@ const DECISIONS = { pass: ["good", "Passed"], warn: ["warn", "Warned"], redact: 
 
 const section = (title, ...body) => h("section.part", h("h3", title), body);
 const nothing = (text) => h("p.muted", text);
-const raw = (data) => h("pre.value", { tabindex: 0 }, format.text(JSON.stringify(data ?? null, null, 2)));
+const code = (text) => h("pre.value", { tabindex: 0 }, format.text(text));
+const raw = (data) => code(JSON.stringify(data ?? null, null, 2));
 const folded = (title, ...body) => h("details.folded", h("summary", title), body);
 
 const message = ({ role, name, parts }) => h("article.turn", { "data-role": role },
@@ -54,7 +56,23 @@ export function traceback(text) {
     : h("pre", frames.join("")))));
 }
 
+/** An argument of several lines, such as code, stands by itself, since JSON would put it on one line. */
+function readableArguments(input) {
+  const entries = input?.constructor === Object ? Object.entries(input) : [];
+  const isLong = ([name, part]) => typeof part === "string" && (name === "code" || part.includes("\n"));
+  if (!entries.some(isLong)) return value(input);
+  const short = entries.filter((entry) => !isLong(entry));
+  return [
+    short.length > 0 && value(Object.fromEntries(short)),
+    entries.filter(isLong).map(([name, text]) => [h("p.small.muted", name), code(text)]),
+  ];
+}
+
 function readableOutput({ kind, output }) {
+  if (kind === "tool" && typeof output === "string" && output.includes("\n")) return code(output);
+  if (kind === "cut" && Array.isArray(output.index)) {
+    return [output.summary && value(output.summary), output.index.length > 0 && code(output.index.map((line) => line.text).join("\n"))];
+  }
   const answer = kind === "model" && readAnswer(output);
   if (answer) return message(answer);
   if (kind === "guardrail" && Object.hasOwn(DECISIONS, output?.action)) {
@@ -82,7 +100,7 @@ export class StepViews {
   #isRaw = false;
 
   /** `fork(step)` returns what the button does, or nothing if the step cannot be forked from. */
-  constructor({ trace, redraw, fork, signal }) { Object.assign(this, { trace, redraw, fork, signal }); }
+  constructor({ trace, records, redraw, fork, signal }) { Object.assign(this, { trace, records, redraw, fork, signal }); }
 
   #load(step) {
     const key = `${step.run}/${step.key}`;
@@ -92,6 +110,10 @@ export class StepViews {
     this.#loaded.set(key, entry);
     api(url`/v1/runs/${step.run}/steps/${step.key}`, { signal: this.signal })
       .then((detail) => { entry.detail = detail; }, (error) => { entry.error = error; }).then(this.redraw);
+    if (step.ended && (step.kind === "tool" || step.kind === "agent") && !this.trace.runs.get(step.run)?.rows) {
+      api(url`/v1/runs/${step.run}/workspace/diff?step=${step.key}`, { signal: this.signal }).catch(absent)
+        .then((diff) => { entry.diff = diff; }, (error) => { entry.diffError = error; }).then(this.redraw);
+    }
     return entry;
   }
 
@@ -101,10 +123,10 @@ export class StepViews {
     const show = (data, readable) => (this.#isRaw ? raw(data) : readable(data));
     const [inputTitle, outputTitle] = { model: ["Prompt", "Answer"], tool: ["Arguments", "Result"], guardrail: ["Input", "Decision"] }[step.kind]
       ?? ["Input", "Output"];
-    const input = detail.input ?? step.arguments ?? this.trace.runs.get(step.child)?.input;
+    const input = detail.input ?? this.records.input(step) ?? this.trace.runs.get(step.child)?.input;
     return [
       h("div.halves",
-        (input != null || step.kind !== "guardrail") && section(inputTitle, input == null ? missing("input") : show(input, step.kind === "model" ? readableRequest : value)),
+        (input != null || step.kind !== "guardrail") && section(inputTitle, input == null ? missing("input") : show(input, step.kind === "model" ? readableRequest : readableArguments)),
         section(outputTitle, detail.output != null ? show(detail.output, () => readableOutput(detail))
           : streamed ? value(streamed) : missing("output"))),
       detail.output != null && streamed && step.kind !== "model" && folded("Streamed text", value(streamed)),
@@ -113,7 +135,7 @@ export class StepViews {
   }
 
   render(step, usage) {
-    const { detail: own, error, forget } = this.#load(step);
+    const { detail: own, error, diff, diffError, forget } = this.#load(step);
     // A batch leaves the recording to its rows.
     const detail = own && this.trace.runs.get(step.run)?.rows && step.child
       ? { ...own, recorded: true, notes: [], output: this.trace.runs.get(step.child)?.output } : own;
@@ -129,7 +151,8 @@ export class StepViews {
       h("div.row.apart",
         h("div.row", badge(step.status), h("code", step.key),
           detail?.model && h("strong", detail.model), detail?.provider && h("span.muted", detail.provider),
-          h("span.muted", [format.tokensInAndOut(usage), (usage?.unpriced || usage?.cost > 0) && `cost ${format.cost(usage)}`, new Date(step.started).toLocaleString()]
+          h("span.muted", [format.tokensInAndOut(usage), usage.tokens_cached > 0 && `${format.number(usage.tokens_cached)} cached`, step.node,
+            (usage?.unpriced || usage?.cost > 0) && `cost ${format.cost(usage)}`, new Date(step.started).toLocaleString()]
             .filter(Boolean).join(" · "))),
         h("div.row", tabs([[false, "Readable"], [true, "Raw"]], this.#isRaw, change((choice) => { this.#isRaw = choice; })),
           fork && h("button", { onclick: fork }, "Fork from here"),
@@ -138,6 +161,7 @@ export class StepViews {
       [...step.warnings ?? [], step.truncated && "The answer ended at the model's token limit"].filter(Boolean)
         .map((warning) => notice("warn", format.sentence(warning))),
       showsTries && section("Tries", tryList(tries)),
+      diff?.changes.length > 0 && section("Changed files", patches(diff)), problem(diffError),
       error ? [problem(error), h("div.row", h("button", { onclick: change(forget) }, "Load again"))]
         : detail ? this.#values(step, detail) : loading(),
       detail?.sources?.length > 0 && section("Sources", sourceList(detail.sources)),

@@ -1,10 +1,12 @@
-// A run and its descendants, as their events describe them, or their views if they are too many to follow.
+// A run and its descendants, as their events describe them, or their views if they are too many or too long to follow.
 
-import { STEPS_MAX, absent, api, hasEnded, url } from "./api.js";
+import { STEPS_MAX, absent, api, hasEnded, url, withQuery } from "./api.js";
 import * as format from "./format.js";
 
 // The event stream has every descendant, so it is not followed beyond this many. It lacks the rows of a batch.
 const RUNS_MAX = 100;
+// It also has every step of a child, however long that is.
+const CHILD_STEPS_MAX = 1000;
 const STATUS_OF_ERROR = new Map([
   ["canceled", "canceled"], ["guardrail_warning", "warned"], ["interrupted", "interrupted"],
   ...["signal_timeout", "question_expired", "step_timeout", "timeout"].map((code) => [code, "timed out"]),
@@ -17,25 +19,48 @@ export class Trace {
   runs = new Map();
   #steps = new Map();
   #texts = new Map();
-  #limits = new Map();
+  #queries = new Map();
+  #isLong = false;
   isLarge = false;
   stepsMax = STEPS_MAX;
 
-  /** The view of a run, which also gives a large trace that run's steps. */
-  async read(id, signal) {
-    const limit = this.stepsMax;
-    const view = await api(url`/v1/runs/${id}?steps=${limit}`, { signal });
+  /** `page` is the page of the root's steps to read: a number, or "last". Of a child, the first page is read. */
+  constructor(root, page) { Object.assign(this, { root, page }); }
+
+  /** Whether the steps come from views, and not from events. */
+  get isPolled() { return this.isLarge || this.#isLong; }
+
+  /** `{number, count, after, next}` of the steps that the trace has of a run, if the run has other pages too. */
+  pageOf(id) {
+    const page = this.runs.get(id)?.page;
+    return page?.count > 1 ? page : null;
+  }
+
+  /** A batch is read whole, for its failed rows. A transcript needs every step of its page. */
+  #query(id, view = this.runs.get(id)) {
+    const page = id !== this.root ? 1 : !(view?.rows && view.page?.count !== 1) && this.page;
+    return { page, steps: (this.isLarge || !this.#isLong) && this.stepsMax };
+  }
+
+  /** The view of a run, which also gives a polled trace that run's steps. */
+  async read(id, signal, query = this.#query(id)) {
+    const view = await api(withQuery(url`/v1/runs/${id}`, query), { signal });
     this.isLarge ||= view.rows > 0 || view.children?.total > RUNS_MAX;
-    if (!this.isLarge) return view;
+    this.#isLong ||= view.page?.count > 1;
+    if (!this.isPolled) return view;
+    const needed = this.#query(id, view);
+    if (query.page && !needed.page || query.steps && !needed.steps && view.omitted_steps) return this.read(id, signal, needed);
     this.runs.set(id, view);
-    this.#limits.set(id, limit);
+    this.#queries.set(id, query);
+    if (this.#isLong) this.#texts.clear();
     this.#steps.set(id, new Map(view.steps.map((step) => [step.key, step])));
     return view;
   }
 
   isStale(id) {
-    const view = this.runs.get(id);
-    return this.isLarge && Boolean(!view?.ended || view.omitted_steps && this.#limits.get(id) < this.stepsMax);
+    const [view, query] = [this.runs.get(id), this.#queries.get(id)];
+    const isTurned = id === this.root && query?.page !== this.#query(id).page;
+    return this.isPolled && Boolean(!view?.ended || isTurned || view.omitted_steps && query?.steps < this.stepsMax);
   }
 
   async refresh(ids, signal) { for (const id of ids) if (this.isStale(id)) await this.read(id, signal).catch(absent); }
@@ -43,11 +68,21 @@ export class Trace {
   receive(name, { run, step, data }) {
     const key = `${run}/${step}`;
     this.isLarge ||= this.runs.size > RUNS_MAX;
+    if (run !== this.root && this.#steps.get(run)?.size > CHILD_STEPS_MAX) this.#isLong = true;
     if (name === "started" || hasEnded(name)) this.runs.set(run, data);
     else if (name === "step") this.#steps.set(run, (this.#steps.get(run) ?? new Map()).set(data.key, data));
     else if (name === "reset") this.#texts.delete(key);
     else if (name === "chunk") {
       this.#texts.set(key, (this.#texts.get(key) ?? "") + (typeof data === "string" ? data : `${format.text(data, 0)}\n`));
+    }
+  }
+
+  /** Reads the root's pages in order, up to the first that has this step. */
+  async seek(key, signal) {
+    for (let number = 1; ; number++) {
+      const view = await api(url`/v1/runs/${this.root}?page=${number}`, { signal });
+      this.page = number;
+      if (!view.page.next || view.steps.some((step) => step.key === key)) return;
     }
   }
 

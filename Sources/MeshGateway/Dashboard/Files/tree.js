@@ -53,11 +53,12 @@ export class Tree {
   constructor(trace, opened) { Object.assign(this, { trace, opened }); }
 
   /** A row is `{step, depth}`, with `isUnfolded` and `fold()` if it has more inside, or with `rest` and `more()` at a group's end. */
-  rows(run, depth = 0) {
+  rows(run, { depth = 0, isGrouped = true } = {}) {
     const steps = this.trace.steps(run);
     for (const omitted of this.trace.runs.get(run)?.omitted_steps ?? []) Object.assign(steps.findLast((step) => title(step) === title(omitted)) ?? {}, { omitted });
     const owned = byOwner(steps);
-    return grouped(owned.get("") ?? []).flatMap((step) => this.#rowsOf(step, depth, owned));
+    const level = { owned, isGrouped, arranged: isGrouped ? grouped : (each) => each };
+    return level.arranged(owned.get("") ?? []).flatMap((step) => this.#rowsOf(step, depth, level));
   }
 
   #holdsOpened(step) {
@@ -65,16 +66,17 @@ export class Tree {
       || this.opened.size > 0 && (step.members ?? this.trace.steps(step.child)).some((each) => this.#holdsOpened(each));
   }
 
-  #rowsOf(step, depth, owned, isMember) {
+  #rowsOf(step, depth, level, isMember) {
+    const { owned, isGrouped, arranged } = level;
     const [key, inner, { trace }] = [keyOf(step), owned.get(step.key) ?? [], this];
-    const mayLoad = step.child && trace.isLarge;
+    const mayLoad = step.child && trace.isPolled;
     if (!step.members && !inner.length && !mayLoad && !trace.steps(step.child).length) return [{ step, depth, isMember }];
     if (!this.#unfolded.has(key) && this.#holdsOpened(step)) this.#unfolded.set(key, true);
     const isUnfolded = this.#unfolded.get(key) ?? !(step.members || isMember || mayLoad && depth > 1);
     const row = { step, depth, isMember, isUnfolded, fold: () => this.#unfolded.set(key, !isUnfolded) };
     if (!isUnfolded) return [row];
     if (!step.members) {
-      return [row, ...grouped(inner).flatMap((each) => this.#rowsOf(each, depth + 1, owned)), ...this.rows(step.child, depth + 1)];
+      return [row, ...arranged(inner).flatMap((each) => this.#rowsOf(each, depth + 1, level)), ...this.rows(step.child, { depth: depth + 1, isGrouped })];
     }
     const limit = this.#pages.get(key) ?? MEMBERS_PER_PAGE;
     const shown = step.members.filter((each, index) => index < limit || this.#holdsOpened(each));
@@ -83,6 +85,6 @@ export class Tree {
       this.#pages.set(key, limit * 2);
       trace.stepsMax = Math.max(trace.stepsMax, limit * 2);
     };
-    return [row, ...shown.flatMap((each) => this.#rowsOf(each, depth + 1, owned, true)), ...rest ? [{ step, depth: depth + 1, rest, more }] : []];
+    return [row, ...shown.flatMap((each) => this.#rowsOf(each, depth + 1, level, true)), ...rest ? [{ step, depth: depth + 1, rest, more }] : []];
   }
 }

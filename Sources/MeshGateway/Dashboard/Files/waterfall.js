@@ -3,14 +3,13 @@
 import { childList } from "./children.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
+import { indent } from "./steplist.js";
 import { stepTitle } from "./trace.js";
-import { Tree, keyOf } from "./tree.js";
+import { keyOf } from "./tree.js";
 import { stateName, tone } from "./widgets.js";
 
 const ROWS_PER_PAGE = 200;
 const LONG_WAIT_MS = 5000;
-
-const indent = (depth) => `${Math.min(depth, 8) * 16}px`;
 
 /** Maps times to percent. Long waits for a person or a timer are shortened, or they would hide all the work. */
 function timeScale(rows, start, end) {
@@ -32,40 +31,24 @@ function timeScale(rows, start, end) {
 }
 
 export class Waterfall {
-  #opened = new Set();
   #rowsMax = ROWS_PER_PAGE;
   /** The ids of the children whose steps are in view. */
   unfoldedRuns = [];
 
-  /** `views` shows an open step. `didToggle` gets a step that the user has opened, or null for one that was closed. */
-  constructor({ trace, views, redraw, didToggle, didFold }) {
-    Object.assign(this, { trace, views, redraw, didToggle, didFold, tree: new Tree(trace, this.#opened) });
-  }
-
-  open(run, key) { this.#opened.add(`${run}/${key}`); }
-
-  #folding(change) {
-    return () => {
-      change();
-      this.redraw();
-      this.didFold();
-    };
-  }
+  constructor(list) { this.list = list; }
 
   render(run) {
-    const rows = this.tree.rows(run.id);
-    const shown = rows.filter(({ step }, index) => index < this.#rowsMax || this.#opened.has(keyOf(step)));
+    const rows = this.list.tree.rows(run.id);
+    const shown = rows.filter(({ step }, index) => index < this.#rowsMax || this.list.isOpen(step));
     this.unfoldedRuns = shown.filter((row) => row.isUnfolded && row.step.child).map((row) => row.step.child);
     if (!rows.length) return h("p.padded.muted", run.ended ? "This run recorded no steps." : "No step has started yet.");
-    const start = Date.parse(run.created);
+    const page = this.list.trace.pageOf(run.id);
+    const start = Date.parse(page?.number > 1 ? rows[0].step.started : run.created);
     // The clocks of the nodes and of the browser may differ.
     const end = rows.reduce((latest, { step }) => Math.max(latest, Date.parse(step.ended ?? step.started)),
-      run.ended ? Date.parse(run.ended) : Date.now());
+      page?.next && rows.every(({ step }) => step.ended) ? start : run.ended ? Date.parse(run.ended) : Date.now());
     const { isLinear, position } = timeScale(rows, start, end);
-    const showMore = () => {
-      this.#rowsMax += ROWS_PER_PAGE;
-      this.redraw();
-    };
+    const showMore = this.list.changing(() => { this.#rowsMax += ROWS_PER_PAGE; });
     return h("div.waterfall",
       h("div.step.head", h("span", "Step"), h("span.node-name", "Node"),
         h("span.axis", h("span", "0"), h("span", isLinear ? format.duration((end - start) / 2) : "long waits are shortened"),
@@ -77,33 +60,25 @@ export class Waterfall {
 
   #rest({ step, depth, rest, more }) {
     return h("div.row.rest", h("span.muted", { style: { paddingLeft: indent(depth) } }, `and ${format.number(rest)} more`),
-      h("button.link", { onclick: this.#folding(more) }, "Show more"),
+      h("button.link", { onclick: this.list.changing(more) }, "Show more"),
       step.kind === "agent" && h("a", { href: childList(step.run, { agent: step.name }) }, "List them"));
   }
 
-  #row({ step, depth, isUnfolded, fold, isMember }, position) {
-    const key = keyOf(step);
-    const isOpen = this.#opened.has(key);
-    const onclick = this.#folding(step.members ? fold : () => {
-      if (!this.#opened.delete(key)) this.#opened.add(key);
-      this.didToggle(isOpen ? null : step);
-    });
+  #row(row, position) {
+    const [{ step, depth, isMember }, { list }] = [row, this];
     const [left, right] = [position(step.started), position(step.ended)];
-    const counted = this.trace.runs.get(step.child) ?? step;
-    const usage = { ...counted.usage, unpriced: counted.unpriced };
-    const failed = (step.counts ?? counted.children)?.failed;
+    const usage = list.usage(step);
+    const failed = (step.counts ?? list.trace.runs.get(step.child)?.children)?.failed;
     const status = failed && step.status === "completed" ? "warned" : step.status;
-    return h("div.branch", { "data-key": key },
-      h("button.fold", {
-        hidden: !fold, onclick: this.#folding(fold), style: { left: indent(depth) },
-        "aria-expanded": String(Boolean(isUnfolded)), "aria-label": `Steps of ${stepTitle(step)}`,
-      }),
-      h("button.step", { onclick, "aria-expanded": String(step.members ? isUnfolded : isOpen) },
+    return h("div.branch", { "data-key": keyOf(step) },
+      list.foldButton(row),
+      list.button(row,
         h("span.name", { style: { paddingLeft: indent(depth) } },
           h("span.dot", { class: tone(status), role: "img", "aria-label": stateName(status) }),
           h("span.clip", isMember ? step.key.replace(/^.*\/(\d+)\/[^/]*$/, "item $1") : stepTitle(step)),
           step.counts ? h("small", `×${format.number(step.counts.total)}`) : step.name && h("small.muted", step.kind),
-          step.copied && h("small.muted", "copied"), failed > 0 && h("small.failure", `${format.number(failed)} failed`)),
+          step.copied && h("small.muted", "copied"), list.pageNote(step),
+          failed > 0 && h("small.failure", `${format.number(failed)} failed`)),
         h("span.node-name.clip.muted", step.node),
         h("span.lane", h("span.bar", {
           class: `${step.status === "completed" ? (step.kind === "agent" ? "child" : step.kind === "model" ? "model" : "work") : tone(step.status)}`
@@ -112,6 +87,6 @@ export class Waterfall {
         })),
         h("span.number.took", format.elapsed(step.started, step.ended)),
         h("span.number.wide", format.tokens(usage)), h("span.number.wide", format.cost(usage))),
-      isOpen && this.views.render(step, usage));
+      list.details(step));
   }
 }

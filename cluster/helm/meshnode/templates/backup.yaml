@@ -63,6 +63,8 @@ spec:
                 {{- end }}
                 - {name: BACKUP_BUCKET, value: {{ required "backup.bucket must name a bucket" $backup.bucket | quote }}}
                 - {name: BACKUP_KEEP_DAYS, value: {{ $backup.keepDays | int | quote }}}
+                - {name: BACKUP_KEEP_ALL_DAYS, value: {{ $backup.keepAllDays | int | quote }}}
+                - {name: BACKUP_KEEP_DAILY_DAYS, value: {{ $backup.keepDailyDays | int | quote }}}
               envFrom:
                 - secretRef: {name: {{ $backup.secretName | quote }}}
               securityContext: {{- include "meshnode.containerSecurity" . | nindent 16 }}

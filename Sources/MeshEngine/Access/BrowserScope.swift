@@ -1,0 +1,60 @@
+internal import MeshAPI
+internal import MeshRuns
+internal import MeshStore
+
+/// All that a browser's token reaches: one session of one agent, as one end user. Tokens hold it, so it is a stored format.
+package struct BrowserScope: Codable, Sendable {
+    /// What a browser gets in place of an error's message.
+    static let failure = "the agent could not finish this"
+
+    package var agent: String
+    package var session: String
+    package var user: String?
+
+    private enum CodingKeys: String, CodingKey { case agent, session, user }
+
+    package init(agent: String, session: String, user: String?) {
+        (self.agent, self.session, self.user) = (agent, session, user)
+    }
+
+    /// The runs below a turn are the agent's own business.
+    func covers(_ record: RunRecord) -> Bool {
+        record.agent == self.agent && record.session == self.session && record.parent == nil
+            && record.tags?.user ?? self.user == self.user
+    }
+}
+
+extension RunEvent {
+    /// Whether a browser may get this event. From the runs below its own, it gets only the text that they stream.
+    func isForBrowser(following run: String) -> Bool {
+        // A retry quotes the provider's error, and an attempt names its node.
+        if self.kind == .progress, self.body.step == nil || self.body.data["retry"] != nil { return false }
+        return self.body.run == run || self.kind == .chunk || self.kind == .reset
+    }
+}
+
+extension JournalEntry {
+    /// Without what is written for operators and approvers.
+    func forBrowser(in history: RunHistory) -> JournalEntry {
+        switch self {
+        case .asked(var question) where question.isForEndUser != true:
+            (question.prompt, question.schema, question.approvers) = ("An approver must answer.", [:], nil)
+            return .asked(question)
+        case .ended(var end):
+            (end.error, end.warnings) = (end.error.map(Self.shown), nil)
+            if let question = history.question(at: end.key), question.isForEndUser != true { end.result = nil }
+            return .ended(end)
+        case .finished(var end):
+            end.error = end.error.map(Self.shown)
+            return .finished(end)
+        default: return self
+        }
+    }
+
+    /// Most messages name hosts, files or code. Those that stay tell the person what to change.
+    private static func shown(_ error: AgentError) -> AgentError {
+        guard error != .canceled else { return error }
+        let isForPerson = error.has(.guardrailBlocked) || error.code.contains("budget")
+        return AgentError(error.code, isForPerson ? error.message : BrowserScope.failure)
+    }
+}

@@ -1,0 +1,75 @@
+internal import MeshAPI
+public import MeshCore
+public import MeshDocuments
+package import MeshModels
+internal import MeshRuns
+
+/// A definition of `kind: RAGPipeline`.
+public struct RAGSpec: Sendable {
+    public static let kind = "RAGPipeline"
+    public static let resultsMax = 100
+
+    package let name: String
+    let chunker: Chunker
+    package let embeddings: EmbeddingSpec
+    package let store: (any ExternalVectorStore)?
+    package let mode: Ranking.Mode
+    package let results: Int
+    package let threshold: Double
+
+    /// Pipelines have their own set of names in the table of definitions.
+    public static func key(of name: String) -> String { "ragpipeline/" + name }
+
+    public static func definition(_ part: DocumentParser.Part) throws(DocumentError) -> ActorDefinition {
+        let (fields, json) = try part.document.compile(Fields.self)
+        let key = Self.key(of: fields.spec.name)
+        guard let path = try? PathPattern("/meshnode/" + key) else { preconditionFailure("not a name: \(key)") }
+        return ActorDefinition(
+            name: key, path: path, handler: .named(kind: self.kind, spec: Array(json.canonical.utf8)), source: part.text
+        )
+    }
+
+    /// What `meshnode apply` says about a pipeline. Empty for other kinds.
+    package static func warnings(for definition: ActorDefinition) -> [String] {
+        Self.document(of: definition)?.warnings(decoding: Fields.self) ?? []
+    }
+
+    package static func read(_ definition: ActorDefinition) throws -> RAGSpec? {
+        try Self.document(of: definition)?.decode(Fields.self).spec
+    }
+
+    private static func document(of definition: ActorDefinition) -> Document? {
+        guard case .named(self.kind, let compiled) = definition.handler else { return nil }
+        return (try? JSON.decode(JSONValue.self, from: compiled)).map { Document($0) }
+    }
+
+    package struct Fields: Decodable {
+        package let spec: RAGSpec
+
+        package init(from decoder: any Decoder) throws {
+            let top = try FieldReader(decoder)
+            _ = try top.requiredChoice("apiVersion", among: ["meshnode/v1", "astromesh/v1"])
+            _ = try top.requiredChoice("kind", among: [RAGSpec.kind])
+            let metadata = try top.requiredSection("metadata")
+            for key in ["version", "namespace", "description"] { _ = try metadata.optional(key, as: String.self) }
+            _ = try metadata.optional("labels", as: [String: String].self)
+            let spec = try top.requiredSection("spec")
+            try spec.ignoreUnsupported("reranking")
+            let retrieval = try spec.section("retrieval")
+            let store = try spec.section("vector_store").flatMap(VectorStores.read)
+            let mode = try retrieval?.newer("mode") { () -> Ranking.Mode? in
+                let word = try retrieval?.choice("mode", among: Ranking.Mode.allCases.map(\.rawValue))
+                let mode = word.flatMap(Ranking.Mode.init)
+                guard let retrieval, store != nil, mode ?? .vectors != .vectors else { return mode }
+                throw retrieval.error(
+                    "mode", "must be 'vectors' with an external store", hint: "remove vector_store to search by words")
+            }
+            self.spec = RAGSpec(
+                name: try metadata.agentName("name"),
+                chunker: try Chunker(spec.section("chunking")), embeddings: try spec.required("embeddings"),
+                store: store, mode: mode ?? .hybrid,
+                results: try retrieval?.integer("top_k", in: 1...RAGSpec.resultsMax) ?? 5,
+                threshold: try retrieval?.similarityThreshold() ?? -1)
+        }
+    }
+}

@@ -1,0 +1,36 @@
+internal import MeshAPI
+internal import MeshCore
+package import MeshEngine
+package import MeshRuns
+
+/// What one copy of the mesh's data is made of, before compression.
+package struct DiskReport: Codable, Sendable {
+    package struct Row: Codable, Sendable {
+        package var kind: DiskScan.Kind
+        /// An agent or a RAG pipeline.
+        @Nullable package var name: String?
+        @Nullable package var namespace: String?
+        package var count: Int
+        package var bytes: Int
+    }
+
+    /// The largest first.
+    package var rows: [Row]
+    /// The runs and sessions that are in no row: those of 0.3.0, and small ones that are still open.
+    package var unmeasured: Int
+
+    package init(of engine: Engine) async throws {
+        try engine.mesh.require(.diskReports)
+        var round = try await engine.gather(DiskScan(after: nil))
+        while !round.cursors.isEmpty {
+            let scan = DiskScan(after: round)
+            round.cursors = [:]
+            round = scan.merge([round, try await engine.gather(scan)])
+        }
+        self.unmeasured = round.unmeasured
+        self.rows = round.sums.map { owner, sum in
+            Row(kind: owner.kind, name: owner.name, namespace: owner.namespace, count: sum.count, bytes: sum.bytes)
+        }
+        self.rows.sort { ($1.bytes, $0.name ?? "") < ($0.bytes, $1.name ?? "") }
+    }
+}

@@ -1,0 +1,47 @@
+internal import MeshAPI
+internal import MeshClient
+internal import MeshCore
+internal import MeshEngine
+internal import MeshServices
+
+// Reading runs in parts. A node of 0.3.0 refuses the parameters for that, and is asked again without them.
+extension NodeAPI {
+    private static let readTimeout = Duration.seconds(120)
+
+    /// - Parameter path: of the list, with its filter.
+    func runs(at path: String, after: String?, limit: Int, isBrief: Bool) async throws -> RunList {
+        let paged =
+            path + (path.hasSuffix("?") ? "" : "&") + query(["after": after, "limit": String(limit)]).dropFirst()
+        return try await self.decoded(RunList.self, paged, adding: isBrief ? "&brief=true" : nil, named: "brief").value
+    }
+
+    func run(_ id: String, page: String?) async throws -> (value: RunView, bytes: [UInt8]) {
+        try await self.decoded(
+            RunView.self, Self.path(ofRun: id), adding: page.map { query(["page": $0]) }, named: "page")
+    }
+
+    /// Calls `body` with the JSON of each `StepList` of the page, or of the whole run.
+    func readSteps(of id: String, in page: RunView.Page?, _ body: ([UInt8]) throws -> Void) async throws {
+        struct Position: Decodable { var next: String? }
+        var cursor = String?.some(page?.after ?? "0")
+        while let after = cursor, after != page?.next {
+            let path = Self.path(ofRun: id) + "/steps?after=\(after)"
+            let (position, bytes) = try await self.decoded(Position.self, path, timeout: Self.readTimeout)
+            try body(bytes)
+            cursor = position.next
+        }
+    }
+
+    private func decoded<Value: Decodable>(
+        _ type: Value.Type, _ path: String, adding parameter: String?, named name: String
+    )
+        async throws -> (value: Value, bytes: [UInt8])
+    {
+        do { return try await self.decoded(type, path + (parameter ?? ""), timeout: Self.readTimeout) } catch let
+            failure as CommandFailure
+            where parameter != nil && failure.code == .invalidArgument && failure.message.contains("'\(name)'")
+        {
+            return try await self.decoded(type, path, timeout: Self.readTimeout)
+        }
+    }
+}

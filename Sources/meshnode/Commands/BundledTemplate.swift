@@ -1,0 +1,36 @@
+internal import ArgumentParser
+internal import CTemplates
+
+/// A project in cluster/templates, for `meshnode new project --template`.
+enum BundledTemplate: String, CaseIterable, ExpressibleByArgument {
+    case support, chat, batch, documents, analyst
+
+    /// The directory with the files that every project gets.
+    private static let common = "common"
+
+    /// Their texts lack the last line break, like those of `ProjectTemplate`.
+    var files: [(name: String, text: String)] {
+        Self.embedded.compactMap { file -> (name: String, text: String)? in
+            let parts = file.path.split(separator: "/", maxSplits: 1).map { String($0) }
+            guard parts.count == 2, parts[0] == self.rawValue || parts[0] == Self.common else { return nil }
+            return (name: parts[1], text: file.text.hasSuffix("\n") ? String(file.text.dropLast()) : file.text)
+        }
+    }
+
+    /// The lines of its `.env` that set a variable.
+    var variables: [String] {
+        let text = self.files.first { $0.name == ProjectTemplate.environmentFile }?.text ?? ""
+        return text.split(separator: "\n").filter { !$0.hasPrefix("#") }.map { String($0) }
+    }
+
+    private static var embedded: [(path: String, text: String)] {
+        var files: [(path: String, text: String)] = []
+        // The table holds C strings, which live as long as the process.
+        while let path = unsafe meshnode_template_name(files.count).map({ unsafe String(cString: $0) }),
+            let text = unsafe meshnode_template_file(path).map({ unsafe String(cString: $0) })
+        {
+            files.append((path: path, text: text))
+        }
+        return files
+    }
+}

@@ -1,0 +1,179 @@
+"""The template cluster/templates/chat in Chromium, deployed as its README says."""
+
+import json
+import os
+import re
+import socket
+import subprocess
+import sys
+import threading
+import unittest
+from pathlib import Path
+
+from browser_support import FLAGS, LAPTOP, Browser, chromium, expect, sync_playwright
+from scripted import Call, ModelHandler, ScriptedServer
+from support import MARK, PATIENCE, MeshCase, Spawned, wait_until
+from template_support import copy_template
+
+# isort: split
+import agent_client
+
+TEMPLATE_MODEL = 'provider: ollama, endpoint: "http://127.0.0.1:11434"'
+
+
+def keep_notes(request):
+    """A model that saves a message that begins with "note", and repeats any other."""
+    message = request.body["messages"][-1]
+    content = message["content"]
+    text = content if isinstance(content, str) else " ".join(part.get("text", "") for part in content)
+    if message["role"] == "tool":
+        return ["I have not saved the note." if text.startswith("Error") else "I have saved the note."]
+    if text.startswith("note "):
+        return [Call("write", {"path": "note.md", "content": text.removeprefix("note ")})]
+    return ["You wrote: ", text]
+
+
+class ChatTemplate(MeshCase):
+    button, check_layout = Browser.button, Browser.check_layout
+
+    def start(self, replies, *names):
+        self.addCleanup((model := ScriptedServer(ModelHandler, replies)).close)
+        self.project = copy_template("chat", self.mesh.folder / "chat")
+        # The nodes must know the page's origin before the backend can know the nodes.
+        reserved = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        self.port = reserved.getsockname()[1]
+        self.origin = f"http://127.0.0.1:{self.port}"
+        flags = ("--http", f"{self.mesh.address}:0", "--cors-origin", self.origin)
+        self.nodes = [self.mesh.create(names[0], *flags), *(self.mesh.join(name, *flags) for name in names[1:])]
+        self.mesh.wait_members(len(names))
+        self.mesh.wait_replicas()
+        definition = (self.project / "agent.yaml").read_text()
+        self.assertIn(TEMPLATE_MODEL, definition)
+        scripted = f'provider: openai_compat, endpoint: "{model.url}/v1"'
+        agent_client.apply(self.nodes, "notes", definition.replace(TEMPLATE_MODEL, scripted))
+        body = json.dumps({"name": "chat", "role": "invoker", "agents": ["notes"]})
+        self.key = self.nodes[0].request("POST", "/v1/apikeys", body, {"Content-Type": "application/json"}).json["key"]
+        reserved.close()
+        self.start_backend(self.nodes)
+        playwright = self.enterContext(sync_playwright())
+        self.browser = self.enterContext(playwright.chromium.launch(executable_path=chromium(), args=FLAGS))
+        self.page = self.open(self.origin)
+        return model
+
+    def start_backend(self, nodes):
+        urls = ",".join(node.addresses["http"] for node in nodes)
+        environment = {**os.environ, MARK: str(self.mesh.folder), "no_proxy": "*"}
+        environment |= {"PORT": str(self.port), "MESHNODE_NODE": urls, "MESHNODE_API_KEY": self.key}
+        with (log := self.mesh.folder / "backend.log").open("wb") as output:
+            options = {"stdout": output, "stderr": output, "cwd": self.project, "env": environment}
+            self.backend = subprocess.Popen([sys.executable, "backend.py"], **options)
+        self.mesh.spawned.append(spawned := Spawned(self.backend, log))
+        wait_until("the backend listens", lambda: "\n" in spawned.text())
+        self.assertEqual(spawned.text().strip(), self.origin)
+
+    def open(self, url):
+        """In a browser of its own, which is another user."""
+        page = self.browser.new_context(viewport=LAPTOP).new_page()
+        page.set_default_timeout(PATIENCE * 1000)
+        faults = []
+        page.on("pageerror", lambda error: faults.append(error.stack or error.message))
+        page.on("request", lambda sent: self.key in str(sent.headers) and faults.append("the page has the API key"))
+        self.addCleanup(lambda: self.assertEqual(faults, []))
+        page.goto(url)
+        return page
+
+    def get(self, path):
+        return self.nodes[0].request("GET", path).json
+
+    def say(self, text):
+        self.page.get_by_label("Message").fill(text)
+        self.button("Send").click()
+
+    def expect_log(self, *lines, is_over=True):
+        expect(self.page.locator("#log p, #log h2")).to_have_text(lines)
+        if is_over:
+            expect(self.button("Send")).to_be_enabled()
+        expect(self.page.get_by_role("alert")).to_be_empty()
+
+    def download(self, button):
+        with self.page.expect_download() as download:
+            button.click()
+        return Path(download.value.path()).read_text()
+
+    def test_an_approval_files_edits_and_the_list_of_conversations(self):
+        self.start([keep_notes], "alpha")
+        page, links = self.page, self.page.locator("nav a")
+        self.say("note <b>Buy milk</b>")
+        self.expect_log("note <b>Buy milk</b>", "write: needs your approval")
+        self.button("Reject").click()
+        self.expect_log("note <b>Buy milk</b>", "write: rejected", "I have not saved the note.")
+        self.button("Regenerate").click()
+        self.expect_log("note <b>Buy milk</b>", "write: needs your approval")
+        page.reload()
+        self.expect_log("note <b>Buy milk</b>", "write: needs your approval")
+        page.once("dialog", lambda dialog: dialog.accept("note Buy tea"))
+        self.button("Edit").click()
+        self.expect_log("note Buy tea", "write: needs your approval")
+        self.button("Approve").click()
+        saved = ["note Buy tea", "write: done", "I have saved the note."]
+        self.expect_log(*saved)
+        self.assertEqual(self.download(self.button("note.md")), "Buy tea")
+        first = page.url
+
+        page.get_by_role("link", name="New conversation").click()
+        self.expect_log()
+        file = {"name": "list.txt", "mimeType": "text/plain", "buffer": b"eggs and rice"}
+        page.get_by_label("Attach files").set_input_files(file)
+        self.say("Read this")
+        self.expect_log("Read this", re.compile("You wrote: .*eggs and rice", re.S))
+        page.reload()
+        self.assertEqual(self.download(page.get_by_role("log").get_by_role("button", name="list.txt")), "eggs and rice")
+        expect(links).to_have_text(["Read this", "note Buy tea"])
+        links.last.click()
+        self.expect_log(*saved)
+        self.say("note Call Ben about the delivery on Friday")
+        expect(self.button("Approve")).to_be_visible()
+        self.check_layout("chat-template")
+
+        self.page = self.open(first)
+        self.expect_log()
+        expect(self.page.locator("nav a")).to_have_count(0)
+
+    def test_a_reload_a_killed_node_and_a_stop(self):
+        never = threading.Event()
+        self.addCleanup(never.set)
+        calls = [Call("write", {"path": "a.md", "content": "tea"})]
+        replies = [["Saving.", *calls], ["Lost words", never], ["It is saved."], ["Once upon", never], ["The end."]]
+        model = self.start(replies, "alpha", "beta", "gamma")
+        self.say("note tea")
+        self.button("Approve").click()
+        before = ["note tea", "Saving.", "write: done"]
+        self.expect_log(*before, "Lost words", is_over=False)
+
+        # After the reload, the page and the backend use the node that executes the run.
+        (run,) = self.nodes[0].wait_until("the run is listed", lambda: self.get("/v1/runs")["runs"])
+        host = self.get(f"/v1/runs/{run['id']}")["steps"][-1]["node"]
+        victim, *others = sorted(self.nodes, key=lambda node: node.name != host)
+        self.backend.kill()
+        self.backend.wait()
+        self.start_backend([victim, *others])
+        self.page.reload()
+        self.expect_log(*before, "Lost words", is_over=False)
+        expect(self.button("Approve")).to_have_count(0)
+        victim.kill()
+        self.expect_log(*before, "It is saved.")
+        self.assertEqual(self.download(self.button("a.md")), "tea")
+
+        self.say("A story")
+        self.expect_log(*before, "It is saved.", "A story", "Once upon", is_over=False)
+        self.button("Stop").click()
+        self.expect_log(*before, "It is saved.", "A story", "Once upon")
+        wait_until("the model's request ends", lambda: model.requests[3].hung_up)
+        self.page.reload()
+        self.button("Regenerate").last.click()
+        self.expect_log(*before, "It is saved.", "A story", "The end.")
+        self.assertEqual([len(each.contents("tool")) for each in model.requests], [0, 1, 1, 1, 1])
+
+
+if __name__ == "__main__":
+    unittest.main()
