@@ -1,0 +1,36 @@
+# Runs scripts/test on each push.
+name: test
+
+on: push
+
+permissions:
+  contents: read
+
+concurrency:
+  group: test-${{ github.ref }}
+  cancel-in-progress: ${{ github.ref != 'refs/heads/main' }}
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+
+      # With it, scripts/setup installs Node, TypeScript, Biome and other versions of Python.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
+
+      - name: Allow the user namespaces that the sandbox needs
+        run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
+
+      # The tests create networks and sandboxes, which needs privileges.
+      - name: Run scripts/test
+        run: |
+          docker run --rm --init --privileged --env CI --volume "$PWD:/source" --workdir /source \
+            --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" swift:6.3-bookworm bash -euc '
+            git config --global --add safe.directory /source
+            scripts/test'
