@@ -97,7 +97,13 @@ private struct GeneratedSession {
         let memory: JSONValue = seed % 3 == 0 ? ["strategy": "summary", "keep_turns": 2, "summarize_after": 6] : [:]
         try await TestMesh.with([try world.agent(memory: memory)], seed: seed, faults: faults) { service, mesh in
             var session = GeneratedSession(world: world, service: service, mesh: mesh, random: RandomSource(seed: seed))
-            for _ in 0..<12 where world.state.withLock({ $0.problems.isEmpty }) { try await session.step() }
+            for _ in 0..<12 where world.state.withLock({ $0.problems.isEmpty }) {
+                session = try await mesh.withDeadline { [session] in
+                    var session = session
+                    try await session.step()
+                    return session
+                }
+            }
             if world.state.withLock({ !$0.problems.isEmpty }) { world.report("after: \(session.log)") }
         }
         return world.state.withLock { $0.problems }
@@ -158,8 +164,11 @@ private struct GeneratedSession {
     private mutating func turn(_ action: Action) async throws {
         var sent = [try await self.send()]
         let (first, service, world, mesh) = (sent[0].run, self.service, self.world, self.mesh)
-        func hasEnded() async throws -> Bool { try await service.record(of: first)?.open == nil }
-        try await eventually { try await hasEnded() || world.state.withLock { $0.isPaused } }
+        try await eventually {
+            guard let record = try await service.record(of: first), record.open != nil else { return true }
+            // A stale attempt of the previous run may pause too, and a run that is canceled before it begins adds nothing.
+            return record.attempts > 0 && world.state.withLock { $0.isPaused }
+        }
         switch action {
         case .cancel: _ = try await service.cancel(first)
         case .crash:
@@ -238,8 +247,21 @@ private struct GeneratedSession {
             self.world.report(
                 "the session has \(questions.map { $0.prefix(5) }), not \(self.expected.map { $0.prefix(5) })")
         }
-        let calls = messages.flatMap { $0.toolCalls ?? [] }.filter { $0.name != "recall" }.map(\.arguments)
-        if Set(calls).count < calls.count { self.world.report("the session has a call twice") }
+        // A call comes again only if a retry has got further with it.
+        var progress: [String: Int] = [:]
+        for (index, message) in messages.enumerated() {
+            for (call, result) in zip(message.toolCalls ?? [], messages[(index + 1)...]) where call.name != "recall" {
+                let stage =
+                    result.content == ExchangeBuilder.notExecuted ? 0 : result.content.hasPrefix("done") ? 2 : 1
+                if progress.updateValue(stage, forKey: call.arguments) ?? -1 >= stage {
+                    self.world.report("the session has a call twice")
+                }
+                let marker = try JSON.decode(JSONValue.self, from: call.arguments.utf8)["marker"]?.text ?? ""
+                if stage == 2, self.world.state.withLock({ $0.effects[marker] == nil }) {
+                    self.world.report("the session has a result for \(marker), which was not executed")
+                }
+            }
+        }
     }
 
     /// A turn in which the model looks for earlier effects and messages, in its request or with `recall`.

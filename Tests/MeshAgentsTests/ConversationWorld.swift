@@ -125,11 +125,13 @@ final class ConversationWorld: ChatModel, ExternalTool {
         let waits = state.plan.rounds == 0 && state.plan.pause == .tool
         guard state.plan.rounds > 0 || waits else { return nil }
         state.plan.rounds = max(0, state.plan.rounds - 1)
-        return (0..<Int.random(in: 1...3, using: &state.random)).map { index in
+        let count = Int.random(in: 1...3, using: &state.random)
+        let waiting = waits ? Int.random(in: 0..<count, using: &state.random) : nil
+        return (0..<count).map { index in
             state.callCount += 1
             let isOnce = Bool.random(using: &state.random)
             let arguments: JSONValue = [
-                "marker": .string("<t\(state.callCount)>"), "once": .bool(isOnce), "waits": .bool(waits && index == 0),
+                "marker": .string("<t\(state.callCount)>"), "once": .bool(isOnce), "waits": .bool(index == waiting),
                 "size": .integer([0, 20, 200, 2_000].randomElement(using: &state.random) ?? 0),
             ]
             // Providers repeat and omit ids.

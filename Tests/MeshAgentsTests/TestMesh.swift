@@ -98,6 +98,34 @@ final class TestMesh: PartitionedMesh {
         return self.memory.contents.actors.keys.filter { $0.segments[1] == kind }
     }
 
+    /// Ends `body` after two minutes, with an error that shows the open runs and their sessions.
+    func withDeadline<Result: Sendable>(_ body: @escaping @Sendable () async throws -> Result) async throws -> Result {
+        try await withThrowingTaskGroup(of: Result.self) { group in
+            group.addTask { try await body() }
+            group.addTask {
+                try await Task.sleep(for: .seconds(120))
+                throw Stuck(description: self.openWork)
+            }
+            defer { group.cancelAll() }
+            return try #require(try await group.next())
+        }
+    }
+
+    private struct Stuck: Error, CustomStringConvertible {
+        var description: String
+    }
+
+    private var openWork: String {
+        let open = self.memory.contents.actors.compactMap { path, state -> [String]? in
+            if let gate = state[GateActor.key] { return ["\(path)", String(decoding: gate, as: UTF8.self)] }
+            guard let record = state[RunActor.recordKey], (try? JSON.decode(RunRecord.self, from: record))?.open != nil
+            else { return nil }
+            let lines = [record] + SegmentedLog.page(from: 0, in: state)
+            return ["\(path)"] + lines.map { String(decoding: $0.prefix(2_000), as: UTF8.self) }
+        }
+        return (["the deadline has passed"] + open.joined()).joined(separator: "\n")
+    }
+
     var localNode: NodeID { self.memory.localNode }
     var members: [NodeID] { self.memory.members }
     var isDraining: Bool { self.draining.load(ordering: .relaxed) }

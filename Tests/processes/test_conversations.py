@@ -284,6 +284,43 @@ class Retries(TalkCase):
         self.assertEqual((talk.said("user"), talk.said("assistant")[-2:]), (["Pay.", "Hi."], ["Hello.", "Paid."]))
         self.assertEqual(talk.known_calls(), [PAID, ("look", 2, "look-2")])
 
+    def cancel_at_second_call(self, talk):
+        """The call with order 1 has completed, and that with order 2 has not answered."""
+        gate, run = talk.hold(2), talk.start("Pay.")
+        wait_until("both calls have begun", lambda: len(talk.executed) == 2)
+        read_until(
+            self.events(run), lambda each: each.name == "step" and each.data["kind"] == "tool" and each.data["ended"]
+        )
+        self.cancel(run)
+        self.wait_run(run, "canceled")
+        gate.set()
+        return run
+
+    @for_each(KINDS)
+    def test_a_retry_keeps_an_answer_whose_first_call_has_taken_effect(self, kind):
+        talk = self.talk(kind, [pay(1), look(2)], ["Paid."])
+        self.assertEqual(self.wait_run(self.retry(self.cancel_at_second_call(talk)))["output"], "Paid.")
+        self.assertEqual(calls_in(talk.model.requests[1].body["messages"]), [PAID, ("look", 2, "late-2")])
+        self.assertCountEqual(talk.executed, [("pay", 1), ("look", 2), ("look", 2)])
+
+    @for_each(KINDS)
+    def test_a_retry_after_another_turn_repeats_no_call_whose_outcome_is_the_same(self, kind):
+        for second, later in ((look(2), [("look", 2, "late-2")]), (pay(2), [])):
+            talk = self.talk(kind, [pay(1), second], ["Hello."], ["Paid."])
+            canceled = self.cancel_at_second_call(talk)
+            talk.ask("Hi.")
+            self.wait_run(self.retry(canceled))
+            paid, unknown, *rest = talk.known_calls()
+            self.assertEqual((paid, rest), (PAID, later))
+            self.assertIn("may have taken effect", unknown[2])
+
+    def test_a_fork_at_a_second_call_takes_other_calls_from_the_model(self):
+        talk = self.talk("yaml", [look(1), look(2)], ["Seen."], [look(3), look(4)], ["Other."])
+        run = talk.ask()
+        later = [step["key"] for step in self.wait_run(run["id"])["steps"] if step["kind"] == "tool"][-1]
+        self.assertEqual(self.wait_run(self.retry(run["id"], **{"from": later}))["output"], "Other.")
+        self.assertEqual([order for _, order, _ in calls_in(talk.model.requests[-1].body["messages"])], [3, 4])
+
     def test_a_fork_of_a_completed_run_adds_nothing(self):
         talk = self.talk("yaml", [pay(1)], ["Paid."], [look(2)], ["Other."])
         run, before = talk.ask()["id"], talk.messages()

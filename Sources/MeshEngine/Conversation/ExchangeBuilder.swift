@@ -12,8 +12,11 @@ struct ExchangeBuilder {
         var hasBegun = false
         /// A retry has copied it from an earlier run.
         var isCopied = false
+        /// The ids of the calls that may or may not have taken effect.
+        var uncertainCalls: Set<String> = []
     }
 
+    static let notExecuted = "Error: the call was not executed."
     /// The size limit for a result in a list of calls.
     private static let listedBytesMax = 1_000
     private static let unknownOutcome =
@@ -114,7 +117,7 @@ struct ExchangeBuilder {
                 let match =
                     same.first { executed[$0].start.purpose?.arguments == call.arguments }
                     ?? same.first { executed[$0].start.purpose?.arguments == nil }
-                let own = self.history.steps[key] ?? match.map { executed.remove(at: $0) }
+                let own = self.step(of: call, at: key, by: step) ?? match.map { executed.remove(at: $0) }
                 return (self.notes.calls[key]?.call ?? call, key, own)
             }
             guard !calls.isEmpty else { continue }
@@ -126,6 +129,15 @@ struct ExchangeBuilder {
     }
 
     private typealias Call = (call: ToolCall, key: String, step: RunHistory.Step?)
+
+    /// A retry that asks the model again has copies of the earlier answer's calls, until the new ones replace them.
+    private func step(of call: ToolCall, at key: String, by answer: RunHistory.Step) -> RunHistory.Step? {
+        guard let step = self.history.steps[key] else { return nil }
+        guard step.start.copy != nil, answer.start.copy == nil, self.notes.calls[key]?.result == nil,
+            let input = step.end?.decodedRecord?.input
+        else { return step }
+        return input == (try? JSON.decode(JSONValue.self, from: call.arguments.utf8)) ? step : nil
+    }
 
     private func keeps(_ step: RunHistory.Step, _ reply: ModelStep.Reply, as style: ExchangeStyle) -> Bool {
         switch style {
@@ -180,6 +192,9 @@ struct ExchangeBuilder {
             if let own, own.end?.error == ChildCounts.cancelError(of: own.start.name ?? "") {
                 text = Self.unknownOutcome
             }
+            if text == Self.unknownOutcome || own?.end?.error?.has(.outcomeUnknown) == true {
+                round.uncertainCalls.insert(call.id)
+            }
             if reply == nil { text = text.shortened(to: Self.listedBytesMax) { _ in " … " } }
             if steps.contains(where: { self.undone.contains($0.start.key) || $0.end?.effects == .undone }) {
                 text = "[This call was undone when the run ended.] " + text
@@ -199,7 +214,7 @@ struct ExchangeBuilder {
 
     /// What the journal says of a call whose result the function has not passed on.
     private static func result(of step: RunHistory.Step?, with steps: [RunHistory.Step]) -> String {
-        guard let step else { return "Error: the call was not executed." }
+        guard let step else { return Self.notExecuted }
         guard let end = step.end, end.error != .canceled else { return Self.unknownOutcome }
         if let error = end.error { return "Error: \(error)" }
         guard !end.isAbridged else { return "[The call has completed. Its result is too large to keep.]" }

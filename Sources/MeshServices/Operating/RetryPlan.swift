@@ -83,6 +83,7 @@ struct RetryPlan {
         }
         var isAfterGap = false
         var hasLeftOutFiles = false
+        var askedAgain: Set<String> = []
         let firstUndone = steps.filter(self.isUndone).compactMap(\.position).min() ?? .max
         for (index, step) in steps.enumerated() {
             let isRequested = self.isFork && marks[index] == nil
@@ -110,6 +111,7 @@ struct RetryPlan {
             }
             guard let mark = marks[index], step.end != nil, !self.isUndone(step) else {
                 self.unkept.append(step)
+                if step.start.kind == .model { askedAgain.insert(step.start.key) }
                 hasLeftOutFiles = hasLeftOutFiles || change != nil
                 if step.mayForbidRepeat, !isRequested { self.begun.append(step.start) }
                 // A child behind a step that is executed again may not be called at all.
@@ -121,8 +123,11 @@ struct RetryPlan {
                 continue
             }
             var step = step
-            // What follows an undone step may have used its result.
-            let isOptional = mark == .optional || step.start.copy == .optional || isAfterGap && !self.undoneKeys.isEmpty
+            // What follows an undone step may have used its result, and a model that is asked again may make other calls.
+            let mayDiffer =
+                isAfterGap && !self.undoneKeys.isEmpty
+                || !step.start.kind.isBesideModel && !askedAgain.isDisjoint(with: StepKey.outerKeys(of: step.start.key))
+            let isOptional = mark == .optional || step.start.copy == .optional || mayDiffer
             let inherited = step.start.copy ?? .exact
             step.start.copy = isOptional ? .optional : acceptsChanges ? .loose : inherited
             self.kept.append(step)
@@ -182,7 +187,9 @@ struct RetryPlan {
     private static func redo(_ range: Range<Int>, of steps: [RunHistory.Step], in marks: inout [StepStart.Copy?]) {
         let last = steps[range.upperBound - 1]
         for (index, step) in steps.enumerated() {
-            let isOuter = last.start.key.hasPrefix(step.start.key + "/") && !step.hasRequested(unsent: last)
+            let isOuter =
+                last.start.key.hasPrefix(step.start.key + "/") && !step.hasRequested(unsent: last)
+                && !step.hasHadEffects(before: last, among: steps)
             guard index >= range.lowerBound || isOuter else { continue }
             let isAside = step.start.isBeside == true || !last.start.key.hasPrefix(StepKey.branch(of: step.start.key))
             let isKept =
@@ -282,6 +289,18 @@ extension RunHistory.Step {
     fileprivate func hasRequested(unsent call: RunHistory.Step) -> Bool {
         self.start.kind == .model && self.hasSucceeded && call.start.key.hasPrefix(self.start.key + "/")
             && call.end?.error?.has(.secretUnavailable) == true
+    }
+
+    /// It is a model's answer whose calls were stopped after one of them may have taken effect. Asked again, the model
+    /// would know nothing of that, and could repeat the effect in other words.
+    fileprivate func hasHadEffects(before stopped: RunHistory.Step, among steps: [RunHistory.Step]) -> Bool {
+        guard self.start.kind == .model, self.hasSucceeded, stopped.end == nil || stopped.end?.error == .canceled else {
+            return false
+        }
+        return steps.contains { call in
+            call.start.key.hasPrefix(self.start.key + "/") && [.tool, .agent].contains(call.start.kind)
+                && (call.hasSucceeded || call.start.once == true)
+        }
     }
 
     /// The `traverse` or `sequence` whose item it calls. Items are independent, even if they did not overlap in time.

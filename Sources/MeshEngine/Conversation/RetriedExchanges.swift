@@ -1,0 +1,72 @@
+internal import MeshRuns
+
+/// What the runs that a retry continues have added to the session.
+struct RetriedExchanges {
+    /// The one that the retry replaces, since nothing follows it.
+    var last: Conversation.Entry?
+    /// Those that stay.
+    var others: [Exchange] = []
+    /// The session has no other exchange that the retry has not seen.
+    var isAlone: Bool
+
+    init(of record: RunRecord, in conversation: Conversation, from position: Int) async throws {
+        let runs = Set((record.lineage?.earlier ?? []) + [record.lineage?.forkedFrom].compactMap(\.self))
+        let entries = try await conversation.entries(in: min(position, conversation.count)..<conversation.count).entries
+        for entry in entries where entry.exchange.run.map(runs.contains) == true {
+            let exchange = try await conversation.load(entry)
+            if entry.position == conversation.count - 1 {
+                self.last = (entry.position, exchange)
+            } else {
+                self.others.append(exchange)
+            }
+        }
+        self.isAlone = entries.count == (self.last == nil ? 0 : 1)
+    }
+
+    /// The retry's rounds that the session lacks, and those of the replaced exchange that the retry has not copied.
+    func merging(_ rounds: [ExchangeBuilder.Round]) -> [ExchangeMessage] {
+        var stored: [[String]: [[ExchangeMessage]]] = [:]
+        for round in self.others.flatMap(\.messages.rounds) {
+            for identity in Self.identities(of: round) { stored[identity, default: []].append(round) }
+        }
+        let copied = Set(rounds.filter(\.isCopied).flatMap { Self.identities(of: $0.messages) })
+        let dropped = (self.last?.exchange.messages.rounds ?? []).filter { round in
+            let identities = Self.identities(of: round)
+            return !identities.isEmpty && copied.isDisjoint(with: identities)
+        }
+        let new = rounds.map { round in
+            let same = round.isCopied ? Self.identities(of: round.messages).flatMap { stored[$0] ?? [] } : []
+            return same.isEmpty ? round.messages : Self.news(in: round, since: same.flatMap(\.calls))
+        }
+        let split = rounds.firstIndex { !$0.isCopied } ?? rounds.endIndex
+        return Array(new[..<split].joined()) + dropped.joined() + new[split...].joined()
+    }
+
+    /// Of a round that the session has, only the calls with a new outcome. The model would take the others for repeats.
+    private static func news(in round: ExchangeBuilder.Round, since stored: [(call: ToolCall, result: ExchangeMessage)])
+        -> [ExchangeMessage]
+    {
+        let notExecuted = ExchangeBuilder.notExecuted
+        let new = zip(round.messages[0].chat.toolCalls ?? [], round.messages.dropFirst()).filter { call, result in
+            let alike = stored.filter { $0.call.name == call.name && $0.call.arguments == call.arguments }
+            let same = alike.filter { $0.call.id == call.id }
+            let earlier = (same.isEmpty ? alike : same).map(\.result.chat.content)
+            // An outcome that is still unknown may only be worded differently.
+            if round.uncertainCalls.contains(call.id) { return earlier.allSatisfy { $0 == notExecuted } }
+            return result.chat.content != notExecuted && !earlier.contains(result.chat.content)
+        }
+        guard !new.isEmpty else { return [] }
+        var asking = round.messages[0]
+        asking.chat.toolCalls = new.map(\.0)
+        return [asking] + new.map(\.1)
+    }
+
+    /// Two rounds are the same if they share one of these. The session renames a call whose id another call of the
+    /// exchange has, so a call is also known by the time of the model's answer.
+    private static func identities(of round: [ExchangeMessage]) -> [[String]] {
+        if let run = round[0].run { return [[run]] }
+        return (round[0].chat.toolCalls ?? []).flatMap { call in
+            [call.id, round[0].time.map { String($0) }].compactMap(\.self).map { [$0, call.name, call.arguments] }
+        }
+    }
+}
