@@ -67,6 +67,12 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../cluster/templates/documents/pipeline.yaml" suffix(,)
 0}}, {"documents/tests/test_handbook.py", (const unsigned char[]){
 #embed "../../cluster/templates/documents/tests/test_handbook.py" suffix(,)
+0}}, {"plain/agent.py", (const unsigned char[]){
+#embed "../../cluster/templates/plain/agent.py" suffix(,)
+0}}, {"plain/test_agent.py", (const unsigned char[]){
+#embed "../../cluster/templates/plain/test_agent.py" suffix(,)
+0}}, {"plain/tool.py", (const unsigned char[]){
+#embed "../../cluster/templates/plain/tool.py" suffix(,)
 0}}, {"support/.env", (const unsigned char[]){
 #embed "../../cluster/templates/support/.env" suffix(,)
 0}}, {"support/README.md", (const unsigned char[]){

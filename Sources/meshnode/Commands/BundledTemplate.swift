@@ -8,12 +8,11 @@ enum BundledTemplate: String, CaseIterable, ExpressibleByArgument {
     /// The directory with the files that every project gets.
     private static let common = "common"
 
-    /// Their texts lack the last line break, like those of `ProjectTemplate`.
     var files: [(name: String, text: String)] {
         Self.embedded.compactMap { file -> (name: String, text: String)? in
             let parts = file.path.split(separator: "/", maxSplits: 1).map { String($0) }
             guard parts.count == 2, parts[0] == self.rawValue || parts[0] == Self.common else { return nil }
-            return (name: parts[1], text: file.text.hasSuffix("\n") ? String(file.text.dropLast()) : file.text)
+            return (name: parts[1], text: file.text)
         }
     }
 
@@ -23,13 +22,22 @@ enum BundledTemplate: String, CaseIterable, ExpressibleByArgument {
         return text.split(separator: "\n").filter { !$0.hasPrefix("#") }.map { String($0) }
     }
 
+    /// A file of cluster/templates/plain, which has the programs that `meshnode new` writes without `--template`.
+    static func plainFile(_ name: String, agent: String) -> String {
+        guard let file = Self.embedded.first(where: { $0.path == "plain/" + name }) else {
+            preconditionFailure("\(name) is not embedded; run scripts/embed")
+        }
+        return file.text.replacing("<agent>", with: agent)
+    }
+
+    /// The texts lack their last line break, like all that `meshnode new` writes.
     private static var embedded: [(path: String, text: String)] {
         var files: [(path: String, text: String)] = []
         // The table holds C strings, which live as long as the process.
         while let path = unsafe meshnode_template_name(files.count).map({ unsafe String(cString: $0) }),
             let text = unsafe meshnode_template_file(path).map({ unsafe String(cString: $0) })
         {
-            files.append((path: path, text: text))
+            files.append((path: path, text: text.hasSuffix("\n") ? String(text.dropLast()) : text))
         }
         return files
     }

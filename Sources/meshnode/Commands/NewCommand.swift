@@ -143,25 +143,6 @@ struct NewCommand: ParsableCommand {
 
     private var tool: String {
         let tool = String(self.name.map { $0 == "." ? "_" : $0 })
-        return """
-            \"""A tool for agents. While this program runs, an agent can list it under spec.tools:
-
-            - {name: "\(tool)", type: agent, agent: "\(self.name)", description: Counts the words of a text.}
-            \"""
-
-            from meshnode import Mesh
-
-            mesh = Mesh()
-
-
-            @mesh.agent("\(self.name)")
-            async def count_words(query: str) -> int:
-                \"""Counts the words of a text.\"""
-                return len(query.split())
-
-
-            if __name__ == "__main__":
-                mesh.run()
-            """
+        return BundledTemplate.plainFile("tool.py", agent: self.name).replacing("<tool>", with: tool)
     }
 }

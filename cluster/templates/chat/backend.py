@@ -43,7 +43,8 @@ def node_urls() -> list[str]:
 async def page(request: web.Request) -> web.FileResponse:
     response = web.FileResponse(STATIC / "index.html")
     login = request.cookies.get("login") or secrets.token_urlsafe()
-    response.set_cookie("login", login, max_age=LOGIN_SECONDS, httponly=True, samesite="Lax")
+    is_secure = request.headers.get("X-Forwarded-Proto") == "https"
+    response.set_cookie("login", login, max_age=LOGIN_SECONDS, httponly=True, secure=is_secure, samesite="Lax")
     return response
 
 

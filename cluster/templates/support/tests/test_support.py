@@ -19,10 +19,14 @@ def test_the_model_learns_where_an_order_is(mesh: LocalMesh) -> None:
     assert "red helmet" in mesh.model.received("tool")
 
 
-def test_a_small_refund_needs_no_approval(mesh: LocalMesh) -> None:
+def test_a_small_refund_needs_no_approval_and_is_paid_once(mesh: LocalMesh) -> None:
     mesh.model.script(Call("refund", order=1042, amount=60), "Done.")
     mesh.client.call("support", "Refund order 1042.")
     assert "Refunded 60.00." in mesh.model.received("tool")
+
+    mesh.model.script(Call("refund", order=1042, amount=60), "You have had your refund.")
+    mesh.client.call("support", "Refund order 1042 again.")
+    assert "already been refunded" in mesh.model.received("tool")
 
 
 def test_a_refund_cannot_exceed_the_price(mesh: LocalMesh) -> None:
