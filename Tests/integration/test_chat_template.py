@@ -11,7 +11,7 @@ import unittest
 from pathlib import Path
 
 from browser_support import FLAGS, LAPTOP, Browser, chromium, expect, sync_playwright
-from scripted import Call, ModelHandler, ScriptedServer
+from scripted import Call, ModelHandler, ScriptedServer, Status
 from support import MARK, PATIENCE, MeshCase, Spawned, wait_until
 from template_support import copy_template
 
@@ -139,6 +139,14 @@ class ChatTemplate(MeshCase):
         self.expect_log()
         expect(self.page.locator("nav a")).to_have_count(0)
 
+    def test_a_first_message_that_fails_shows_the_cause(self):
+        self.start([[Status(400, {"error": {"message": "as planned"}})]], "alpha")
+        self.say("Hi")
+        expect(self.page.locator("nav a")).to_have_text(["Hi"])
+        self.page.wait_for_load_state("networkidle")
+        expect(self.page.get_by_role("alert")).to_contain_text("model")
+        expect(self.page.get_by_role("alert")).not_to_contain_text("session")
+
     def test_a_reload_a_killed_node_and_a_stop(self):
         never = threading.Event()
         self.addCleanup(never.set)
@@ -160,6 +168,7 @@ class ChatTemplate(MeshCase):
         self.page.reload()
         self.expect_log(*before, "Lost words", is_over=False)
         expect(self.button("Approve")).to_have_count(0)
+        expect(self.page.locator("nav a")).to_have_text(["note tea"])
         victim.kill()
         self.expect_log(*before, "It is saved.")
         self.assertEqual(self.download(self.button("a.md")), "tea")

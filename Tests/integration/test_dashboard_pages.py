@@ -366,7 +366,7 @@ class Pages(PageCase):
         agent = self.agent(self.model(echo))
         run = self.ask(agent)["id"]
         wait_until("it is counted", lambda: self.get(f"/v1/usage?agent={agent}")["total"]["steps"] == 1)
-        for path, count in (f"cost?agent={agent}", 2), (f"runs?agent={agent}", 1), (f"runs/{run}", 2):
+        for path, count in (f"cost?agent={agent}", 2), (f"runs?agent={agent}", 1), (f"runs/{run}", 1):
             expect(self.visit(path).get_by_text("unknown", exact=True)).to_have_count(count)
 
     def test_cost_is_charted_by_day_and_hour_and_exported_without_formulas(self):

@@ -29,12 +29,14 @@ function render() {
   const [log, send, stop] = ["log", "send", "stop"].map($);
   const isAtEnd = log.scrollHeight - log.scrollTop - log.clientHeight < 40;
   log.replaceChildren(...messages.map((each) => messageView(each, actions, isBusy, each === messages.at(-1))));
+  log.ariaBusy = String(isBusy);
   if (isAtEnd) log.scrollTop = log.scrollHeight;
   [send.disabled, stop.hidden] = [isBusy, !isBusy];
 }
 
+/** The first error stays, because later ones are often its effects. */
 function showError(error) {
-  $("error").textContent = error.message;
+  $("error").textContent ||= error.message;
 }
 
 /** Shows a stream in the last message, or in a new one if the last is the user's. */
@@ -91,7 +93,9 @@ async function listConversations() {
 }
 
 async function listFiles() {
-  const entries = messages.length > 0 ? await Array.fromAsync(workspace.list()) : [];
+  // A conversation has no session until a run has added to it.
+  const orNone = (error) => (error.code === "not_found" ? [] : Promise.reject(error));
+  const entries = messages.length > 0 ? await Array.fromAsync(workspace.list()).catch(orNone) : [];
   const files = entries.filter(({ type }) => type === "file");
   const download = (path) => workspace.read(path).then((content) => save(content, path), showError);
   $("workspace").replaceChildren(...files.map(({ path }) => button(path, () => download(path), "file")));
@@ -111,5 +115,6 @@ $("form").onsubmit = (event) => {
 
 await read(async () => {
   messages = await transport.messages();
+  listConversations().catch(showError);
   return transport.reconnectToStream();
 });
