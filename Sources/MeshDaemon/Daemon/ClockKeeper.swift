@@ -15,7 +15,7 @@ struct ClockKeeper {
     /// The agreed time is saved when it differs by so many milliseconds from the saved one.
     private static let saveDistance: Int64 = 60_000
 
-    let wasMember: Bool
+    let plan: JoiningPlan
     let directory: DataDirectory
     let network: MeshNetwork
     let runtime: Runtime
@@ -30,11 +30,13 @@ struct ClockKeeper {
     /// Until the task is cancelled.
     func run() async throws {
         var (agreement, wasOff, saved) = (ClockAgreement(), false, self.directory.savedTime ?? 0)
+        // The first node to join may come before this one holds its replicas, and must find a time already.
+        if self.plan == .create { agreement = ClockAgreement(origin: MeshTime.systemOrigin.lowerBound) }
         while true {
             let (peers, own) = (self.peers, MeshTime.systemOrigin)
             if agreement.origin == nil {
                 // Earlier releases saved no time. Such a node has used its own clock so far, and keeps it in a tie.
-                let floor = saved == 0 && self.wasMember ? own.lowerBound : saved - MeshTime.uptime
+                let floor = saved == 0 && self.plan == .resume ? own.lowerBound : saved - MeshTime.uptime
                 agreement = await self.firstAgreement(own: own, with: peers, floor: floor)
             }
             let clocks = await self.read(peers, self.network.systemTime)

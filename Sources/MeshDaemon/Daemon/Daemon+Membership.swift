@@ -16,9 +16,7 @@ extension Daemon {
     static let coalescing = Duration.seconds(1)
 
     var clock: ClockKeeper {
-        ClockKeeper(
-            wasMember: self.mesh.plan == .resume, directory: self.directory, network: self.network,
-            runtime: self.runtime)
+        ClockKeeper(plan: self.mesh.plan, directory: self.directory, network: self.network, runtime: self.runtime)
     }
 
     /// Without an answer a joining node tries for ever and a resuming one serves alone. `onReady` is called once, when
