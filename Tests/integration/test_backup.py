@@ -37,6 +37,7 @@ class Backup(AgentCase, MachineCase):
         file = self.mesh.folder / "mesh.backup"
         self.succeed(self.nodes[2].command("backup", file))
         after = [load.done for load in loads]
+        self.succeed(self.nodes[2].command("backup", file.with_suffix(".plain"), "--uncompressed"))
         link = self.mesh.folder / "link.backup"
         link.symlink_to(file)
         self.assertIn("not a regular file", self.nodes[2].command("backup", link).stderr)
@@ -83,9 +84,11 @@ class Backup(AgentCase, MachineCase):
     def check_bad_restores(self, file):
         self.refuse(self.mesh.command("restore", file, "--data", self.node.data), 1, "already holds a node")
         whole = file.read_bytes()
-        flipped = bytearray(whole)
-        flipped[-6] ^= 1
-        cases = {"is not a backup": b"hello", "truncated": whole[: len(whole) // 8], "checksum": bytes(flipped)}
+        packed, plain = bytearray(whole), bytearray(file.with_suffix(".plain").read_bytes())
+        packed[-1] ^= 1
+        plain[-6] ^= 1
+        cases = {"is not a backup": b"hello", "truncated": whole[: len(whole) // 8]}
+        cases |= {"corrupt": bytes(packed), "checksum": bytes(plain)}
         for number, (complaint, content) in enumerate(cases.items()):
             bad, data = self.mesh.folder / "bad", self.mesh.folder / f"bad-{number}"
             bad.write_bytes(content)

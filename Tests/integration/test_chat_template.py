@@ -139,13 +139,12 @@ class ChatTemplate(MeshCase):
         self.expect_log()
         expect(self.page.locator("nav a")).to_have_count(0)
 
-    def test_a_first_message_that_fails_shows_the_cause(self):
+    def test_a_first_message_that_fails_says_so(self):
         self.start([[Status(400, {"error": {"message": "as planned"}})]], "alpha")
         self.say("Hi")
         expect(self.page.locator("nav a")).to_have_text(["Hi"])
         self.page.wait_for_load_state("networkidle")
-        expect(self.page.get_by_role("alert")).to_contain_text("model")
-        expect(self.page.get_by_role("alert")).not_to_contain_text("session")
+        expect(self.page.get_by_role("alert")).to_have_text("the agent could not finish this")
 
     def test_a_reload_a_killed_node_and_a_stop(self):
         never = threading.Event()

@@ -101,7 +101,7 @@ class RealOllama(AgentCase):
         agent = self.agent(model, primary=primary, tools=[webhook_tool(self.webhook([result]))])
         run = list(self.events(self.start(agent, question)))[-1].data
         self.assertEqual(run["status"], "completed", run)
-        self.assertIn("results of tools are shortened", run["steps"][-1]["warnings"][0])
+        self.assertRegex(model.requests[-1].contents("tool")[0], r"recall.* the offset \d+")
         self.assertIn(question, prompts[-1])
         self.assertIn("It left on Monday.", prompts[-1])
 

@@ -292,7 +292,7 @@ class Pauses(RestoreCase):
     def restore(self, name, file, *flags):
         node = self.mesh.node(name)
         self.succeed(self.mesh.command("restore", file, "--data", node.data, *flags))
-        return node.start()
+        return node.start("--run-retention", "30s")
 
     def test_runs_neither_expire_nor_end_while_paused_and_a_plain_restore_ends_the_pause(self):
         (self.mesh.folder / "shop.py").write_text(AGENTS)

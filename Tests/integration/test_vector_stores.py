@@ -15,7 +15,7 @@ from support import wait_until
 # isort: split
 import real_model
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
+GUIDES = Path(__file__).resolve().parents[2] / "docs/guides"
 
 
 def install_postgres(directory, scratch):
@@ -103,10 +103,10 @@ class RealServers(MemoryCase):
         embeddings = {"provider": "llamacpp", "endpoint": f"http://127.0.0.1:{port}"}
 
         name = self.pipeline(embeddings=embeddings, retrieval={"top_k": 1})
-        self.assertEqual(self.node.command("rag", "ingest", name, str(DOCS), timeout=900).returncode, 0)
+        self.assertEqual(self.node.command("rag", "ingest", name, str(GUIDES), timeout=900).returncode, 0)
         agent = self.agent_with({"name": "docs", "type": "rag", "pipeline": name})
         [passage] = json.loads(self.use(agent, "docs", query="How do I replace the encryption key of a cluster?"))
-        self.assertEqual(passage["source"], str(DOCS / "guides/security.md"), passage)
+        self.assertEqual(passage["source"], str(GUIDES / "security.md"), passage)
         self.assertRegex(passage["content"].lower(), "rotat|keyring|primary key")
 
         model = self.model(["Noted."])

@@ -71,7 +71,7 @@ async def hide_errors(request: web.Request, handler: Handler) -> web.StreamRespo
         return await handler(request)
     except MeshError as error:
         logging.error("%s %s: %s", request.method, request.path, error)
-        raise web.HTTPBadGateway(text="The backend cannot use the mesh; its log says why. Reload to try again.") from None
+        raise web.HTTPBadGateway(text="The backend cannot use the mesh. See its log, then reload.") from None
 
 
 async def connection(_: web.Application) -> AsyncIterator[None]:
