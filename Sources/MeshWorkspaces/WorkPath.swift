@@ -64,7 +64,7 @@ package struct WorkPath: Hashable, Comparable, Sendable, CustomStringConvertible
     package var isOfGit: Bool { self.text.names.contains(".git") }
 
     package static func == (left: WorkPath, right: WorkPath) -> Bool {
-        left.text.utf8.count == right.text.utf8.count && left.text == right.text
+        left.text.utf8.count == right.text.utf8.count && left.text.utf8.elementsEqual(right.text.utf8)
     }
 
     /// A directory comes before all that is in it.

@@ -415,6 +415,15 @@ class WorkspaceSearch(SandboxCase):
         (result,) = self.results(agent, shell("echo more >>a; stat -c '%n %a %s' a b"), session="s")
         self.assertEqual(result, "a 644 10\nb 600 5\n[written: a]")
 
+    def test_a_rewind_tells_apart_paths_that_differ_only_in_their_normalization(self) -> None:
+        agent, second = self.coder(), shell("echo b >caf\xe9/cafe\u0301; echo c >cafe\u0301/caf\xe9")
+        self.results(agent, shell("mkdir caf\xe9 cafe\u0301; echo a >cafe\u0301/caf\xe9"), session="s")
+        self.results(agent, second, session="s")
+        path = f"/v1/agents/{agent}/sessions/s"
+        message = next(each for each in self.get(path)["messages"] if each["content"] == rounds(second))
+        self.request("POST", f"{path}/rewind", {"before": message["id"]})
+        self.assertEqual(self.results(agent, shell("printf %s $(cat */*)"), session="s"), ["a"])
+
     def plant(self, bug: str) -> None:
         self.node.environment["MESHLOCAL_PLANTED"] = bug
         self.mesh.restart([self.node])
