@@ -10,6 +10,7 @@ import base64
 import json
 import os
 import sys
+from abc import abstractmethod
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
@@ -37,8 +38,9 @@ class JSONHandler(BaseHTTPRequestHandler):
         ThreadingHTTPServer.request_queue_size = 256
         ThreadingHTTPServer(("127.0.0.1", port), cls).serve_forever()
 
+    @abstractmethod
     def answer(self, request: dict[str, Any]) -> None:
-        raise NotImplementedError
+        """The servers for embeddings and for chat each define this."""
 
     def do_GET(self) -> None:
         self.reply(200, {"status": "ok"})
