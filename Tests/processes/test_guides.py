@@ -103,7 +103,7 @@ class Guides(AgentCase):
         expected = [
             shows("meshnode runs watch $run", "The summary is ready."),
             shows("meshnode files diff --run $run", "+Tout va bien."),
-            prints("cat result/summary.md", "Tout va bien."),
+            prints("cat ../result/summary.md", "Tout va bien."),
             shows("meshnode runs show $run", "cut#"),
             prints('meshnode run summarize "Write a summary of reports/ to summary.md." --session may', "Fine."),
         ]
