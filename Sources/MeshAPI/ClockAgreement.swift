@@ -8,7 +8,7 @@ package struct ClockAgreement: Sendable {
     /// A node's own clock counts as right within so many milliseconds, and is then preferred: it has no network's noise.
     package static let tolerance: Int64 = 200
 
-    /// Of the agreed time. Nil until clocks have agreed on one.
+    /// The origin of the agreed time. Nil until the clocks have agreed on one.
     package private(set) var origin: Int64?
 
     package init(origin: Int64? = nil) { self.origin = origin }

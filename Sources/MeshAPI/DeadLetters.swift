@@ -30,7 +30,7 @@ public struct DeadLetterID: Hashable, Comparable, Sendable, CustomStringConverti
 public struct DeadLetterPage: Hashable, Sendable {
     public static let limitMax = 256
 
-    /// Of which paths.
+    /// The path prefix that the listed dead letters must match.
     public var prefix: String
     /// Behind this one.
     public var after: DeadLetterID?

@@ -41,7 +41,7 @@ public protocol NodeControl: Sendable {
     func deadLetter(_ id: DeadLetterID) async throws -> (letter: DeadLetterView, body: [UInt8])
     func act(_ action: DeadLetterAction, on selection: DeadLetterSelection) async throws -> DeadLetterResultView
 
-    /// Of all kinds.
+    /// Returns the definitions of all actor kinds.
     func definitions() async -> [DefinitionView]
     /// All or none; returns what changed.
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView]
@@ -114,7 +114,7 @@ public struct MessageReceipt: Sendable, Codable, Hashable {
     /// 32 hexadecimal digits. Of a batch that of the first; the others count on from it.
     public var id: String
     public var path: String
-    /// Of a batch.
+    /// The number of messages, if the receipt is for a batch.
     public var count: Int?
 
     public init(id: String, path: String, count: Int? = nil) {

@@ -2,7 +2,7 @@ public import MeshAPI
 internal import MeshCore
 
 extension Runtime {
-    /// Of the partitions that this node leads.
+    /// The status of each partition that this node leads.
     public var partitionStatus: [PartitionStatus] { self.partitions.status.filter { $0.leader != nil } }
 
     /// Calls `list` with the members that answer, and counts the partitions that its listing may lack.
@@ -29,7 +29,7 @@ extension Runtime {
             partitions: known.map { self.view(of: $0, wanted: wanted, alive: alive) }, missing: missing.sorted())
     }
 
-    /// Of each partition what whoever knows best says, and the names of those that did not answer.
+    /// Returns the most authoritative status of each partition, and the names of the members that did not answer.
     func partitionStatuses() async -> (known: [PartitionStatus], missing: [String]) {
         let (known, silent) = await self.partitionStatuses(of: Set(self.directory.placeable))
         return (known, silent.map(self.name(of:)))

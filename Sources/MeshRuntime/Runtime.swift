@@ -22,7 +22,7 @@ public final class Runtime: Sendable {
     let metrics = RuntimeMetrics()
     let isRecovering = Atomic(false)
     let readinessChecks = Atomic(0)
-    /// Of other members; who asks too much gets no answer.
+    /// The queue of digest requests from other members. A request that finds it full gets no answer.
     let digestQuestions = AsyncStream.makeStream(of: DigestQuestion.self, bufferingPolicy: .bufferingOldest(8))
     private let link: Link
     private let alarm: Alarm
@@ -231,7 +231,7 @@ public struct RuntimeReading: Sendable {
     /// Messages that wait in the partitions led here.
     public var depth: Int
     public var activations: Int
-    /// Of those messages.
+    /// The total size of the messages counted in `depth`.
     public var mailboxBytes: Int
     /// On this node, and stopped for that.
     public var damagedReplicas: Int

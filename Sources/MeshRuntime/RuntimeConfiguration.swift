@@ -10,7 +10,7 @@ public struct RuntimeConfiguration: Sendable {
     public var requestsMax = 100_000
     /// Between starts of a handler that cannot be started; doubles from the first to the last.
     public var backoff: ClosedRange<Duration> = .milliseconds(200) ... .seconds(30)
-    /// Of a call, and of waiting until a sent message is durable.
+    /// The timeout for a call, and for waiting until a sent message is durable.
     public var timeout: Duration = .seconds(30)
     public var listingTimeout: Duration = .seconds(2)
     /// For the word of the leader of the meta group, and for another one to be elected.

@@ -31,7 +31,7 @@ struct RuntimeMetrics: Sendable {
             })
     }
 
-    /// Of the requests to this service on other nodes.
+    /// Returns the counter of requests sent to the named service on other nodes.
     static func requests(ofService name: String) -> Counter {
         Counter(label: "meshnode_service_requests_total", dimensions: [("service", name)])
     }

@@ -39,7 +39,7 @@ final class Committer {
 
     /// How long things may get before tables are written to files.
     struct Limits: Sendable {
-        /// Of the logs, what a start applies again.
+        /// The limit on the log bytes that a restart must apply again.
         var repeatedBytes: Int
         /// An entry goes to a table when the journal has got so much since. More than `repeatedBytes`, for a log is dropped when its state is
         /// in files.

@@ -72,7 +72,7 @@ internal import MeshCore
         let key = self.key
         return [UInt8](copying: key.extracting(count..<key.byteCount))
     }
-    /// Of key and value.
+    /// The combined size of the current key and value.
     var byteCount: Int { self.key.byteCount + self.value.byteCount }
     func copyValue() -> [UInt8] { [UInt8](copying: self.value) }
 

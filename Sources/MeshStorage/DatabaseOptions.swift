@@ -8,15 +8,16 @@ internal import MeshCore
     static let memoryDefault = 128 << 20
     static let memoryMin = 4 << 20
 
-    /// Of the database and of the tables that are read by key.
+    /// The RocksDB options for the database and for the tables that are read by key.
     nonisolated(unsafe) let pointer: OpaquePointer
     nonisolated(unsafe) private let log: OpaquePointer
     nonisolated(unsafe) private let state: OpaquePointer
     nonisolated(unsafe) private let cache: OpaquePointer
     nonisolated(unsafe) private let tables: [OpaquePointer]
 
-    /// Of the memory, for write buffers. One budget: a third caches what is read, two thirds hold what was written and not yet
-    /// flushed. Writes come in any case, reads mostly of what was just written, which the write buffers answer.
+    /// Returns the share of `memory` to use for write buffers.
+    /// A third of the budget caches reads, and two thirds hold unflushed writes. Writes occur in every workload, while
+    /// most reads are for recently written data, which the write buffers serve.
     ///
     /// - Parameter most: up to three times as much may have to be written at once.
     static func buffers(of memory: Int, atMost most: Int) -> Int {

@@ -8,7 +8,7 @@ final class Deletions: Sendable {
     struct Sample: Sendable {
         /// Keys, and the first keys of ranges.
         fileprivate var keys: [(family: Family, key: [UInt8])] = []
-        /// Of all deletions, sampled or not.
+        /// The number of deletions, sampled or not.
         fileprivate var count = 0
         fileprivate var random = RandomSource(seed: 1)
     }

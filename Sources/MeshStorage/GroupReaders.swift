@@ -21,7 +21,7 @@ final class GroupReaders: Sendable {
     /// Nil after `close`, which must let the database go.
     private let database: Mutex<Database?>
 
-    /// Of a read that its asker performs itself.
+    /// The maximum number of keys in a read that is performed on the caller's thread.
     private static let keysAtOnceMax = 8
 
     init(_ database: Database) {

@@ -131,7 +131,7 @@ struct GroupWriter: ~Copyable {
     private mutating func show(keeping recentBytesMax: Int) -> Bool {
         // Not when it was recorded: who waits for that has been told by now.
         if !self.changes.isEmpty { self.recent.end(self.changes.bytes, at: self.journal.writtenBytes) }
-        // Of the same batch, so that it is in the tables with the changes, or neither is.
+        // The record number goes into the same batch as the changes, so that they reach the tables atomically.
         if self.changes.isAboutStates { Database.putRecordOfStates(self.journal.last, into: &self.states) }
         if self.changes.isForTables { self.memory.add(self.changes) }
         self.memory.add(self.states)
@@ -229,7 +229,7 @@ struct GroupWriter: ~Copyable {
             history: ReplicaHistory(replicas))
         record.state = recovered.state
         self.replicas[group] = Replica(record)
-        // Of a replica that was here before, only that it was is left; from now on this one's identity says more.
+        // Delete the removal marker, which is all that remains of an earlier replica. The new identity supersedes it.
         self.changes.delete(.replicas, GroupKeys.field(group, .removed))
         self.put(.identity, group) { $0.write(identity: record) }
         self.put(.hardState, group) { $0.write(record.state) }

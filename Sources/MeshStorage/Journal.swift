@@ -12,7 +12,7 @@ final class Journal {
         var slot: Int
         /// The last record in it; 0 if there is none.
         var last: UInt64 = 0
-        /// Of all its records.
+        /// The total size of the segment's records.
         var byteCount = 0
     }
 
@@ -20,7 +20,7 @@ final class Journal {
         var segment: Segment
         var descriptor: Int32
         var life: UInt64
-        /// Of the file.
+        /// The size of the file, including preallocated space.
         var fileBytes: Int
     }
 
@@ -54,7 +54,7 @@ final class Journal {
 
     deinit { if let open = self.open { close(open.descriptor) } }
 
-    /// Of the segments that a start would need.
+    /// The total size of the segments that a restart would need.
     var byteCount: Int {
         func needed(_ segment: Segment) -> Int { segment.last < self.needed ? 0 : segment.byteCount }
         return self.segments.reduce(self.open.map { needed($0.segment) } ?? 0) { $0 + needed($1) }

@@ -11,7 +11,7 @@ struct ReplicaRecord: Sendable {
     /// The last entry that was dropped, its chain, and the replicas in force there.
     var base = ChainedPosition.zero
     var baseReplicas: ReplicaHistory.Version
-    /// Of the state that is in force.
+    /// The generation of the current state.
     var generation: StateGeneration = 0
     /// The last entry.
     var last = ChainedPosition.zero
@@ -28,7 +28,7 @@ struct ChainedPosition: Hashable, Sendable {
     var index: LogIndex { self.position.index }
 }
 
-/// Of which entry the state in force is, whose it is, and under which generation it lies.
+/// Identifies the current state: its last applied entry, its replica, and the generation that it is stored under.
 struct AppliedMark: Sendable {
     var incarnation: GroupIncarnation
     var id: ReplicaID

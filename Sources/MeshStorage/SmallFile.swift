@@ -54,7 +54,7 @@ enum SmallFile {
         guard unsafe rename(temporary, path) == 0 else { throw self.failure("replace", path) }
     }
 
-    /// Of a file that is new: its name is durable then, too.
+    /// Syncs the directory that contains `path`, which makes a new file's name durable.
     static func syncDirectory(of path: String) throws(StorageError) {
         let directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
         let descriptor = unsafe open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)

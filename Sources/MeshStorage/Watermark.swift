@@ -10,7 +10,7 @@ struct Watermark: Hashable, Sendable {
         var id: ReplicaID
         var last: ChainedPosition
         var term: Term
-        /// Of term, vote and shortfall.
+        /// A hash of the term, vote and shortfall.
         var stateHash: UInt64
 
         init(_ record: ReplicaRecord) {

@@ -14,14 +14,14 @@ package struct NamedSecrets: Sendable {
         (["anthropic"], "api.anthropic.com", "ANTHROPIC_API_KEY"),
     ]
 
-    /// Of the daemon.
+    /// The names of the daemon's environment variables that hold secrets.
     package var variables: Set<String> = []
     package var files: Set<String> = []
     /// Those that are written out.
     package var values: Set<String> = []
     /// All variables that occur as `${NAME}`, secret or not.
     package private(set) var references: Set<String> = []
-    /// Of the definition's tools, agents and models.
+    /// The names of the definition's tools, agents and models.
     private var names: [String] = []
 
     package init() {}

@@ -6,7 +6,7 @@ public struct VerificationView: Codable, Sendable {
         public var node: String
         /// The entry of the log that its state is of.
         public var applied: UInt64
-        /// Of all keys and values on its disk, 16 hexadecimal digits.
+        /// The digest of all keys and values on the replica's disk, as 16 hexadecimal digits.
         public var digest: String
 
         public init(node: String, applied: UInt64, digest: String) {

@@ -46,7 +46,7 @@ public struct DrainView: Codable, Sendable {
 
 /// What holds for the mesh as a whole.
 public struct SettingsView: Codable, Sendable {
-    /// Of each partition, where there are enough members.
+    /// The number of replicas per partition, provided that the mesh has enough members.
     public var replicas: Int
     /// A member that is dead for so long is replaced.
     public var replace_after_ms: Int64

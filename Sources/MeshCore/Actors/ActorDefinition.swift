@@ -7,7 +7,7 @@ public struct ActorDefinition: Hashable, Sendable {
 
         /// Program and arguments; looked up in PATH, run in `directory`.
         public var command: [String]
-        /// Of one message; past it the process is killed and restarted.
+        /// The time limit for one message. A process that exceeds it is killed and restarted.
         public var timeout: Duration
         /// Added to the daemon's environment, sorted by name.
         public var environment: [Label]

@@ -1,7 +1,7 @@
 /// A definition at a version, or the trace of its deletion.
 ///
-/// Of two with one name the one with the higher (version, origin) holds everywhere, whatever order they arrive in. A
-/// deletion is kept, so that a member who was away cannot bring the definition back.
+/// If two entries share a name, the higher (version, origin) wins on every member, regardless of arrival order.
+/// A deletion is kept, so that a member that was offline cannot bring the definition back.
 public struct AppliedDefinition: Hashable, Sendable {
     public var name: String
     /// Counted by the log of the meta group; compared before the origin.
@@ -40,11 +40,12 @@ public struct AppliedDefinition: Hashable, Sendable {
 public struct DefinitionTable: Sendable {
     public enum Change: String, Sendable { case created, updated, unchanged, deleted }
 
-    /// Of the names in use, which the daemon counts. Before `MeshVersion.fourthRunFormat` it is also the `capacity`.
+    /// The maximum number of names in use, which the daemon enforces.
+    /// Before `MeshVersion.fourthRunFormat` it is also the `capacity`.
     public static let countMax = 4096
     public static let capacityMax = 250_000
 
-    /// Of all names, with the deleted ones.
+    /// The maximum number of names, including deleted ones.
     public var capacity = Self.capacityMax
     /// By name.
     public private(set) var entries: [AppliedDefinition] = []
@@ -78,7 +79,7 @@ public struct DefinitionTable: Sendable {
     public static let changedMeanwhile = MeshError(
         .conflict, "another request has changed these definitions meanwhile", hint: "try again")
 
-    /// Of the entries that have the name of one of these definitions, or a path that overlaps that of one.
+    /// Returns a digest of the entries that share a name or have an overlapping path with any of `definitions`.
     public func digest(around definitions: [ActorDefinition]) -> UInt64 {
         let (names, paths) = (Set(definitions.map(\.name)), definitions.map(\.path).filter { !$0.isReserved })
         var writer = WireWriter()

@@ -1,7 +1,7 @@
 /// A message as its mailbox holds it.
 public struct Message: Hashable, Sendable {
     public static let bodyBytesMax = 1 << 20
-    /// Of what an actor sends it is the actor's path.
+    /// The maximum size of `sender`. A message from an actor has the actor's path as its sender.
     public static let senderBytesMax = ActorPath.bytesMax
     public static let idempotencyKeyBytesMax = 255
 
@@ -39,7 +39,7 @@ extension Message {
         return writer.bytes
     }
 
-    /// Of `encoded()`.
+    /// The number of bytes that `encoded()` returns.
     var encodedByteCount: Int {
         2 + 16 + (self.deadline == nil ? 0 : 8) + (self.idempotency == nil ? 0 : 16) + 2 + self.sender.utf8.count
             + 4 + self.body.count

@@ -41,7 +41,7 @@ public struct Fingerprint: Hashable, Sendable {
         self.low = sipHash24(bytes, key: (0x6d65_7368_6e6f_6465, 1))
     }
 
-    /// Of an idempotency key, which is scoped per path.
+    /// Creates the fingerprint of an idempotency key. Keys are scoped per path.
     public init(ofKey key: String, path: ActorPath) {
         self.init(of: Array(path.description.utf8) + [0] + Array(key.utf8))
     }

@@ -10,7 +10,8 @@ public struct KnownBoots: Sendable {
         var isForked = false
     }
 
-    /// Of each node; a copy older than so many boots is refused only until it has counted up to them.
+    /// The maximum number of boots remembered per node.
+    /// A node restored from a disk copy older than these is refused only until its epoch has caught up with them.
     public static let bootsMax = 64
 
     private var nodes: [NodeID: Known] = [:]

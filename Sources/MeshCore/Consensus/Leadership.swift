@@ -25,8 +25,8 @@ struct Leadership: Sendable {
         var due: Instant { min(self.until, self.hedge?.at ?? .distantFuture) }
     }
 
-    /// Of every other replica of the latest configuration, and of those that its entry removes, until they know.
-    /// In ascending order of id.
+    /// The progress of every other replica in the latest configuration, in ascending order of id.
+    /// Replicas that this configuration removes are included until they learn of their removal.
     var followers: [Progress]
     /// The index of the no-op that began this reign.
     let noop: LogIndex

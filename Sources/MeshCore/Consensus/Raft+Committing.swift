@@ -36,8 +36,9 @@ extension Raft {
         return before.voters
     }
 
-    /// Of two voters each may be the only one that is left with what was committed, so neither is left out while the other has
-    /// not heard of the change.
+    /// Caps the commit index while a change to a two-voter configuration is uncommitted.
+    /// Either voter may become the only surviving holder of the committed entries, so neither is left out of the quorum
+    /// while the other has not received the change.
     private func limited(_ index: LogIndex, _ match: (ReplicaID) -> LogIndex) -> LogIndex {
         let change = self.history.latest
         guard change.index > self.commit, let before = self.history.previous?.replicas, before.voters.count == 2 else {

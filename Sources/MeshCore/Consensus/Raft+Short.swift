@@ -8,7 +8,7 @@ extension Raft {
     /// What a leader knows to be acknowledged in this term must be here.
     mutating func noteAcknowledged(in append: Append, into effects: inout Effects) {
         let index = append.acknowledged
-        // Of a short one's log only that counts which is known to be the leader's.
+        // A short replica counts only the part of its log that is known to match the leader's.
         let held = self.isShort ? self.matched : self.log.last.index
         let isOther =
             index == append.previous.index && self.log.term(at: index).map { $0 != append.previous.term } ?? false

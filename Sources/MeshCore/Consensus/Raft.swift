@@ -84,7 +84,7 @@ public struct Raft: Sendable {
         /// The last change of replicas is not committed yet.
         case changePending
         case invalidChange
-        /// Of the voters that there would be then too few are heard.
+        /// The leader is not in contact with a quorum of the proposed voters.
         case quorumUnheard
         /// The learner, or the one to take over, lacks too much of the log.
         case behind

@@ -21,7 +21,7 @@ public enum HostFrame: Hashable, Sendable {
     case missing(ActivationID, order: UInt64)
     case disowned(ActivationID)
 
-    /// Of the keys and values in one frame; a single one may be larger.
+    /// The maximum total size of the keys and values in one frame. A single entry may exceed it.
     public static let stateBytesMax = 512 << 10
     static let stateKeysMax = 4_096
     static let reasonBytesMax = 8 << 10

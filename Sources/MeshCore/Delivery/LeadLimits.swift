@@ -5,7 +5,8 @@ public struct LeadLimits: Sendable {
     public var messageBytesMax = 4 << 30
     /// Taken and not proposed yet.
     public var arrivalBytesMax = 8 << 20
-    /// Of one actor, held back because its turn is about to come; more are queued through the log.
+    /// The maximum number of messages held back for one actor whose turn is about to start.
+    /// Further messages are queued through the log.
     public var arrivalsPerActorMax = 256
     /// Bodies of waiting messages kept in memory: of one actor, and together.
     public var tailMax = 64

@@ -54,7 +54,8 @@ struct Activation: Sendable {
     var expects: FencingToken?
     /// The actor's version once all turns before have been applied.
     var version: UInt64
-    /// Of the next order to the host, and of the next turn to commit: a turn that only read has none.
+    /// The sequence numbers of the next order to the host and of the next turn to commit.
+    /// A read-only turn uses no turn number.
     var orders: UInt64 = 0
     var turns: UInt64 = 0
     var running: Running?

@@ -8,7 +8,7 @@ struct MailboxTail: Sendable {
     final class Waiting: Sendable {
         let offset: MailboxOffset
         let envelope: Envelope
-        /// Of its record.
+        /// The size of the message's stored record.
         let byteCount: UInt32
         /// It came in this leader's term, and no try of it can have ended an earlier leader.
         let isFresh: Bool

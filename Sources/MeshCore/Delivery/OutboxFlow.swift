@@ -98,9 +98,9 @@ struct OutboxFlow: Sendable {
 
 /// Why an actor gets no turns though messages wait for it: those that it sends to take no more.
 struct HeldSender: Sendable {
-    /// Of other partitions, with what waits there in percent; they are asked again.
+    /// The full mailboxes in other partitions, each with its fill level in percent. The leader polls them.
     var remote: [ActorPath: Int] = [:]
-    /// Of this one; the state says when they have room.
+    /// The full mailboxes in this partition. The partition's state shows when they have room again.
     var local: Set<ActorPath> = []
     /// Partitions for which too many messages wait.
     var partitions: Set<Partition> = []

@@ -18,7 +18,7 @@ public enum PartitionRequest: Sendable {
     indirect case placed(ActivationID, Placed)
     /// Definitions changed, or members that activations may be placed on.
     case kindsChanged
-    /// Of another partition's outbox, and whether actors here take more.
+    /// Messages from another partition's outbox, with a query whether actors here can accept more.
     indirect case delivery(OutboxDelivery, from: Requester)
     case delivered(DeliveryAnswer)
     case deadLetters(DeadLetterCommand, Requester)
@@ -115,13 +115,13 @@ public final class MessageRequest: Sendable {
 
 /// Asks for a host for an activation.
 public struct PlacementQuery: Hashable, Sendable {
-    /// Of the activation that is to be; a question that is asked anew has another.
+    /// The id of the proposed activation. Each new query has a new id.
     public var id: ActivationID
     public var path: ActorPath
     /// Where an earlier leader had it run. It stays there if it can, for that host has the program and may be in the middle
     /// of a turn.
     public var holder: Host?
-    /// Of the actor's kind: a host that knows another definition would run another actor.
+    /// The revision of the actor's kind. A host with a different definition would run a different actor.
     public var revision: UInt64
 
     public init(id: ActivationID, path: ActorPath, holder: Host? = nil, revision: UInt64 = 0) {
@@ -173,7 +173,7 @@ public struct DeliveryAnswer: Hashable, Sendable {
         }
     }
 
-    /// Of the actors written to or asked about, in order.
+    /// The full mailboxes among the actors that the delivery wrote to or asked about, in order.
     public var full: [FullMailbox]
 
     public init(destination: Partition, stream: UInt32, verdict: Verdict, full: [FullMailbox] = []) {

@@ -108,7 +108,7 @@ extension PartitionLead {
             offset: offset, envelope: envelope, byteCount: UInt32(envelope.encodedByteCount), isFresh: !arrival.isRetry)
     }
 
-    /// Of a message that is in no mailbox by this request.
+    /// Answers the requesters of a message that this request did not add to a mailbox.
     mutating func answer(
         _ id: MessageID, at path: ActorPath, _ outcome: EnqueueOutcome, over state: PartitionState,
         into effects: inout Effects

@@ -12,7 +12,8 @@ public struct JoinToken: Hashable, Sendable {
     public var cluster: ClusterID
     /// 1 to 8 keys of 32 bytes; the first is the primary.
     public var keys: [[UInt8]]
-    /// Of a mesh that no node creates: how many equals make it. The token is what all of them surely have in common.
+    /// The number of founding nodes, for a mesh that no single node creates.
+    /// It is part of the token because all founders are certain to share that.
     public var founders: Int?
 
     public static let foundersRange = 2...255

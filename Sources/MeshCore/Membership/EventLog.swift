@@ -9,7 +9,7 @@ struct EventLog: Sendable {
     private struct Slot: Sendable {
         /// As it is told.
         var message: [UInt8]
-        /// Of the rumor that is told about it; 0 if none is.
+        /// The stamp of the rumor that spreads this event, or 0 if there is none.
         var stamp: UInt32
         var heardAt: Instant
         var identity: UInt64

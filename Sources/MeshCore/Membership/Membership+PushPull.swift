@@ -2,7 +2,7 @@ extension Membership {
     /// A frame of a delta is closed when it has grown to this. One member and the events come on top: far below
     /// `PeerFrame.bytesMax`.
     static let deltaBytesMax = 256 << 10
-    /// Of one answer.
+    /// The maximum number of delta frames in one response.
     static let deltaFramesMax = 64
 
     /// One membership frame of an open stream, whose handshake proved `sender`.

@@ -62,7 +62,7 @@ extension Membership {
 
     public var isLeaving: Bool { self.phase != .active }
 
-    /// Of all live members and their dynamic fields; equal on nodes that have converged.
+    /// A hash of all live members and their dynamic fields. It is equal on nodes that have converged.
     public var stateHash: UInt64 { self.digest.summary }
 
     /// Rumors still owed to the mesh; 0 when everything was told.

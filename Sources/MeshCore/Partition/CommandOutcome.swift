@@ -1,7 +1,7 @@
 /// What became of one log entry.
 public struct EntryOutcome: Hashable, Sendable {
     public enum Result: Hashable, Sendable {
-        /// Of each command, in order.
+        /// The outcome of each command, in order.
         case commands([CommandOutcome])
         /// Not for the partition: a leader's first entry, or a change of replicas.
         case nothing
@@ -27,7 +27,7 @@ public struct EntryOutcome: Hashable, Sendable {
 public struct QueuedMessage: Hashable, Sendable {
     public var path: ActorPath
     public var offset: MailboxOffset
-    /// Of a message from an actor, so that the leader need not read it from the disk. Equality ignores it.
+    /// The envelope and its size, if an actor sent the message. It saves the leader a disk read. Equality ignores it.
     var body: (envelope: Envelope, byteCount: UInt32)?
 
     public init(path: ActorPath, offset: MailboxOffset) {
@@ -127,7 +127,7 @@ public enum TurnOutcome: Hashable, Sendable {
         case notQueued(MailboxOffset)
         /// It would leave the mailbox with too many gaps.
         case tooManyGaps
-        /// Of a combined command: its message is a duplicate, or was not accepted.
+        /// The message of a combined command is a duplicate or was not accepted.
         case notEnqueued
     }
 

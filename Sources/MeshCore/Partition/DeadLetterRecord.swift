@@ -10,7 +10,7 @@ public struct DeadLetterRecord: Hashable, Sendable {
     public var failures: UInt16
     /// When it was given up, by the leader's clock, in milliseconds since 1970.
     public var wallClock: UInt64
-    /// Of the envelope.
+    /// The size of the encoded envelope.
     public var byteCount: UInt64
 
     public init(

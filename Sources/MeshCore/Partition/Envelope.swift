@@ -130,7 +130,7 @@ public struct MailboxOffset: Hashable, Comparable, Sendable {
 
     public static let numberMax: UInt64 = 1 << 56 - 1
 
-    /// Of no message if a newer node made it up.
+    /// The priority encoded in the offset. Nil for an unknown value from a newer node, which addresses no message.
     public var priority: Envelope.Priority? { Envelope.Priority(rawValue: UInt8(self.rawValue >> 56)) }
     public var number: UInt64 { self.rawValue & Self.numberMax }
 

@@ -5,7 +5,7 @@ public struct MailboxLane: Hashable, Sendable {
     public let priority: Envelope.Priority
     public private(set) var head: UInt64
     public private(set) var next: UInt64
-    /// Of the records that wait.
+    /// The total size of the waiting messages' records.
     public private(set) var byteCount: UInt64
     /// Consumed numbers after the head, in ascending order; two gaps never touch.
     public private(set) var gaps: [Range<UInt64>]

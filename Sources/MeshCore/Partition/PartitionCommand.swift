@@ -20,7 +20,8 @@ public enum PartitionCommand: Hashable, Sendable {
 
 /// The payload of one log entry. A batch without commands lets time pass.
 public struct CommandBatch: Hashable, Sendable {
-    /// Of the group when it was proposed; a part of the tokens and sessions that its commands make.
+    /// The group's incarnation when the batch was proposed.
+    /// It becomes part of the tokens and sessions that the commands create.
     public var incarnation: GroupIncarnation
     /// Milliseconds of the leader's monotonic clock since the entry before: log time goes on by as much.
     public var elapsed: UInt32

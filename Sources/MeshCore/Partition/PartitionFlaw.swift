@@ -1,7 +1,7 @@
 /// A rule of partitions left out on purpose, to prove that the simulator's checks would notice. For tests only; no
 /// configuration and no command line reaches it.
 public enum PartitionFlaw: String, Sendable, CaseIterable {
-    // Of the state.
+    // Flaws in the partition's state.
     /// A turn commits whatever its token, number and version.
     case staleTurnApplied
     /// A reentrant turn that was applied is applied again when it comes again.
@@ -23,7 +23,7 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     /// Log time follows the wall clock of whoever leads.
     case timeJumps
 
-    // Of the leader.
+    // Flaws in the leader.
     /// A message is acknowledged when it is taken.
     case acknowledgedBeforeCommit
     /// Turns that only read are answered without a lease or a round.
@@ -37,7 +37,7 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     /// Who repeats a call under its key is told that time is up when that of the first try is.
     case repetitionExpiresWithFirst
 
-    // Of hosts.
+    // Flaws in the hosts.
     /// A piece of a state that came twice counts for one that was lost.
     case piecesCountedTwice
 }

@@ -110,7 +110,7 @@ public enum PartitionKeys {
 
     public static func deadLetterBody(_ number: UInt64) -> [UInt8] { self.key(.deadLetterBody) { $0.write(number) } }
 
-    /// Of something that belongs to no actor.
+    /// Builds the key of a record that belongs to no actor.
     private static func key(_ kind: Kind, _ write: (inout WireWriter) -> Void) -> [UInt8] {
         var writer = WireWriter(capacity: 24)
         writer.write(kind.rawValue)
@@ -136,21 +136,21 @@ extension PartitionKeys {
         return kind
     }
 
-    /// Of a key of an actor alone.
+    /// Decodes the actor's path from a key that holds only a kind and a path.
     static func actor(of key: [UInt8]) throws(WireError) -> ActorPath { try self.path(key[1...], at: 1) }
 
-    /// Of a key of `messages(of:)`.
+    /// Decodes the mailbox offset from a key under `messages(of:)`.
     public static func offset(of key: [UInt8]) throws(WireError) -> MailboxOffset {
         guard key.count > 8 else { throw WireError(.truncated, at: key.count) }
         return MailboxOffset(rawValue: key.suffix(8).reduce(0) { $0 << 8 | UInt64($1) })
     }
 
-    /// Of a key of `values(of:)`.
+    /// Extracts the actor's state key from a key under `values(of:)`.
     public static func stateKey(of key: [UInt8], path: ActorPath) -> [UInt8] {
         Array(key.dropFirst(path.description.utf8.count + 2))
     }
 
-    /// Of a key of `timers(of:)`.
+    /// Decodes the timer id from a key under `timers(of:)`.
     public static func timer(of key: [UInt8], path: ActorPath) throws(WireError) -> TimerID {
         let bytes = self.stateKey(of: key, path: path)
         var reader = WireReader(bytes.raw)
@@ -159,7 +159,7 @@ extension PartitionKeys {
         return timer
     }
 
-    /// Of a key of `dues`.
+    /// Decodes the due time, actor path and timer id from a key under `dues`.
     public static func timer(ofDue key: [UInt8]) throws(WireError) -> (due: UInt64, path: ActorPath, timer: TimerID) {
         var reader = WireReader(key.raw)
         _ = try reader.read(UInt8.self)

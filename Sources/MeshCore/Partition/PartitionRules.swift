@@ -8,7 +8,7 @@ public struct PartitionRules: Sendable {
     /// Log time, in milliseconds, for which a session is remembered at least after its last use.
     public var sessionRetention: UInt64 = 3_600_000
     public var sessionsMax = 4_096
-    /// Of outcomes that are kept for idempotency keys.
+    /// The maximum size of a reply that is kept as the outcome for an idempotency key.
     public var keptReplyBytesMax = 4_096
     public var deadLettersMax = 1_000
     public var deadLetterBytesMax: UInt64 = 16 << 20

@@ -21,7 +21,7 @@ extension PartitionState {
     }
 
     enum Posted {
-        /// Of a batch the first message, without a size.
+        /// The message is in the mailbox. For a batch, the offset is the first message's and `byteCount` is nil.
         case queued(MailboxOffset, byteCount: Int?)
         case delayed
         /// The same message waits for its time already.

@@ -48,12 +48,12 @@ public struct PartitionState: ReplicatedState {
     public func deadLetters(after number: UInt64?, prefix: String, limit: Int) -> [UInt64] {
         self.deadLetters.numbers(after: number, prefix: prefix, limit: limit)
     }
-    /// Of those that are there.
+    /// Returns the actor path of each given dead letter, omitting those that do not exist.
     public func pathsOfDeadLetters(_ numbers: [UInt64]) -> [UInt64: ActorPath] {
         numbers.reduce(into: [:]) { paths, number in paths[number] = self.deadLetters.find(number)?.path }
     }
     public var deadLetterBytes: UInt64 { self.deadLetters.byteCount }
-    /// Of a message that ended not long ago.
+    /// Returns the outcome of a recently finished message.
     public func outcome(of message: MessageID) -> MeshCore.Outcome? { self.recent[message] }
 
     // MARK: Applying

@@ -6,7 +6,7 @@ public struct OutboxStream: Hashable, Sendable {
     public var next: UInt64 = 1
     /// The destination has committed those up to here.
     public var acknowledged: UInt64 = 0
-    /// Of all records since the numbering began, and of those up to the last acknowledged one.
+    /// The total size of all records since the numbering began, and of those up to the last acknowledged one.
     var bytesSent: UInt64 = 0
     var bytesAcknowledged: UInt64 = 0
 
@@ -75,7 +75,8 @@ extension InboxStream {
 
 /// A message in the outbox.
 public struct OutboxRecord: Hashable, Sendable {
-    /// Of all records of this numbering up to this one; so whoever acknowledges it need not add up what goes.
+    /// The total size of the stream's records since the numbering began, including this one.
+    /// An acknowledgement carries it, so that the sizes of the removed records need not be summed.
     public var bytesThrough: UInt64
     public var letter: Letter
 

@@ -13,7 +13,7 @@ public struct Turn: Hashable, Sendable {
     public enum Basis: Hashable, Sendable {
         /// The actor's version: its number of applied turns.
         case version(UInt64)
-        /// Of a reentrant kind: the keys that it read, each with the version that last wrote it, 0 if there was none.
+        /// The keys read by a turn of a reentrant kind, each with the version that last wrote it, or 0 if none did.
         case reads([KeyRead])
     }
 
@@ -59,7 +59,7 @@ public struct Turn: Hashable, Sendable {
 /// The end of a waiting message. Who consumes it has just read it, and says what the mailbox need not read again.
 public struct Consumption: Hashable, Sendable {
     public var offset: MailboxOffset
-    /// Of its record.
+    /// The size of the message's stored record.
     public var byteCount: UInt32
     public var id: MessageID
     /// Its idempotency key.

@@ -11,8 +11,8 @@ extension IdempotencyPage: StoredRecord {}
 
 /// What applied entries write, before it goes to the disk, and what was read for those that are applied next.
 ///
-/// Of several changes of one key the last one counts. A message that is queued and consumed in between is never written:
-/// that is what makes short turns cheap.
+/// The last change to a key wins. A message that is queued and consumed between two flushes is never written, which
+/// makes short turns cheap.
 struct WriteBuffer: Sendable {
     private struct Change: Sendable {
         var key: [UInt8]

@@ -42,7 +42,8 @@ struct RetriedExchanges {
         return Array(new[..<split].joined()) + dropped.joined() + new[split...].joined()
     }
 
-    /// Of a round that the session has, only the calls with a new outcome. The model would take the others for repeats.
+    /// Reduces a round that the session already has to the calls with a new outcome.
+    /// The model would mistake the others for repeated calls.
     private static func news(in round: ExchangeBuilder.Round, since stored: [(call: ToolCall, result: ExchangeMessage)])
         -> [ExchangeMessage]
     {

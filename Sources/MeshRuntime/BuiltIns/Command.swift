@@ -2,7 +2,7 @@ internal import MeshCore
 
 /// What a built-in actor is asked to do: the one member of `{"push":1}`.
 struct Command: Hashable, Sendable {
-    /// Of one value, as it is written.
+    /// The maximum size of one value's JSON text.
     static let valueBytesMax = 64 << 10
 
     var verb: String

@@ -14,7 +14,7 @@ public struct ActivationPlacer: Sendable {
         /// A host has heard the question.
         case starting(ActivationID, Key, from: NodeID)
         case placed(ActivationID, PartitionRequest.Placed, Key, from: NodeID)
-        /// Of some it is known that nothing may begin there.
+        /// The current members. `obstacles` lists those that are known to be unable to start activations.
         case members([MeshMember], obstacles: [NodeID: Candidate.Obstacle])
     }
 

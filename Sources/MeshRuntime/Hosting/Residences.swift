@@ -57,7 +57,7 @@ public struct Residences: Sendable {
     struct Question: Sendable {
         var query: PlacementQuery
         var lead: NodeID
-        /// Of the definition that this node knows; nil if it knows none.
+        /// The revision of the definition on this node, or nil if this node has none.
         var revision: UInt64?
         var isMobile: Bool
         var pool: ActivationPool?
@@ -102,7 +102,7 @@ public struct Residences: Sendable {
         var order: TurnOrder?
         /// Comes after it: another leader's, who does not want what the program is at.
         var next: TurnOrder?
-        /// Of the last order, which may get lost on its way.
+        /// The last order and its report, kept for resending because the report may be lost in transit.
         var reported: (order: TurnOrder, report: TurnReport)?
         var idleSince: Instant
         /// The program has ended, though its turn has not.
@@ -259,7 +259,7 @@ public struct Residences: Sendable {
             return tell(.placed(id, key.path, .nowhere(missing: "\(known) definition of it is known there yet")))
         }
         if let residence = self.residences[key] {
-            // Of a leader, or an activation, that has been followed by another.
+            // Ignore a query from a superseded leader or for a superseded activation.
             guard id >= residence.placedFor else { return }
             return self.take(over: key, for: question, at: now, into: &effects)
         }

@@ -148,8 +148,8 @@ public struct MetaKeeper: Sendable {
             let isWanted = placed.replicas.contains(node)
             if isWanted { progress.wanted += 1 }
             if isWanted, report == nil || self.waiting.contains(partition) { unfinished += 1 }
-            // Of those that nobody reports it is not known who leads them; somebody must, before anything moves.
-            // Nor whether they have let go of one who leaves.
+            // Without a report, a partition's leader is unknown, and nothing moves until it has one.
+            // It is also unknown whether the partition has removed a leaving member.
             let isHeld = report.map { $0.replicas.replica(on: node) != nil } ?? (isWanted || member.isLeaving)
             if isHeld { progress.replicas += 1 }
             if report?.leader.node == node { progress.leads += 1 }

@@ -13,7 +13,7 @@ final class MetaService: ShardService {
         var vote: FoundingVote
         /// Groups are here, or were heard of.
         var isFounded = false
-        /// Of operators, by the numbers of their proposals.
+        /// The completion handlers of operators' pending requests, by proposal number.
         var adminRequests: [UInt64: @Sendable (ProposalEnding) -> Void] = [:]
         /// Replicas whose damage is in the log.
         var toldDamaged: Set<GroupID> = []
@@ -133,7 +133,7 @@ final class MetaService: ShardService {
 
     var short: [Partition: Int] { self.state.withLock { $0.controller.keeper.short } }
 
-    /// Of this node, in the order of their groups.
+    /// The damage reports of this node's replicas, sorted by group.
     var damages: [ReplicaDamage] {
         let own = self.driver.withLock { $0 }?.inspect { $0.damages } ?? []
         return (own + self.surroundings.lanes.flatMap { $0.driver.inspect { $0.damages } }).sorted {

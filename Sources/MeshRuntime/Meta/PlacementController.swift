@@ -52,7 +52,7 @@ public struct PlacementController: Sendable {
     private(set) var members: [MeshMember] = []
     /// Boots of members that are about to end, and so lead nothing more.
     private var stopping: [NodeID: UInt64] = [:]
-    /// Of the meta group, as far as it is known here.
+    /// The leader of the meta group, as far as this node knows.
     private(set) var leader: NodeID?
     /// When it was last known.
     private var ledAt: Instant?
@@ -64,7 +64,7 @@ public struct PlacementController: Sendable {
     private var led: [Partition] = []
     private var ledChangedAt: Instant?
     private var reportAt = Instant(nanoseconds: 0)
-    /// Of each partition, as the leader of the group said last.
+    /// The desired number of replicas per partition, as last announced by the meta group's leader.
     private(set) var replicasWanted: Int?
     /// What the shards were told last.
     private var told: [Partition: [NodeID]] = [:]
@@ -252,7 +252,7 @@ extension MetaShard {
 }
 
 extension Shard where Lead == PartitionLead {
-    /// Of the groups that are led here, in order.
+    /// A report for each group that this shard leads, in group order.
     var reports: [GroupReport] {
         self.groups.compactMap { group in
             guard let partition = FirstGroups.partition(of: group), let replica = self.replicas[group],

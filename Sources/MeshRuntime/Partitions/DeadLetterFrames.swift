@@ -3,7 +3,7 @@ internal import MeshCore
 
 /// What is asked of members about dead letters, as the body of a `query` frame behind its kind.
 enum DeadLetterQuery: Hashable, Sendable {
-    /// Of the partitions that a member leads.
+    /// Lists the dead letters of the partitions that the member leads.
     case list(DeadLetterPage)
     /// One with its body, of the leader of its partition.
     case show(DeadLetterID)

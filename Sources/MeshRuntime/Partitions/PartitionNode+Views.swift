@@ -86,7 +86,7 @@ extension PartitionNode {
         }
     }
 
-    /// Of the partitions that are led here, and of those with a replica here that nobody leads.
+    /// The status of each partition that this node leads, and of each leaderless one with a replica here.
     var status: [PartitionStatus] {
         let now = self.configuration.clock().now
         return self.surroundings.lanes.flatMap { lane in
@@ -218,7 +218,7 @@ private struct PartitionHealth: Sendable {
     var led = 0
     /// Led here, with fewer replicas than wanted.
     var short = 0
-    /// Of the partition that has the fewest replicas: how many, and how many more than it cannot do without.
+    /// The replica count of the partition with the fewest replicas, and how many of them it can afford to lose.
     var least = (copies: Int.max, spare: Int.max)
     var leaderless = 0
     /// The only voter lacks what it had acknowledged, and there is nobody to ask for it.

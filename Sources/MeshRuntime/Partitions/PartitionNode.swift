@@ -13,7 +13,7 @@ public final class PartitionNode: Sendable {
         public var placement: Placement
         /// How many nodes make the mesh, if it has no creator and its token says so.
         public var founders: Int?
-        /// Of each partition, if this node is the one that begins the mesh.
+        /// The number of replicas per partition, used if this node bootstraps the mesh.
         public var replicas = MeshSettings().replicas
         /// One for the meta group and the heartbeats, and one for each shard of partitions.
         public var executors: [any ShardExecutor]

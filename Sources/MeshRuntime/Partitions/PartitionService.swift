@@ -193,7 +193,7 @@ final class PartitionService: ShardService {
 }
 
 extension PartitionRequest {
-    /// Of a request that somebody waits for.
+    /// The request's number, if a requester waits for the answer.
     fileprivate var number: UInt64? {
         switch self {
         case .message(let request), .refused(let request, _): request.requester.number

@@ -61,7 +61,7 @@ final class PartitionTally: Sendable {
 /// Why a message of a replica was not heard.
 enum ReplicaRefusal: Hashable, Sendable {
     case byReplica(Raft.RefusalReason)
-    /// Of another node than it says.
+    /// The message came from a different node than the sender that it names.
     case forged
     /// For a group that is not here.
     case unhosted

@@ -10,7 +10,8 @@ struct StateDigest: Hashable, Sendable {
 }
 
 extension PartitionNode {
-    /// Of all replicas here. Reads their whole states, one after the other; one that goes on meanwhile is left out.
+    /// Computes the state digest of every partition replica on this node.
+    /// It reads each state in full, one at a time, and omits a replica whose state advances during the read.
     func digests() async -> [StateDigest] {
         var digests: [StateDigest] = []
         for lane in self.surroundings.lanes {

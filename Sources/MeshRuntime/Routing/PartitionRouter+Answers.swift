@@ -184,7 +184,7 @@ extension PartitionRouter {
         case .unknown: pending.isUnknown = true
         case .no: break
         }
-        // Of the leader and not of the message: another try may find another.
+        // Such an error concerns the leader, not the message, and a retry may reach a different leader.
         let isPassing = error.code == .unavailable && error.retryAfter != nil
         let mayRepeat = error.accepted == .no || pending.isRepeatable
         if isPassing, mayRepeat {

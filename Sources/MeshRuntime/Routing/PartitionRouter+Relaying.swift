@@ -14,7 +14,7 @@ extension PartitionRouter {
 
     /// Under way; one more is sent back, and its sender asks somebody else.
     static let relaysMax = 1_024
-    /// Of the requester's timeout, so that none stays for ever.
+    /// The upper limit on a relayed request's timeout, so that no relay stays pending forever.
     static let relayTimeMax = Duration.seconds(300)
     private static let sessionTime = Duration.seconds(10)
 

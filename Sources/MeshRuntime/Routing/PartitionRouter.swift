@@ -35,7 +35,7 @@ public struct PartitionRouter {
         case request(Request)
         /// The client does not wait any more.
         case cancel(UInt64)
-        /// Of the own shard, or of another node.
+        /// An answer from this router's own shard or from another node.
         case answer(UInt64, PartitionAnswer, from: NodeID)
         /// It did not even leave.
         case unsent(UInt64)
@@ -43,9 +43,9 @@ public struct PartitionRouter {
         /// Whom the replica here follows.
         case leader(Partition, NodeID?)
         case members([NodeID])
-        /// Of another node, which does not reach the leader that this one named.
+        /// A request to forward for another node, which cannot reach the leader that this node named.
         case relay(PartitionFrame, UInt64, from: NodeID)
-        /// Of a leader here, to the leader of another partition.
+        /// An outbox delivery from a leader on this node to the leader of another partition.
         case deliver(OutboxDelivery, to: Partition, isUnheard: Bool)
         /// What another node said to a delivery, and whom it takes for the leader if it is not that itself.
         case deliveryAnswer(DeliveryAnswer, leader: NodeID?, from: NodeID)
@@ -170,7 +170,8 @@ public struct PartitionRouter {
     var members: [NodeID] = []
     var random: RandomSource
     private var lastTry: UInt64
-    /// Of this and the other routers of the node: whose an answer is can be told by its number.
+    /// The step between attempt numbers, equal to the number of routers on this node.
+    /// An answer's number therefore identifies the router that it belongs to.
     private let stride: UInt64
 
     private(set) var destinations: [Partition: Destination] = [:]
@@ -415,7 +416,7 @@ public struct PartitionRouter {
     ) {
         let source = UInt64(delivery.delivery.source.index)
         let known = self.destination(destination)
-        // Of a dead leader that somebody named late nobody else would say that it is none.
+        // Forget a leader that did not answer. If a stale hint named a dead leader, nothing else would correct it.
         if isUnheard, let last = known.receivers[delivery.delivery.source], last == known.leader, last != self.local {
             known.leader = nil
         }

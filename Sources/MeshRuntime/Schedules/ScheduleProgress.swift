@@ -27,7 +27,7 @@ struct ScheduleProgress: Codable {
     var skipped: UInt64 = 0
     var missed: UInt64 = 0
     var lastRun: String?
-    /// Of the latest start.
+    /// The error from the latest attempt to start a run.
     var error: Failure?
 
     private enum CodingKeys: String, CodingKey {

@@ -53,7 +53,7 @@ extension GroupReplica {
 
     // MARK: Requests
 
-    /// Of requests that wait for a leader to be ready; more are sent away.
+    /// The maximum number of requests that wait for the leader to become ready. Further requests are rejected.
     private static var earlyMax: Int { 1_024 }
 
     /// One that was just elected serves as soon as its no-op is applied: who was sent away would be back later than that.

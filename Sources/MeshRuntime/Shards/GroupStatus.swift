@@ -28,7 +28,7 @@ public struct GroupStatus: Sendable {
         public var commit: LogIndex
         public var applied: LogIndex
         public var last: LogPosition
-        /// Of the entries that are kept.
+        /// The total size of the retained log entries.
         public var logBytes: Int
         public var isAsleep: Bool
         /// How far the others are; of a leader only.

@@ -2,7 +2,7 @@ public import MeshCore
 
 /// A heartbeat of a node or the answer to one, with what only the pair of nodes needs.
 public enum HeartbeatFrame: Sendable {
-    /// Of which boot, and the sender's wall clock in milliseconds since 1970.
+    /// A heartbeat, with the sender's boot and its wall clock in milliseconds since 1970.
     case beat(Heartbeat, boot: UInt64, wall: UInt64)
     case answer(HeartbeatAnswer)
 

@@ -26,7 +26,7 @@ public final class PartitionShard {
         @inline(never) get { self.shard.nextWake }
     }
 
-    /// Of the groups that are led here, in order.
+    /// A report for each group that this shard leads, in group order.
     public var reports: [GroupReport] {
         @inline(never) get { self.shard.reports }
     }

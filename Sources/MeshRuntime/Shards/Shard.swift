@@ -153,7 +153,7 @@ public final class Shard<Lead: GroupLead> {
         self.slowness.note(moment.now - expected, at: moment.now)
         self.ownFactor = self.slowness.factor(at: moment.now)
         for wake in due {
-            // Of several moments noted for a group only the latest note counts.
+            // If a group has several wake-ups queued, only the most recently armed one counts.
             guard let replica = self.replicas[wake.group], replica.armedAt == wake.due else { continue }
             replica.armedAt = .distantFuture
             self.visit(wake.group, at: moment) { $0.wake(at: moment, into: &$1) }

@@ -132,7 +132,7 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
         _ reads: [StateRead], of group: GroupID, done: @escaping @Sendable (GroupAnswer.Result) -> Void
     ) {
         let read: @Sendable () -> Void = {
-            // Of one job there is one answer.
+            // One job yields one answer, so `done` is called once.
             self.storage.perform([GroupJob(group, .read(0, reads))]) { answers in
                 for answer in answers {
                     // Whoever finds damage, the replica stops.

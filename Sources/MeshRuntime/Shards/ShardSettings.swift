@@ -9,7 +9,7 @@ public struct ShardSettings: Sendable {
     public var writeDelay = Duration.milliseconds(250)
     /// It waits no longer once there is so much.
     public var writeBytes = 1 << 20
-    /// Of each group, what may be under way to the disk.
+    /// The per-group limits on applied state that has not reached the disk yet.
     public var unwrittenBytesMax = 4 << 20
     public var unwrittenBatchesMax = 64
     /// How often at least a leader looks whether its replicas are where they are wanted, while they are not.

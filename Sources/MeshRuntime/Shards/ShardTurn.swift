@@ -14,7 +14,7 @@ public struct Moment: Hashable, Sendable {
 
 /// What reaches a shard.
 public enum ShardInput<Request: Sendable>: Sendable {
-    /// Of groups that belong to this shard, all from that node.
+    /// Raft messages for this shard's groups, all from the given node.
     case messages([RaftMessage], from: NodeID)
     case answers([GroupAnswer])
     case request(GroupID, Request)

@@ -23,7 +23,7 @@ public struct DatagramCipher: ~Copyable {
     /// Below it the attempt costs more than the bytes it saves.
     private static let compressFrom = 256
 
-    /// Of the keyring only what datagrams need, so that a packet touches no more references than it must.
+    /// The keyring's datagram keys, copied out so that a packet touches as few references as possible.
     private var primary: (id: KeyID, key: SecretBytes)
     private var others: [(id: KeyID, key: SecretBytes)]
     /// Cluster id, then the header of the packet at hand.

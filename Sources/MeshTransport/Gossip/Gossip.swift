@@ -173,7 +173,7 @@ final class Gossip: ChannelInboundHandler {
         if taken ?? 0 < count { self.dropped.increment(by: count - (taken ?? 0)) }
     }
 
-    /// Of a diagnosis: whole or not at all, for whether large packets pass is what it asks.
+    /// Sends diagnostic probes. Fragmentation is disabled because they test whether large packets get through.
     private func sendProbes(_ number: UInt64, to target: Endpoint) {
         guard !self.isStopped, self.outgoing.canReach(target) else { return }
         self.flush()
@@ -207,7 +207,8 @@ final class Gossip: ChannelInboundHandler {
 /// Whether the kernel may send a datagram in pieces. Not allowed: it carries DF whatever the kernel believes of the path,
 /// so that whoever cannot pass it on drops it.
 private func setFragmentation(of socket: CInt, isAllowed: Bool) {
-    // Of both families, since a socket of IPv6 sends to mapped addresses too; the one that does not apply fails.
+    // Set the option for both address families, since an IPv6 socket also sends to IPv4-mapped addresses.
+    // The call that does not apply fails harmlessly.
     var value = isAllowed ? CInt(IP_PMTUDISC_WANT) : CInt(IP_PMTUDISC_PROBE)
     let size = socklen_t(MemoryLayout<CInt>.size)
     _ = unsafe setsockopt(socket, CInt(IPPROTO_IP), IP_MTU_DISCOVER, &value, size)

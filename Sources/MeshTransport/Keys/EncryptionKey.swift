@@ -4,7 +4,7 @@ public import MeshCore
 /// Encrypts values that the mesh stores (XChaCha20-Poly1305). Each mesh key has one, which cannot read its traffic and
 /// so may be kept when the mesh key is removed.
 public struct EncryptionKey: Sendable {
-    /// Of the id and the secret.
+    /// The encoded size of a key: its id and its secret.
     public static let encodedBytes = 36
 
     private static let nonceBytes = 24

@@ -10,7 +10,7 @@ internal import Synchronization
 /// (`fe80::1%eth0`), from the own address, and from peers that were authentic.
 final class LinkScopes: Sendable {
     static let shared = LinkScopes()
-    /// Of the scope in `sockaddr_in6`.
+    /// The byte offset of the scope id in `sockaddr_in6`.
     static let offset = 24
     private static let addressesMax = 1024
 

@@ -49,7 +49,7 @@ extension MeshNetwork {
 
     private static let clockSamples = 4
     private static let answerTimeout = TimeAmount.seconds(3)
-    /// Of the other side's connection.
+    /// The timeout for the examined member's connection back to the node that asked.
     private static let dialTimeout = TimeAmount.seconds(3)
 
     /// Asks a member for the time, sends datagrams of both sizes each way, and lets it connect to this node.

@@ -23,7 +23,7 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
         /// What others are told; port 0 is the bound one. nil: the bound address or, if that is all, a fitting one.
         public var advertise: HostAndPort?
         public var membership: Membership.Configuration
-        /// Of the membership's random decisions.
+        /// The seed for the membership protocol's random decisions.
         public var seed: UInt64
         /// Makes changed keys durable; they are used when it has returned.
         public var keepKeys: @Sendable (MeshKeys) throws -> Void = { _ in }

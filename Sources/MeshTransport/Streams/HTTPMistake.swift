@@ -1,6 +1,6 @@
 /// Somebody took the port of the mesh for that of the HTTP API, or the other way around.
 enum HTTPMistake {
-    /// Of an answer, and of the methods that there are.
+    /// The first two characters of an HTTP response and of each HTTP method.
     private static let beginnings = ["HT", "GE", "HE", "PO", "PU", "PA", "DE", "OP", "CO", "TR"]
 
     /// Whether the first two bytes, which a stream has for a length, are those of HTTP. No handshake has so long a packet.

@@ -50,7 +50,7 @@ public final class Outboxes: Sendable {
         /// Frames of `bulk` since the last one of `snapshot`.
         var framesSincePiece = 0
         var isScheduled = false
-        /// Of the open stream, if there is one.
+        /// The writer of the open stream, if there is one.
         var writer: StreamWriter?
 
         var bytes: Int { self.life.bytes + self.control.bytes + self.bulk.bytes + self.snapshot.bytes }
@@ -157,7 +157,7 @@ public final class Outboxes: Sendable {
         }
     }
 
-    /// Of all peers together.
+    /// The total number of bytes queued for all peers.
     var waitingBytes: Int {
         self.outboxes.withLock { $0.values.reduce(0) { $0 + $1.bytes } }
     }

@@ -9,9 +9,10 @@ struct StreamEvents: Sendable {
     var opened: @Sendable (NodeID, Boot, Endpoint) -> Void
     var closed: @Sendable (NodeID, Boot, _ refused: Bool) -> Void
     var released: @Sendable (NodeID, Boot) -> Void
-    /// Of the membership, or of a diagnosis. The last is called, on any thread, when the frame has been taken in.
+    /// Delivers a membership or diagnosis frame.
+    /// The last argument is called, on any thread, once the frame has been processed.
     var gossipFrame: @Sendable (NodeID, PeerFrame, @escaping @Sendable () -> Void) -> Void
-    /// Of a member; strangers are told no keys and asked for none.
+    /// Delivers a keyring frame from a member. Keys are never sent to or requested from non-members.
     var keyringFrame: @Sendable (NodeID, PeerFrame) -> Void
     /// A member refused this node for a reason that persists; nil once that is over.
     var lockedOut: @Sendable (NodeID, StreamRefusal?) -> Void

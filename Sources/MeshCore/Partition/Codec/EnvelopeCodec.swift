@@ -7,7 +7,7 @@ extension Envelope {
         return writer.bytes
     }
 
-    /// Of `encoded()`.
+    /// The number of bytes that `encoded()` returns.
     public var encodedByteCount: Int {
         var count = 3 + self.message.encodedByteCount
         if let path = self.replyTo { count += 2 + path.description.utf8.count }

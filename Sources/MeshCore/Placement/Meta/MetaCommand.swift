@@ -8,7 +8,7 @@ public enum MetaCommand: Hashable, Sendable {
     case drain(NodeID, reason: String)
     /// It goes by its own word.
     case leave(NodeID)
-    /// Of a drain or of leaving.
+    /// Cancels a member's `drain` or `leave`.
     case cancelDrain(NodeID)
     /// Stored as it is, not computed anew. `expects` is the version of the state that it was planned on.
     case place([PlacementChange], expects: LogIndex)

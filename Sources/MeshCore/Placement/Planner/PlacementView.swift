@@ -103,7 +103,8 @@ public struct PlacementView: Sendable {
     /// How many voters a partition gets.
     var size: Int { Self.size(of: max(1, min(self.replicasWanted, self.members.count { !$0.isLeaving }))) }
 
-    /// Of so many members that could be voters: four would survive no more than three, and cost more.
+    /// Returns the number of voters to use when up to `most` members could vote.
+    /// An even number above two is rounded down: four voters tolerate no more failures than three, and cost more.
     static func size(of most: Int) -> Int { most > 2 && most % 2 == 0 ? most - 1 : most }
 
     func isAlive(_ node: NodeID) -> Bool { self.member(node)?.isAlive ?? false }

@@ -20,7 +20,7 @@ public struct Quantity: Hashable, Sendable {
         var steps: Int64
     }
 
-    /// Of two that fit, the earlier is printed.
+    /// The unit suffixes and their factors. If two suit a value equally well, the earlier one is printed.
     private static let scales = [
         Scale(suffix: "TiB", unit: .bytes, steps: 1 << 40), Scale(suffix: "TB", unit: .bytes, steps: 1_000_000_000_000),
         Scale(suffix: "GiB", unit: .bytes, steps: 1 << 30), Scale(suffix: "GB", unit: .bytes, steps: 1_000_000_000),
@@ -40,7 +40,7 @@ public struct Quantity: Hashable, Sendable {
         "T": "TB",
     ]
 
-    /// Of one unit, or of all.
+    /// Returns the suffixes of `unit`, or of all units if it is nil.
     static func suffixes(of unit: Unit?) -> [String] {
         self.scales.filter { !$0.suffix.isEmpty && (unit == nil || $0.unit == unit) }.map(\.suffix)
     }

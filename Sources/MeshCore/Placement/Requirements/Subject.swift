@@ -2,14 +2,14 @@
 public enum Subject: Hashable, Sendable {
     case name
     case zone
-    /// Of meshnode.
+    /// The meshnode version that the member runs.
     case version
     /// To the member, from where the actor's partition is led.
     case roundTrip
     /// A capability under its key: one of `docs/reference/capabilities.md` or an operator's own.
     case capability(String)
-    /// Of one GPU of the member, or one instance of a split one: the rest of the key behind `gpu.N.`. Whatever a
-    /// requirement says of a GPU, it says of the same.
+    /// A property of one of the member's GPUs, or of one instance of a split GPU, named by the key after `gpu.N.`.
+    /// All GPU conditions of a requirement apply to the same device.
     case device(String)
     /// A tag of the node.
     case label(String)
