@@ -111,7 +111,7 @@ public struct OutgoingMessage: Sendable {
 }
 
 public struct MessageReceipt: Sendable, Codable, Hashable {
-    /// 32 hexadecimal digits. Of a batch that of the first; the others count on from it.
+    /// 32 hexadecimal digits. For a batch, this is the first message's id, and the other ids count up from it.
     public var id: String
     public var path: String
     /// The number of messages, if the receipt is for a batch.

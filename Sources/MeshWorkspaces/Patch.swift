@@ -5,7 +5,7 @@ package enum Patch {
     /// Finding the shortest difference takes quadratic time, so a longer changed part is shown as replaced.
     private static let comparedLinesMax = 4_000
 
-    /// Neither entry is a directory. Of a binary or a large file it only says that it differs.
+    /// Neither entry is a directory. For a binary or a large file, the text only says that it differs.
     package static func text(of path: WorkPath, from old: FileEntry?, to new: FileEntry?, reading reader: PackReader)
         async throws -> String
     {

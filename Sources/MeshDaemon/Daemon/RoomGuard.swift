@@ -95,7 +95,7 @@ final class RoomGuard: Sendable {
 
     private static let memoryFix = "check what else runs on the machine, or add memory"
 
-    /// What a sender is told while messages are not taken. Of two reasons the one that holds for all messages.
+    /// The error that a sender gets while messages are refused. A reason that applies to all messages comes first.
     var refusal: MeshError? {
         self.shortRooms.last.map { kind, room in
             MeshError(
