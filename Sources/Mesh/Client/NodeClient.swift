@@ -2,7 +2,6 @@ internal import FoundationEssentials
 public import MeshAPI
 internal import MeshClient
 public import MeshRuns
-internal import Synchronization
 
 /// Calls, streams and resumes the agents of a mesh, in whatever language they are written.
 ///
@@ -15,15 +14,18 @@ internal import Synchronization
 /// `AgentError`s with the node's code, or with `connection_failed`.
 public final class NodeClient: Sendable {
     /// How long a mesh may be unavailable, such as during an election, before a request fails.
-    private static let retryTime = Duration.seconds(30)
+    static let retryTime = Duration.seconds(30)
 
-    let nodes: [NodeAPI]
-    private let current = Atomic(0)
+    let failover: Failover
     private let prefixes = KeyPrefixes()
 
     /// Creates a client. It connects only when it is used, and reuses its connections.
     public init(nodes: Nodes = .environment) throws(AgentError) {
-        self.nodes = try nodes.resolve().map { NodeAPI($0, connectTimeout: .seconds(5)) }
+        self.failover = Failover(try nodes.resolve().map { NodeAPI($0, connectTimeout: .seconds(5)) }) { cause, node in
+            guard let failure = cause as? NodeFailure else { return (cause, false) }
+            let error = AgentError(failure, at: node.address)
+            return (error, [.connectionFailed, .unavailable, .overloaded].contains(where: error.has))
+        }
     }
 
     /// The cards of the mesh's agents and flows, by name.
@@ -120,7 +122,7 @@ public final class NodeClient: Sendable {
         try AgentTable.check(name: agent)
         if key == nil, self.prefixes[agent] == nil {
             // The prefix only saves time, so the start goes ahead without it.
-            let node = self.nodes[self.current.load(ordering: .relaxed)]
+            let node = self.failover.current
             let contract = try? await node.send(.init("GET", "/v1/agents/\(agent)"), timeout: .seconds(1))
             if let contract { self.prefixes.note(contract, about: agent) }
         }
@@ -152,28 +154,9 @@ public final class NodeClient: Sendable {
         }
     }
 
-    /// Unless `waitsForNodes` is set, it fails at once when no node can be reached.
-    func retrying<Value>(
-        isRepeatable: Bool = true, waitsForNodes: Bool = false, _ ask: (NodeAPI) async throws -> Value
-    ) async throws -> Value {
-        let deadline = ContinuousClock.now + Self.retryTime
-        var (failures, unreachable) = (0, 0)
-        while true {
-            let index = self.current.load(ordering: .relaxed)
-            do { return try await ask(self.nodes[index]) } catch let failure as NodeFailure {
-                let error = AgentError(failure, at: self.nodes[index].address)
-                guard [.connectionFailed, .unavailable, .overloaded].contains(where: error.has) else {
-                    throw error
-                }
-                self.current.store((index + 1) % self.nodes.count, ordering: .relaxed)
-                let wasSent = if case .unreachable = failure { false } else { true }
-                failures += 1
-                if !wasSent { unreachable += 1 }
-                let isHopeless = !waitsForNodes && unreachable == failures && failures >= self.nodes.count
-                guard .now < deadline, !isHopeless, isRepeatable || !wasSent else { throw error }
-                try await Task.sleep(for: reconnectPause(failures: failures, nodes: self.nodes.count))
-            }
-        }
+    /// Waits for an election, but fails at once when no node can be reached.
+    func retrying<Value>(isRepeatable: Bool = true, _ ask: (NodeAPI) async throws -> Value) async throws -> Value {
+        try await self.failover.ask(retryTime: Self.retryTime, isRepeatable: isRepeatable, ask)
     }
 
     static func idempotency(_ key: String?) throws(AgentError) -> (String, String) {
@@ -189,10 +172,4 @@ extension NodeAPI.Request {
     init(post body: ExactJSON, to path: String, headers: [(String, String)] = []) {
         self.init("POST", path, headers: headers + [("Content-Type", "application/json")], body: JSON.encode(body))
     }
-}
-
-/// The pause before another connection, after so many failures in a row among so many nodes.
-func reconnectPause(failures: Int, nodes: Int) -> Duration {
-    guard failures > 0, failures.isMultiple(of: nodes) else { return .zero }
-    return .milliseconds(min(2_000, 50 << min(failures / nodes, 6))) * Double.random(in: 0.75...1)
 }

@@ -13,12 +13,12 @@ struct RemoteRun: RunHandle {
 
     fileprivate var path: String { NodeAPI.path(ofRun: self.id) }
 
-    func events() -> any EventSource { RemoteEvents(run: self, cursor: self.cursor) }
+    func events() -> any EventSource { RemoteEvents(of: self) }
 
     func output() async throws -> Payload {
         var run = self
         while true {
-            var events = RemoteEvents(run: run, cursor: run.cursor)
+            var events = RemoteEvents(of: run)
             while try await !events.take().isEmpty {}
             guard let next = events.successor else { return try events.outcome?.get() ?? ExactJSON.null }
             run = RemoteRun(id: next, cursor: nil, client: self.client)
@@ -74,76 +74,52 @@ struct RemoteRun: RunHandle {
     }
 }
 
-/// Reads a run's server-sent events, and continues at another node when the connection breaks.
+/// Reads a run's server-sent events until it has ended.
 private struct RemoteEvents: EventSource {
-    private static let pause = Duration.milliseconds(100)
-
     let run: RemoteRun
-    var cursor: String?
     private(set) var outcome: Result<ExactJSON, AgentError>?
     /// The latest run that is known to continue it. Those between may have expired.
     private(set) var successor: String?
-    private var connection: (events: NodeEvents, address: NodeAddress)?
-    private var hasConnected = false
-    /// The cursor that the connection began after.
-    private var firstCursor: String?
+    private var stream: ResumableEvents
     /// The JSON of the run, if it had ended before the connection began.
     private var endedRun: ExactJSON?
 
-    init(run: RemoteRun, cursor: String?) { (self.run, self.cursor) = (run, cursor) }
+    init(of run: RemoteRun) {
+        self.run = run
+        self.stream = ResumableEvents(
+            run.path + (run.follows ? "/events?follow=true" : "/events"), after: run.cursor ?? "",
+            from: run.client.failover, retryTime: NodeClient.retryTime, outageMax: NodeClient.retryTime)
+    }
 
     mutating func take() async throws -> [AgentEvent] {
+        guard (self.run.cursor ?? "").utf8.allSatisfy({ 0x20..<0x7F ~= $0 }) else {
+            throw AgentError(.invalidArgument, "the cursor is not that of an event")
+        }
         while true {
             if let outcome = self.outcome {
-                // The node ends the stream next, and only a connection that has seen the end is reused.
-                _ = try? await self.connection?.events.next()
-                self.connection = nil
+                await self.stream.close()
                 return try outcome.map { _ in [] }.get()
             }
+            guard let received = try await self.stream.next() else {
+                if !self.stream.hasAdvanced { try await self.checkForEnd() }
+                continue
+            }
             var events: [AgentEvent] = []
-            for event in try await self.read() { if let event = try self.convert(event) { events.append(event) } }
+            for event in received { if let event = try self.convert(event) { events.append(event) } }
             if !events.isEmpty { return events }
         }
     }
 
-    private mutating func read() async throws -> [EventParser.Event] {
-        var connection = if let connection = self.connection.take() { connection } else { try await self.connect() }
+    /// A stream has no event if the cursor is that of the run's last one.
+    ///
+    /// A stopping node also ends a stream without an event, so only a stream that began after the run's end proves it.
+    private mutating func checkForEnd() async throws {
+        if let ended = self.endedRun { return self.note(ended) }
         do {
-            if let events = try await connection.events.next() {
-                self.connection = connection
-                if !connection.events.position.isEmpty { self.cursor = connection.events.position }
-                return events
-            }
-            // The cursor may be that of the run's last event. A stopping node also ends a stream without an event, so
-            // only a stream that began after the run's end proves it.
-            if self.cursor == self.firstCursor {
-                if let ended = self.endedRun {
-                    self.note(ended)
-                } else {
-                    let run = self.run
-                    let json = try await run.follows ? run.current() : run.client.send(.init("GET", run.path))
-                    if run.outcome(of: json) != nil { self.endedRun = json }
-                }
-            }
-        } catch let failure as NodeFailure {
-            let error = AgentError(failure, at: connection.address)
-            guard error.has(.connectionFailed) else { throw error }
+            let run = self.run
+            let json = try await run.follows ? run.current() : run.client.send(.init("GET", run.path))
+            if run.outcome(of: json) != nil { self.endedRun = json }
         } catch let error as AgentError where error.has(.connectionFailed) {}
-        if self.outcome == nil { try await Task.sleep(for: Self.pause) }
-        return []
-    }
-
-    private mutating func connect() async throws -> (events: NodeEvents, address: NodeAddress) {
-        let path = self.run.path + (self.run.follows ? "/events?follow=true" : "/events")
-        let position = self.cursor ?? ""
-        guard position.utf8.allSatisfy({ 0x20..<0x7F ~= $0 }) else {
-            throw AgentError(.invalidArgument, "the cursor is not that of an event")
-        }
-        let connection = try await self.run.client.retrying(waitsForNodes: self.hasConnected) {
-            (try await $0.events(path, after: position), $0.address)
-        }
-        (self.hasConnected, self.firstCursor) = (true, self.cursor)
-        return connection
     }
 
     private mutating func note(_ run: ExactJSON) {

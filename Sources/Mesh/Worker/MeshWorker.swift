@@ -89,7 +89,7 @@ public struct MeshWorker: Service {
                 var (reader, index, failures, wasWelcomed) = (Inbox.Reader(endings), 0, 0, false)
                 while true {
                     let (address, pause) = (
-                        addresses[index], reconnectPause(failures: failures, nodes: addresses.count)
+                        addresses[index], Failover.pause(failures: failures, nodes: addresses.count)
                     )
                     // A connection whose node is going away finishes its work while the next one starts.
                     group.addTask { await WorkerConnection.serve(address, after: pause, setup, endings) }

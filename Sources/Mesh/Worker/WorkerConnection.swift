@@ -97,7 +97,7 @@ final class WorkerConnection: Sendable {
     }
 
     private func leaveCutOffNode() async throws {
-        var others = self.setup.client.nodes
+        var others = self.setup.client.failover.nodes
         let name = self.connection.address.description
         guard others.count > 1, let index = others.firstIndex(where: { $0.address.description == name }) else { return }
         let node = others.remove(at: index)

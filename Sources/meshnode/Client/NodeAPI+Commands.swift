@@ -150,7 +150,7 @@ extension NodeAPI {
         return failure
     }
 
-    private func failure(_ error: any Error, fix: String = NodeAPI.fixOfSilence, mayHaveActed: Bool = false)
+    func failure(_ error: any Error, fix: String = NodeAPI.fixOfSilence, mayHaveActed: Bool = false)
         -> any Error
     {
         if error is CommandFailure || error is CancellationError { return error }

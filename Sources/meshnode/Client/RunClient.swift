@@ -13,18 +13,21 @@ private let isInterrupted = Atomic(false)
 
 /// Starts and follows runs through whichever of the given nodes answers.
 ///
-/// A request tries each node once, in order, so that a command fails quickly. The library's `NodeClient` instead stays
-/// with the node that has answered, and waits for an election.
+/// A request tries each node once, so that a command fails quickly.
 struct RunClient: Sendable {
     /// How long all nodes may be away before a command gives up on a run that it follows.
     static let outageMax = Duration.seconds(60)
     private static let postTimeout = Duration.seconds(45)
-    private static let reconnectPause = Duration.milliseconds(200)
 
-    private let nodes: [NodeAPI]
+    private let failover: Failover
     private let prefixes = KeyPrefixes()
 
-    init(addresses: [NodeAddress]) { self.nodes = addresses.map { NodeAPI($0) } }
+    init(addresses: [NodeAddress]) {
+        self.failover = Failover(addresses.map { NodeAPI($0) }) { cause, node in
+            let error = cause is NodeFailure ? node.failure(cause) : cause
+            return (error, (error as? CommandFailure)?.isTransient == true)
+        }
+    }
 
     func contract(of agent: String) async throws -> AgentContract {
         try await self.ask { node in
@@ -121,33 +124,29 @@ struct RunClient: Sendable {
     private func follow(
         _ id: String, from cursor: inout String, _ receive: (RunEvent.Kind, RunEvent.Body, [UInt8]) throws -> Void
     ) async throws -> RunView {
-        var (wasConnected, lastContact) = (false, ContinuousClock.now)
-        var ended: RunView?
-        var tries = 0
-        let path = NodeAPI.path(ofRun: id) + "/events"
-        while true {
-            do {
-                var isConnected = false
-                defer { if isConnected { (wasConnected, lastContact) = (true, .now) } }
-                func onConnect() { isConnected = true }
-                let node = self.nodes[tries % self.nodes.count]
-                try await node.follow(path, after: cursor, onConnect: onConnect) { event in
-                    cursor = event.id
-                    guard let kind = RunEvent.Kind(rawValue: event.kind) else { return }
-                    let body = try JSON.decode(RunEvent.Body.self, from: event.data)
-                    try receive(kind, body, event.data)
-                    if body.run == id, RunStatus(rawValue: event.kind)?.isFinal == true {
-                        ended = try JSON.decode(from: JSON.encode(body.data))
-                    }
+        var stream = ResumableEvents(
+            NodeAPI.path(ofRun: id) + "/events", after: cursor, from: self.failover, retryTime: .zero,
+            outageMax: Self.outageMax)
+        do {
+            while true {
+                guard let events = try await stream.next() else {
+                    // Only a stopping node ends the stream of an open run.
+                    stream.leaveNode()
+                    continue
                 }
-            } catch var failure as CommandFailure where failure.isAbsence || failure.code == .unavailable {
-                guard wasConnected || tries + 1 < self.nodes.count else { throw failure }
-                failure.hint = "the run goes on: 'meshnode runs watch \(id)' follows it through any node"
-                guard .now - lastContact < Self.outageMax else { throw failure }
+                for event in events {
+                    cursor = event.id
+                    guard let kind = RunEvent.Kind(rawValue: event.kind) else { continue }
+                    let body = try self.failover.current.decode(RunEvent.Body.self, from: event.data)
+                    try receive(kind, body, event.data)
+                    guard body.run == id, RunStatus(rawValue: event.kind)?.isFinal == true else { continue }
+                    await stream.close()
+                    return try self.failover.current.decode(RunView.self, from: JSON.encode(body.data))
+                }
             }
-            if let ended { return ended }
-            tries += 1
-            try await Task.sleep(for: Self.reconnectPause)
+        } catch var failure as CommandFailure where failure.isTransient && stream.hasConnected {
+            failure.hint = "the run goes on: 'meshnode runs watch \(id)' follows it through any node"
+            throw failure
         }
     }
 
@@ -178,13 +177,12 @@ struct RunClient: Sendable {
     }
 
     func ask<Result>(_ body: (NodeAPI) async throws -> Result) async throws -> Result {
-        for node in self.nodes.dropLast() {
-            do { return try await body(node) } catch let failure as CommandFailure
-                where failure.isAbsence || failure.isLost || failure.code == .unavailable
-            {}
-        }
-        return try await body(self.nodes[self.nodes.count - 1])
+        try await self.failover.ask(body)
     }
+}
+
+extension CommandFailure {
+    fileprivate var isTransient: Bool { self.isAbsence || self.isLost || self.code == .unavailable }
 }
 
 extension Question {
