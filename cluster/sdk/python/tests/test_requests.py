@@ -158,3 +158,14 @@ async def test_a_stream_that_a_stopping_node_ends_loses_no_event() -> None:
 
     async with serving(answer) as (transport, _):
         assert [event.name async for event in Run(transport, "r").events(after="1")] == ["completed"]
+
+
+async def test_after_a_timeout_the_next_request_goes_to_another_node() -> None:
+    async with serving(sending(b"")) as (frozen, _), serving(sending(HELLO)) as (healthy, _):
+        transport = Transport(lambda: frozen.nodes + healthy.nodes)
+        try:
+            with pytest.raises(MeshTimeout):
+                await transport.request("GET", "/a", timeout=0.5, repeatable=False)
+            assert (await transport.request("GET", "/a")).body == b"hello"
+        finally:
+            await transport.close()

@@ -289,8 +289,9 @@ class Transport:
         """Waits before the next attempt, or raises if there must be none."""
         was_sent = not isinstance(error, aiohttp.ClientConnectorError | NotConnected)
         deadline.note_attempt(was_refused=error.was_refused if isinstance(error, _Retry) else not was_sent)
-        left = deadline.remaining()
+        # A frozen node uses up the deadline, and must not get the next request too.
         self.avoid(node)
+        left = deadline.remaining()
         rounds = failures // len(self.nodes)
         if isinstance(error, _Retry):
             if not repeatable and (rounds or not error.was_refused):
