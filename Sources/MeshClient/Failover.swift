@@ -2,8 +2,18 @@ internal import Synchronization
 
 /// The nodes of a client. Requests go to one of them until it fails, and then to the next.
 package final class Failover: Sendable {
-    /// Puts an error into the client's own words, and says whether another node or a later try may succeed.
-    package typealias Classify = @Sendable (any Error, NodeAPI) -> (error: any Error, isTransient: Bool)
+    /// A failure after which another try may succeed. The later cases matter more to the user.
+    package enum Setback: Comparable {
+        /// No connection came about.
+        case unreachable
+        /// The node cannot serve the request now.
+        case unavailable
+        /// The request may have had its effect.
+        case lost
+    }
+
+    /// Puts an error into the client's own words. The setback is nil if another try would fail in the same way.
+    package typealias Classify = @Sendable (any Error, NodeAPI) -> (error: any Error, setback: Setback?)
 
     private static let pauseMin = Duration.milliseconds(50)
     private static let pauseMax = Duration.seconds(2)
@@ -33,21 +43,31 @@ package final class Failover: Sendable {
         _ request: (NodeAPI) async throws -> Value
     ) async throws -> Value {
         let deadline = ContinuousClock.now + retryTime
-        var node = self.current
-        var failures = 0
-        var isWorthWaiting = waitsForNodes
+        var index = self.index.load(ordering: .relaxed)
+        var failures: [(error: any Error, setback: Setback)] = []
         while true {
-            do { return try await request(node) } catch let cause {
-                let (error, isTransient) = self.classify(cause, node)
-                guard isTransient else { throw error }
-                node = self.leave(node)
-                failures += 1
-                let wasSent = if case NodeFailure.unreachable = cause { false } else { true }
-                if wasSent { isWorthWaiting = true }
-                guard isRepeatable || !wasSent else { throw error }
-                guard failures < self.nodes.count || (isWorthWaiting && .now < deadline) else { throw error }
-                try await Task.sleep(for: Self.pause(failures: failures, nodes: self.nodes.count))
+            let node = self.nodes[index]
+            do {
+                let value = try await request(node)
+                if !failures.isEmpty { self.index.store(index, ordering: .relaxed) }
+                return value
+            } catch let cause {
+                let (error, setback) = self.classify(cause, node)
+                guard let setback else { throw error }
+                guard isRepeatable || setback == .unreachable else {
+                    self.index.store((index + 1) % self.nodes.count, ordering: .relaxed)
+                    throw error
+                }
+                failures.append((error, setback))
+                let isWorthWaiting = waitsForNodes || failures.contains { $0.setback != .unreachable }
+                guard failures.count < self.nodes.count || (isWorthWaiting && .now < deadline) else {
+                    // A node that is down must not hide what another one has said.
+                    let lastRound = failures.suffix(self.nodes.count).reversed()
+                    throw lastRound.max { $0.setback < $1.setback }?.error ?? error
+                }
             }
+            index = (index + 1) % self.nodes.count
+            try await Task.sleep(for: Self.pause(failures: failures.count, nodes: self.nodes.count))
         }
     }
 
@@ -58,12 +78,10 @@ package final class Failover: Sendable {
         return min(Self.pauseMax, Self.pauseMin * (1 << doublings)) * Double.random(in: 0.75...1)
     }
 
-    /// Returns the node after this one. It becomes the current node, unless another request has moved on already.
-    @discardableResult
-    func leave(_ node: NodeAPI) -> NodeAPI {
-        let position = self.nodes.firstIndex { $0 === node } ?? 0
+    /// Moves on to the node after this one, unless another request has moved on already.
+    func leave(_ node: NodeAPI) {
+        guard let position = self.nodes.firstIndex(where: { $0 === node }) else { return }
         let next = (position + 1) % self.nodes.count
         _ = self.index.compareExchange(expected: position, desired: next, ordering: .relaxed)
-        return self.nodes[next]
     }
 }

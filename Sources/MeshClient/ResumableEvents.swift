@@ -13,7 +13,7 @@ package struct ResumableEvents {
     /// The position at which the latest connection began.
     private var firstPosition = ""
     /// The node of the latest connection.
-    private var node: NodeAPI?
+    package private(set) var node: NodeAPI?
     private var events: NodeEvents?
 
     /// `retryTime` limits the tries for the first connection, and `outageMax` those for each later one.
@@ -43,8 +43,8 @@ package struct ResumableEvents {
             if !events.position.isEmpty { self.position = events.position }
             return received
         } catch let cause {
-            let (error, isTransient) = self.failover.classify(cause, node)
-            guard isTransient else { throw error }
+            let (error, setback) = self.failover.classify(cause, node)
+            guard setback != nil else { throw error }
             self.leaveNode()
             return []
         }

@@ -22,9 +22,11 @@ public final class NodeClient: Sendable {
     /// Creates a client. It connects only when it is used, and reuses its connections.
     public init(nodes: Nodes = .environment) throws(AgentError) {
         self.failover = Failover(try nodes.resolve().map { NodeAPI($0, connectTimeout: .seconds(5)) }) { cause, node in
-            guard let failure = cause as? NodeFailure else { return (cause, false) }
+            guard let failure = cause as? NodeFailure else { return (cause, nil) }
             let error = AgentError(failure, at: node.address)
-            return (error, [.connectionFailed, .unavailable, .overloaded].contains(where: error.has))
+            if case .unreachable = failure { return (error, .unreachable) }
+            if error.has(.connectionFailed) { return (error, .lost) }
+            return (error, error.has(.unavailable) || error.has(.overloaded) ? .unavailable : nil)
         }
     }
 

@@ -36,7 +36,7 @@ extension Raft {
         return before.voters
     }
 
-    /// Caps the commit index while a change to a two-voter configuration is uncommitted.
+    /// Caps the commit index while a change from a two-voter configuration is uncommitted.
     /// Either voter may become the only surviving holder of the committed entries, so neither is left out of the quorum
     /// while the other has not received the change.
     private func limited(_ index: LogIndex, _ match: (ReplicaID) -> LogIndex) -> LogIndex {

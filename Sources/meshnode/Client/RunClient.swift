@@ -25,7 +25,7 @@ struct RunClient: Sendable {
     init(addresses: [NodeAddress]) {
         self.failover = Failover(addresses.map { NodeAPI($0) }) { cause, node in
             let error = cause is NodeFailure ? node.failure(cause) : cause
-            return (error, (error as? CommandFailure)?.isTransient == true)
+            return (error, (error as? CommandFailure)?.setback)
         }
     }
 
@@ -129,7 +129,7 @@ struct RunClient: Sendable {
             outageMax: Self.outageMax)
         do {
             while true {
-                guard let events = try await stream.next() else {
+                guard let events = try await stream.next(), let node = stream.node else {
                     // Only a stopping node ends the stream of an open run.
                     stream.leaveNode()
                     continue
@@ -137,14 +137,14 @@ struct RunClient: Sendable {
                 for event in events {
                     cursor = event.id
                     guard let kind = RunEvent.Kind(rawValue: event.kind) else { continue }
-                    let body = try self.failover.current.decode(RunEvent.Body.self, from: event.data)
+                    let body = try node.decode(RunEvent.Body.self, from: event.data)
                     try receive(kind, body, event.data)
                     guard body.run == id, RunStatus(rawValue: event.kind)?.isFinal == true else { continue }
                     await stream.close()
-                    return try self.failover.current.decode(RunView.self, from: JSON.encode(body.data))
+                    return try node.decode(RunView.self, from: JSON.encode(body.data))
                 }
             }
-        } catch var failure as CommandFailure where failure.isTransient && stream.hasConnected {
+        } catch var failure as CommandFailure where failure.setback != nil && stream.hasConnected {
             failure.hint = "the run goes on: 'meshnode runs watch \(id)' follows it through any node"
             throw failure
         }
@@ -182,7 +182,11 @@ struct RunClient: Sendable {
 }
 
 extension CommandFailure {
-    fileprivate var isTransient: Bool { self.isAbsence || self.isLost || self.code == .unavailable }
+    fileprivate var setback: Failover.Setback? {
+        if self.isLost { return .lost }
+        if self.status == .timedOut || self.code == .unavailable { return .unavailable }
+        return self.status == .unreachable ? .unreachable : nil
+    }
 }
 
 extension Question {

@@ -12,7 +12,10 @@ struct FailoverTests {
         let nodes = ports.enumerated().map {
             NodeAPI(NodeAddress(.host("127.0.0.1", port: Int($1), isTLS: false), description: "\($0)"))
         }
-        return Failover(nodes) { error, _ in (error, error is NodeFailure) }
+        return Failover(nodes) { error, _ in
+            if case NodeFailure.unreachable = error { return (error, .unreachable) }
+            return (error, error is NodeFailure ? .lost : nil)
+        }
     }
 
     /// The nodes that a request goes to, if its first tries fail with these errors. "!" says that it gave up.
@@ -54,6 +57,24 @@ struct FailoverTests {
         #expect(await self.route(self.failover(), [Cause()]) == "0!")
         let errors: [any Error] = [NodeFailure.unreachable(Cause()), NodeFailure.broken(Cause())]
         #expect(await self.route(self.failover(), errors, isRepeatable: false) == "01!")
+    }
+
+    @Test("a node that refuses the caller does not get the next request")
+    func refusingNode() async {
+        let failover = self.failover()
+        #expect(await self.route(failover, [NodeFailure.broken(Cause()), Cause()]) == "01!")
+        #expect(await self.route(failover, []) == "0")
+    }
+
+    @Test("nodes that are down do not hide the error of the one that was reached", arguments: ["0", "1", "2"])
+    func reportedError(reached: String) async {
+        let failure = await #expect(throws: NodeFailure.self) {
+            try await self.failover().ask { node -> Int in
+                throw node.address.description == reached ? NodeFailure.silent(.zero) : .unreachable(Cause())
+            }
+        }
+        if case .silent = failure { return }
+        Issue.record("it reported \(String(describing: failure))")
     }
 
     @Test("a stream that breaks continues at the next node", .timeLimit(.minutes(1)))
