@@ -141,7 +141,7 @@ private func withThree(
         }
     }
 
-    @Test("an ephemeral message is run once", arguments: [0, 2])
+    @Test("an ephemeral message is run once", arguments: [0, 1, 2])
     func ephemeral(_ sender: Int) async throws {
         let gate = Gate()
         let count = Mutex(0)
@@ -152,6 +152,8 @@ private func withThree(
                 return message.body
             }
         ) { _, nodes in
+            // Only the leader's memory has the message, so it is lost if the partition gets another leader.
+            try await haveSpreadLeaders(nodes)
             _ = try await nodes[sender].runtime.send(.init(path: path("/jobs/a"), body: [1], delivery: .ephemeral))
             gate.open()
             let reply = try await nodes[sender].runtime.call(

@@ -128,3 +128,12 @@ func haveThreeVoters(_ nodes: [TestNode]) async throws {
         return voters.count == TestNode.partitions && voters.allSatisfy { $0 == 3 }
     }
 }
+
+/// Each node leads its share of the partitions, so the mesh has no reason to move a leader.
+func haveSpreadLeaders(_ nodes: [TestNode]) async throws {
+    try await haveThreeVoters(nodes)
+    try await eventually("the leaders are spread") {
+        let counts = nodes.map(\.led.count).sorted()
+        return counts.reduce(0, +) == TestNode.partitions && counts[counts.count - 1] - counts[0] <= 1
+    }
+}
