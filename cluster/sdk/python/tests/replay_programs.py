@@ -7,7 +7,8 @@
 A program's tasks write all that they see into one list. Once a step has begun, the list up to its call is settled, and
 every later execution must repeat it. Each program runs twice: with a crash after every outcome, and with a few crashes
 at random moments, so that its steps also overlap undisturbed. Its time limits differ from one execution to the next,
-as they seem to on a busy machine, so a timeout that follows the clock in a replay does not go unnoticed.
+as they seem to on a busy machine, so a timeout that follows the clock in a replay does not go unnoticed. On a slow
+machine such a timeout could expire in every replay too, so the last replay has limits that the clock never reaches.
 
 With `--libraries`, the programs also use anyio, and their executions move between the workers of `libraries.py`, while
 OpenTelemetry is switched on and off. With `--cancels`, they also take `once` steps and steps with an undo, and are
@@ -38,6 +39,8 @@ if sys.version_info >= (3, 11):
     GROUPS.append("task_group")
     WRAPPERS.append("timeout")
 BATCH = 10
+UNREACHABLE = 10_000
+"""The factor for a time limit that the clock never reaches."""
 setups_used = collections.Counter()
 """How often a run has moved from a worker of one setup to a worker of another."""
 
@@ -76,6 +79,7 @@ class Trial:
         self.booked, self.undone, self.charged, self.setup = set(), set(), set(), None
         self.cancel_at = self.chance.randint(2, len(list(operations(self.program)))) if cancels else None
         self.cancel, self.undo_crashes = lambda: None, 0
+        self.is_last_replay = False
 
     def delay(self):
         return self.chance.choice([0, 0, 0.001, 0.005, 0.02])
@@ -108,6 +112,9 @@ class Execution:
                 self.crash_after(0)
             elif trial.chance.random() < 0.1:
                 self.crash_after(trial.delay())
+        elif number == "end" and not undo and not trial.is_last_replay:
+            trial.is_last_replay = True
+            self.crash_after(0)
 
     def crash_after(self, seconds):
         def crash():
@@ -151,7 +158,9 @@ class Execution:
                     raise ValueError(number) from None
         return block[0][1]
 
-    def limit(self, number, seconds, factors=(1, 1, 0.01, 10_000)):
+    def limit(self, number, seconds, factors=(1, 1, 0.01, UNREACHABLE)):
+        if self.trial.is_last_replay:
+            return seconds * UNREACHABLE
         return seconds * random.Random(f"{self.trial.seed} {self.ctx.attempt} {number}").choice(factors)
 
     def tasks(self, blocks):
@@ -316,7 +325,7 @@ class Execution:
         with contextlib.suppress(TimeoutError):
             is_late = True
             while is_late:  # A busy machine may use up the time before the block begins. anyio then sets no timer.
-                with limit(self.limit(number, 0.05 + choice / 50, (1, 1, 0.1, 10_000))) as scope:
+                with limit(self.limit(number, 0.05 + choice / 50, (1, 1, 0.1, UNREACHABLE))) as scope:
                     if not (is_late := scope.cancel_called):
                         return await self.block(block), choice < 4 and await self.ctx.sleep(0.1)
         return "timed out"

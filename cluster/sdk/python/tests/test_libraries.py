@@ -4,6 +4,7 @@
 
 import asyncio
 import sys
+import time
 
 import pytest
 
@@ -17,7 +18,7 @@ from meshnode import Context, Mesh
 from meshnode._run import _format, _order, _scope, _tasks, _watchdog
 from meshnode.testing import FakeNode
 from meshnode.testing._peer import Peer
-from replay_programs import search, setups_used
+from replay_programs import Execution, search, setups_used
 
 pytestmark = [
     pytest.mark.fake_only("it crashes runs"),
@@ -86,15 +87,6 @@ async def test_generated_programs_see_the_same_beside_any_library():
     assert set(+setups_used) == set(SETUPS)
 
 
-async def is_caught(*signs):
-    """The program shows a fault in most interleavings of its timers and crashes, but not in all of them."""
-    for _ in range(10):
-        problems = str(await search([1], libraries=True))
-        if any(sign in problems for sign in signs):
-            return True
-    return False
-
-
 @newest_python
 async def test_planted_keys_from_a_wrapper_are_caught(monkeypatch):
     monkeypatch.setattr(_tasks, "unwrapped", lambda coroutine, _: coroutine)
@@ -103,11 +95,16 @@ async def test_planted_keys_from_a_wrapper_are_caught(monkeypatch):
 
 
 @newest_python
-async def test_a_planted_timeout_that_follows_the_clock_is_caught(monkeypatch):
+@pytest.mark.parametrize("stall_seconds", [0, 0.05])
+async def test_a_planted_timeout_that_follows_the_clock_is_caught(stall_seconds, monkeypatch):
+    """The stalls imitate a busy machine, on which a short limit expires in a replay as it did at first."""
+    block = Execution.block
+    monkeypatch.setattr(Execution, "block", lambda *arguments: (time.sleep(stall_seconds), block(*arguments))[1])
     monkeypatch.setattr(_scope, "wraps", lambda *_: False)
     monkeypatch.setattr("libraries.trace", lambda _: trace(True))
     monkeypatch.setattr(_watchdog, "_DEADLINE_SECONDS", 0.5)
-    assert await is_caught("differs", "an earlier one")
+    problems = str(await search([1, 203, 270], libraries=True))  # Each waits for a step with a short timeout.
+    assert "differs" in problems or "an earlier one" in problems
 
 
 @pytest.mark.parametrize("function", [gathered, grouped, decorated])
