@@ -120,8 +120,37 @@ async def test_a_cancel_is_recorded_before_the_decision_that_follows_it(mesh):
     assert sent[sent.index(("step", "race#0")) - 1] == ("note", None)
 
 
+async def test_a_task_that_outlives_a_canceled_step_does_not_stall_a_replay(mesh):
+    has_begun, is_canceled, has_asked = asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+    @mesh.agent
+    async def job(ctx: Context) -> None:
+        async def leftover():
+            if ctx.attempt == 2:  # This time, the cancel comes first.
+                has_begun.set()
+                await is_canceled.wait()
+                has_asked.set()
+            await ctx.step("inner", int, is_canceled.is_set())
+
+        async def outer():
+            await asyncio.wait([asyncio.create_task(leftover())])
+
+        step = asyncio.create_task(ctx.step("outer", outer))
+        await has_begun.wait()
+        step.cancel()
+        await asyncio.wait([step])
+        is_canceled.set()
+        await has_asked.wait()
+        await ctx.now()
+
+    async with FakeNode(mesh, crash_at=Boundary("job", "outer#0/0/inner#0", "unrecorded")):
+        run = await (await mesh.start(job)).wait()
+    assert (run.error, run.attempts) == (None, 2)
+
+
 async def test_a_canceled_program_undoes_or_names_every_booking():
-    assert await search(range(10), cancels=True) == []
+    have_failed = [17987343220970]
+    assert await search([*range(10), *have_failed], cancels=True) == []
 
 
 async def test_a_planted_hole_in_undo_is_caught(monkeypatch):

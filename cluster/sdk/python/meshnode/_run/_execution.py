@@ -28,7 +28,7 @@ from ._once import OnceGuard
 from ._open_keys import OpenKeys
 from ._options import Body, Options
 from ._order import LOOKUPS, Order
-from ._positions import REQUEST
+from ._positions import OUTCOME, REQUEST
 from ._scope import Scope, TimeoutWatch, current_scope
 
 log = logging.getLogger("meshnode")
@@ -217,6 +217,8 @@ class Execution(abc.ABC):
         if key in self._results:
             return copy.deepcopy(self._results[key])
         if scope is not None and scope.step is not None:
+            if kind != "end" and self.order is not None:
+                self._stop_leftover_task(self.order, scope, key)
             scope.step.has_steps = True
             if scope.step.needs_format:
                 self.timeouts.format.is_current(scope)
@@ -274,6 +276,16 @@ class Execution(abc.ABC):
             self._results[key] = {"type": "result", **copy.deepcopy(kept)}
             self._open_keys.release(key)
         return frame
+
+    def _stop_leftover_task(self, order: Order, scope: Scope, key: str) -> None:
+        """Cancels a task that has outlived a canceled step, if it asks for a step of an earlier execution.
+
+        A function that executes again may get its cancel sooner than at first. The task could then ask with other
+        arguments, and would stall the run for the sake of a result that nobody uses.
+        """
+        if not order.is_new(key) and key not in order.asked and (step := scope.canceled_step()) is not None:
+            order.give_up(lambda each: each.key.startswith(f"{step.key}/") and each.kind == OUTCOME)
+            raise asyncio.CancelledError
 
     async def confirm_start(self, execute: Frame) -> None:
         """Raises if the execution has stopped since the step was allowed, as when another task has blocked the loop."""

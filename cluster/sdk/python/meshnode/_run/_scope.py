@@ -120,6 +120,8 @@ class StepScope:
 
     key: str
     has_steps: bool = False
+    is_canceled: bool = False
+    """A cancel has ended its function. Tasks that the function has created may go on."""
     callbacks: int = 0
     """How many its function has scheduled."""
     needs_format: bool = False
@@ -162,6 +164,10 @@ class Scope:
     def is_plain_step(self) -> bool:
         """It is inside a step that has taken no steps, so no replay depends on what happens here."""
         return self.step is not None and not self.step.has_steps
+
+    def canceled_step(self) -> StepScope | None:
+        """A step around it whose function a cancel has ended."""
+        return next((each.step for each in self.chain() if each.step and each.step.is_canceled), None)
 
     def active_timers(self) -> list[Timer]:
         """The timeouts around it, the innermost first."""

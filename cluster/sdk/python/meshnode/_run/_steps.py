@@ -178,7 +178,7 @@ async def _execute(
     task = asyncio.current_task()
     assert task is not None
     outer_scope, outer_step = current_scope.get(), current_step.get()
-    scope.step = StepScope(step.key)
+    scope.step = own = StepScope(step.key)
     current_scope.set(scope)
     current_step.set(step)
     outer_view = current_view.get(None) or View(execution.files)
@@ -218,6 +218,9 @@ async def _execute(
         return await attempt()
     except Exception as error:
         await hand_over_if_signaled(execution, error)
+        raise
+    except asyncio.CancelledError:
+        own.is_canceled = True
         raise
     finally:
         step.has_ended = True
