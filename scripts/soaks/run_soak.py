@@ -32,7 +32,7 @@ MEMORY_GROWTH_MAX, DISK_GROWTH_MAX = 1.1, 1.25
 
 @dataclass(frozen=True)
 class Sample:
-    """The sizes are in MiB, one for each node."""
+    """The sizes are in MiB, one for each node. That of the disk is the peak since the sample before."""
 
     runs: int
     seconds: float
@@ -58,6 +58,16 @@ def print_row(first: str, second: str, cells: Iterable[str]) -> None:
     print(f"{first:>9} {second:>8}", *(f"{cell:>13}" for cell in cells), flush=True)
 
 
+async def peak_disk(nodes: list[Node], load: Load, until_runs: int) -> list[float]:
+    """A compaction keeps its input beside its output only briefly, so one look for each sample would often miss it."""
+    peaks = [0.0] * len(nodes)
+    while True:
+        peaks = [max(peak, directory_mebibytes(node.data)) for peak, node in zip(peaks, nodes, strict=True)]
+        if load.done >= until_runs:
+            return peaks
+        await asyncio.sleep(0.05)
+
+
 async def watch(nodes: list[Node], load: Load, runs: int) -> list[Sample]:
     """Samples at equal numbers of runs, and prints a row for each part of the soak as it ends."""
     samples: list[Sample] = []
@@ -65,9 +75,8 @@ async def watch(nodes: list[Node], load: Load, runs: int) -> list[Sample]:
     print("The median of the resident memory and the peak of the data directory since the row before, in MiB:")
     print_row("runs", "seconds", (f"{node.name} {what}" for node in nodes for what in ("memory", "disk")))
     for number in range(1, SAMPLES + 1):
-        while load.done < number * runs // SAMPLES:
-            await asyncio.sleep(0.05)
-        memory, disk = [node.mebibytes("VmRSS") for node in nodes], [directory_mebibytes(node.data) for node in nodes]
+        disk = await peak_disk(nodes, load, number * runs // SAMPLES)
+        memory = [node.mebibytes("VmRSS") for node in nodes]
         samples.append(Sample(number * runs // SAMPLES, time.monotonic() - began, memory, disk))
         if number % row == 0:
             cells = (f"{value:.0f}" for index in range(len(nodes)) for value in summary(samples[-row:], index))
