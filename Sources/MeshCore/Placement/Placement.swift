@@ -59,9 +59,12 @@ public struct Placement: Hashable, Sendable {
 
     /// The ring of a partition: all nodes, best first.
     public func ring(of partition: Partition, among nodes: [NodeID]) -> [NodeID] {
-        nodes.map { (score: self.score(partition, $0), node: $0) }
-            .sorted { $0.score != $1.score ? $0.score > $1.score : $0.node < $1.node }
-            .map(\.node)
+        var scored: [(score: UInt64, node: NodeID)] = nodes.map { (self.score(partition, $0), $0) }
+        scored.sort { left, right in
+            guard left.score == right.score else { return left.score > right.score }
+            return left.node < right.node
+        }
+        return scored.map(\.node)
     }
 
     /// The first of the ring.

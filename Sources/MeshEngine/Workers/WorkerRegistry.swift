@@ -187,10 +187,11 @@ public struct WorkerRegistry: Sendable {
     private static func check(_ hello: WorkerHello, against caller: Caller) throws(MeshError) {
         // The runs that these start would not have the key's limits. Those of a team's schedule stay in its namespace.
         // So do those of a channel with the team's own secret.
-        let namesVariable = (hello.agents ?? []).flatMap { $0["channels"]?.array ?? [] }.contains {
-            $0["config"]?[$0["type"] == "slack" ? "signing_secret" : "secret"]?.string.flatMap(
-                SecretReference.name(in:))
-                == nil
+        let channels: [JSONValue] = (hello.agents ?? []).flatMap { $0["channels"]?.array ?? [] }
+        let namesVariable = channels.contains { channel in
+            let field: String = channel["type"]?.string == "slack" ? "signing_secret" : "secret"
+            guard let secret = channel["config"]?[field]?.string else { return true }
+            return SecretReference.name(in: secret) == nil
         }
         let closed =
             caller.agents != nil
