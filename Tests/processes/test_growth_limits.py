@@ -125,6 +125,8 @@ class Limits(GrowthCase):
         self.wait_reason(held, f"queue resume {flow}")
         self.assertEqual((self.view(held)["status"], self.view(held)["steps"]), ("pending", []))
         self.assertIs(self.get(f"/v1/agents/{flow}")["paused"], True)
+        waiting = self.mesh.spawn("run", flow, "later", node=self.node)
+        self.eventually("the command names the pause", lambda: f"queue resume {flow}" in waiting.text())
         self.cli("queue", "resume", flow)
         self.wait_run(held)
         self.assertFalse(self.get(f"/v1/agents/{flow}").get("paused"))

@@ -284,6 +284,7 @@ class RetryEffects(EngineCase):
             run = self.wait_run(self.retry(run)["id"], "failed")
             self.assertEqual(run["error"]["code"], "outcome_unknown")
         self.assertIn("--from wire#0", run["error"]["hint"])
+        self.assertIn("'once', it does not execute again", self.cli("runs", "retry", run["id"]).stderr)
         self.assertEqual(self.effects("once"), ["wire"])
         self.wait_run(self.retry(first, {"from": "wire"})["id"])
         self.assertEqual(self.effects("once"), ["wire", "wire"])

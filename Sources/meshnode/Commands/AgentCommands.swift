@@ -108,6 +108,7 @@ struct RunCommand: DataDirectoryCommand {
         if let wait = started.waitingFor, self.delay != nil || wait == RunView.pauseText {
             warn(raw: printable("[the run waits for \(wait)]"))
         }
+        if !started.status.isFinal { contract.warnOfPause() }
         if contract.workers == 0 { warn(raw: printable("[no worker serves \(contract.name); the run waits for one]")) }
         let isTyped = isatty(STDIN_FILENO) == 1 && output.isText
         let prompt = MessagePrompt(keepsHistory: false)
@@ -191,6 +192,7 @@ struct ChatCommand: DataDirectoryCommand {
         let isTyped = isatty(STDIN_FILENO) == 1
         warn(
             raw: printable("[session \(session)" + (isTyped ? "; Ctrl-D ends the chat, --session continues it]" : "]")))
+        contract.warnOfPause()
         let prompt = MessagePrompt(keepsHistory: !self.noHistory)
         let steering = self.steering(session, of: contract, runs, prompt)
         var hasFailed = false
@@ -281,6 +283,11 @@ extension RunView {
 }
 
 extension AgentContract {
+    fileprivate func warnOfPause() {
+        guard self.paused == true else { return }
+        warn(raw: printable("[the queue is paused; 'meshnode queue resume \(self.name)' lets its runs begin]"))
+    }
+
     /// A model may wrap structured output in prose, or need several tries; then only the checked value is printed.
     fileprivate var printsChunks: Bool {
         self.kind == WorkerRegistry.kind ? self.streaming : self.outputSchema == ["type": "string"]

@@ -75,6 +75,13 @@ struct RunsRetryCommand: DataDirectoryCommand {
         if !others.isEmpty {
             notes.append("executes again if the code asks for it: " + StepKey.list(others))
         }
+        let isInterrupted = old.steps.contains { step in
+            let hasNoOutcome = step.error.map { $0 == .canceled || $0.has(.outcomeUnknown) } ?? (step.ended == nil)
+            return hasNoOutcome && step.child == nil && others.contains(step.key)
+        }
+        if isInterrupted, self.from == nil {
+            notes.append("if an interrupted step is marked 'once', it does not execute again without --from")
+        }
         if wasStalled {
             notes.append("a renamed step executes again, and the undo of its earlier execution is dropped")
         }

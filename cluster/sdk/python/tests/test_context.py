@@ -377,6 +377,8 @@ async def test_usage_belongs_to_the_step_and_counts_against_the_budget(mesh: Age
         node.reset()
         with pytest.raises(BudgetExceeded):
             await mesh.call(spend, 100, budget=Budget(tokens=40))
+        with pytest.raises(TypeError, match=r"Budget\(steps=100\), not dict"):
+            await mesh.call(spend, 100, budget={"tokens": 40})  # type: ignore[arg-type]
         assert len(node.executed) == 3
 
 

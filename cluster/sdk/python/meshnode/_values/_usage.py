@@ -84,6 +84,8 @@ def run_options(session: str | None, context: dict[str, Any] | None, budget: Bud
         raise TypeError(f"a session is a string, not {type(session).__name__}")
     if context is not None and not isinstance(context, dict):
         raise TypeError(f"a context is a dict, not {type(context).__name__}")
+    if isinstance(budget, Mapping | int | float | str) and budget:
+        raise TypeError(f"a budget is a Budget, such as Budget(steps=100), not {type(budget).__name__}")
     limits = budget and {name: limit for name, limit in vars(budget).items() if limit is not None}
     options = {"session": session, "context": context, "budget": limits}
     return {name: value for name, value in options.items() if value is not None}
