@@ -146,6 +146,7 @@ async def test_a_task_that_outlives_a_canceled_step_does_not_stall_a_replay(mesh
     async with FakeNode(mesh, crash_at=Boundary("job", "outer#0/0/inner#0", "unrecorded")):
         run = await (await mesh.start(job)).wait()
     assert (run.error, run.attempts) == (None, 2)
+    assert ["outlived the canceled step outer#0" in each.message for each in run.warnings] == [True]
 
 
 async def test_a_canceled_program_undoes_or_names_every_booking():

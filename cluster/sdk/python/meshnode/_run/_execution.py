@@ -281,9 +281,10 @@ class Execution(abc.ABC):
         """Cancels a task that has outlived a canceled step, if it asks for a step of an earlier execution.
 
         A function that executes again may get its cancel sooner than at first. The task could then ask with other
-        arguments, and would stall the run for the sake of a result that nobody uses.
+        arguments, and would stall the run. But it may also be a shielded task whose work matters, hence the warning.
         """
         if not order.is_new(key) and key not in order.asked and (step := scope.canceled_step()) is not None:
+            self.warn_once(f"a task outlived the canceled step {step.key}, so the replay canceled it before its end")
             order.give_up(lambda each: each.key.startswith(f"{step.key}/") and each.kind == OUTCOME)
             raise asyncio.CancelledError
 
