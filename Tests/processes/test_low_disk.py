@@ -1,6 +1,7 @@
 """A node that is low on disk refuses new work at once, and serves reads and deletes."""
 
 import json
+import re
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
@@ -32,17 +33,22 @@ class LowDisk(MemoryCase):
         cls.nodes = [cls.node.start()]
         apply_flows(cls.nodes, same=[], waits={"receive": "go"}, fails={"fail": "no"}, asks={"approval": "May I?"})
 
-    def is_refusing(self):
-        return self.node.request("POST", "/v1/call/meshnode/counter/probe", '{"add":1}').status == 429
+    def probe(self):
+        return self.node.request("POST", "/v1/call/meshnode/counter/probe", '{"add":1}')
+
+    def refuses_with_at_most(self, free):
+        response = self.probe()
+        return response.status == 429 and int(re.search(rb"(\d+) MiB are left", response.body)[1]) * MIB <= free
 
     def fill(self, free):
         self.disk.fill(until=free)
         self.addCleanup(self.empty)
-        self.node.wait_until("the node refuses messages", self.is_refusing)
+        # The node measures once a second. If it did so during the filling, it refuses less than it will afterwards.
+        self.node.wait_until("the node has measured the filled disk", lambda: self.refuses_with_at_most(free))
 
     def empty(self):
         (self.disk.inside / "filler").unlink(missing_ok=True)
-        self.node.wait_until("the node takes messages", lambda: not self.is_refusing())
+        self.node.wait_until("the node takes messages", lambda: self.probe().status != 429)
 
     def unexpected(self, requests, is_expected):
         def check(method, path, body=None):
