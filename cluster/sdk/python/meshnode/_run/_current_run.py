@@ -15,6 +15,7 @@ from ._awaits import Call, watched
 from ._execution import Execution
 from ._identity import RunIdentity
 from ._log import RunLog
+from ._origins import Origins
 from ._scope import Scope, current_scope
 from ._step_method import Pending
 from ._steps import ActiveStep, current_step
@@ -110,6 +111,11 @@ class CurrentRun:
         usage.cost += float(cost)
         if model:
             usage.model = str(model)[:128]
+
+    @functools.cached_property
+    def _origins(self) -> Origins | None:
+        execution = self._execution
+        return Origins(execution, execution.order) if execution.order and execution.is_ordered else None
 
     def _watch(self, method: str, coroutine: Pending[T]) -> Pending[T]:
         call = Call(coroutine, self._execution.awaits, method)

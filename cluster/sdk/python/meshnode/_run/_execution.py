@@ -29,7 +29,7 @@ from ._open_keys import OpenKeys
 from ._options import Body, Options
 from ._order import LOOKUPS, Order
 from ._positions import OUTCOME, REQUEST
-from ._scope import Scope, TimeoutWatch, current_scope
+from ._scope import Scope, TimeoutWatch, as_prefix, current_scope
 
 log = logging.getLogger("meshnode")
 # How long the next outcome waits for a thread to act on the last one.
@@ -219,6 +219,8 @@ class Execution(abc.ABC):
         if scope is not None and scope.step is not None:
             if kind != "end" and self.order is not None:
                 self._stop_leftover_task(self.order, scope, key)
+                if kind not in LOOKUPS:
+                    self._warn_of_leftover_task(scope, key)
             scope.step.has_steps = True
             if scope.step.needs_format:
                 self.timeouts.format.is_current(scope)
@@ -287,6 +289,14 @@ class Execution(abc.ABC):
             self.warn_once(f"a task outlived the canceled step {step.key}, so the replay canceled it before its end")
             order.give_up(lambda each: each.key.startswith(f"{step.key}/") and each.kind == OUTCOME)
             raise asyncio.CancelledError
+
+    def _warn_of_leftover_task(self, scope: Scope, key: str) -> None:
+        """A replay does not call the function of a step that has ended, so it would not create this task."""
+        step = scope.ended_step() if self.is_ordered and not self.is_stopped and self.undo is None else None
+        if step is not None and key.startswith(f"{as_prefix(step.key)}/"):
+            name = step.key.rpartition("/")[2].partition("#")[0]
+            text = f"a task outlived the step '{name}' and takes further steps, which a replay would leave out"
+            self.warn_once(f"{text}; create the task in the handler, and await it there")
 
     async def confirm_start(self, execute: Frame) -> None:
         """Raises if the execution has stopped since the step was allowed, as when another task has blocked the loop."""

@@ -15,7 +15,7 @@ import sys
 from .._network._connection import Frame
 from ._execution import Execution
 from ._order import Order
-from ._positions import FORMAT, outer_keys
+from ._positions import FORMAT, outer_keys, unpositioned
 from ._scope import Scope
 
 FEATURE = "task_keys"
@@ -98,5 +98,4 @@ def _pythons(order: Order) -> set[str]:
 
 
 def _record(order: Order, fields: Frame) -> None:
-    # No outcome has this key, so a worker of 0.3.0 ignores the event.
-    order.unsent.append({"after": "%", "kind": FORMAT, "key": "", "needs": [], **fields})
+    order.unsent.append(unpositioned(FORMAT, fields))

@@ -16,6 +16,8 @@ REQUEST = "request"
 """The function has asked for a step after an `asyncio.sleep`, so no outcome tells when."""
 FORMAT = "format"
 """An event without a position, which names a Python that has executed the run, or a feature that its worker needs."""
+ORIGIN = "origin"
+"""An event without a position, which tells an inner step from others of its name."""
 # A key that was too long no longer names the steps around it.
 SHORTENED = re.compile(r"~[0-9a-f]{24}/")
 DECISION = re.compile(r"(^|/)(race|sequence|zip)#\d+$")
@@ -50,6 +52,11 @@ class Position:
         """The event that comes next, for a note."""
         after = self.key if self.kind == OUTCOME else self.after
         return {"after": after, "kind": kind, "key": key, "needs": needs, "data": data}
+
+
+def unpositioned(kind: str, fields: Frame) -> Frame:
+    """An event that follows no outcome, so that a worker of 0.3.0 ignores it."""
+    return {"after": "%", "kind": kind, "key": "", "needs": [], **fields}
 
 
 def outer_keys(key: str) -> Iterator[str]:

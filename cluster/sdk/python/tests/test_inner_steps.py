@@ -1,0 +1,202 @@
+# Tests need no type annotations.
+# mypy: ignore-errors
+"""A step's function executes again, and its cancel arrives at another await. Or a task outlives the function."""
+
+import asyncio
+import contextlib
+import itertools
+
+import pytest
+
+from meshnode import Context, Mesh, OutcomeUnknown
+from meshnode._run import _origins
+from meshnode.testing import Boundary, FakeNode
+
+crashes = pytest.mark.fake_only("it crashes runs")
+EFFECTS = []
+NEVER = None
+
+
+async def effect(what):
+    EFFECTS.append(what)
+    return what
+
+
+class Program:
+    """One execution of an outer step, which is interrupted in the I/O with the number `position`."""
+
+    def __init__(self, ctx, source, position, swaps):
+        self.ctx, self.source, self.position, self.swaps = ctx, source, position, swaps
+
+    async def io(self, number):
+        if number == self.position:
+            if self.source == "cancel":
+                asyncio.current_task().cancel()
+            await asyncio.wait_for(asyncio.Event().wait(), 1e-6 if self.source == "timeout" else None)
+        elif self.source == "timeout":
+            await asyncio.wait_for(asyncio.sleep(0), 60)
+
+    async def step(self, what, name="x"):
+        with contextlib.suppress(OutcomeUnknown):
+            if await self.ctx.step(name, lambda: effect(what), once=True) != what:
+                self.swaps.append(what)
+
+
+INTERRUPTS = (asyncio.CancelledError, asyncio.TimeoutError)
+
+
+async def in_except(program):
+    try:
+        await program.io(0)
+        await program.step("work")
+        await program.io(1)
+    except INTERRUPTS:
+        await program.step("refund")
+
+
+async def in_tasks(program):
+    try:
+        await program.io(0)
+        await asyncio.create_task(program.step("work"))
+        await program.io(1)
+    except INTERRUPTS:
+        await asyncio.create_task(program.step("refund"))
+
+
+async def in_two_finallys(program):
+    try:
+        await program.io(0)
+        try:
+            await program.io(1)
+        finally:
+            await program.step("unlock")
+    finally:
+        await program.step("close")
+
+
+async def in_loop(program):
+    with contextlib.suppress(*INTERRUPTS):  # Every step follows this first cancel.
+        await program.io(program.position)
+    for number in range(2):
+        with contextlib.suppress(*INTERRUPTS):
+            await program.io(number)
+            await program.step(number)
+
+
+async def with_own_name(program):
+    try:
+        await program.io(0)
+    finally:
+        await program.step("close")
+
+
+async def same_call_twice(program):
+    try:
+        await program.io(0)
+    except INTERRUPTS:
+        await program.step("close")
+    else:
+        await program.step("close")
+
+
+async def trials(function, source, positions, keys, moments=("unrecorded", "after")):
+    """Each run, with the steps that got another's result. No effect may repeat."""
+    results = []
+
+    @(mesh := Mesh()).agent
+    async def job(pair: list, ctx: Context) -> None:
+        async def outer():
+            with contextlib.suppress(*INTERRUPTS):
+                await function(Program(ctx, source, pair[ctx.attempt - 1], swaps))
+
+        await (asyncio.create_task(ctx.step("outer", outer)) if source == "cancel" else ctx.step("outer", outer))
+
+    async with FakeNode(mesh) as node:
+        for pair, key, moment in itertools.product(positions, keys, moments):
+            node.reset(crash_at=Boundary("job", f"outer#0/{key}", moment))
+            EFFECTS.clear()
+            swaps = []
+            run = await (await mesh.start(job, list(pair))).wait()
+            assert len(EFFECTS) == len(set(EFFECTS)), (pair, key, moment)
+            assert run.error is None or (pair[0] != pair[1] and "another await" in run.error["message"])
+            results.append((run, swaps))
+    return results
+
+
+@crashes
+@pytest.mark.parametrize(
+    ("function", "source", "keys"),
+    [
+        (in_except, "cancel", ["x#0", "x#1"]),
+        (in_except, "timeout", ["x#0"]),
+        (in_tasks, "cancel", ["0/x#0", "1/x#0"]),
+        (in_two_finallys, "cancel", ["x#0"]),
+    ],
+)
+async def test_a_cancel_at_another_await_repeats_no_effect_and_swaps_no_result(function, source, keys):
+    results = await trials(function, source, itertools.product([0, 1], repeat=2), keys)
+    assert not any(swaps for _, swaps in results)
+    assert any(run.error for run, _ in results)
+
+
+@crashes
+@pytest.mark.parametrize("function", [with_own_name, same_call_twice])
+async def test_the_same_step_replays_on_either_side_of_the_cancel(function):
+    for run, _ in await trials(function, "cancel", [(0, NEVER), (NEVER, 0)], ["x#0"]):
+        assert (run.error, run.warnings, run.attempts) == (None, [], 2)
+
+
+@crashes
+async def test_steps_of_one_line_get_a_warning_and_do_not_repeat():
+    for run, _ in await trials(in_loop, "cancel", [(0, NEVER), (NEVER, 0)], ["x#0"], ["after"]):
+        assert "may have got another's result" in run.warnings[0].message
+
+
+@crashes
+async def test_a_run_without_recorded_origins_continues(monkeypatch):
+    monkeypatch.setattr(_origins.Origins, "_record", lambda *_: None)
+    [(run, _)] = await trials(in_except, "cancel", [(1, 1)], ["x#1"], ["after"])
+    assert (run.error, run.warnings, run.attempts) == (None, [], 2)
+
+
+@pytest.mark.parametrize("has_task", [False, True])
+async def test_a_loop_records_one_origin_and_only_if_a_cancel_is_possible(has_task):
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        async def outer():
+            for number in range(3):
+                await ctx.step("x", int, number)
+
+        await (asyncio.create_task(ctx.step("outer", outer)) if has_task else ctx.step("outer", outer))
+
+    async with FakeNode(mesh) as node:
+        await mesh.call(job)
+        kinds = [event["kind"] for _, frame in node.frames for event in frame.get("events", ())]
+    assert kinds.count("origin") == has_task
+
+
+@pytest.mark.parametrize("end", ["returns", "is canceled", "waits"])
+async def test_a_task_that_takes_a_step_after_the_end_of_its_own_gets_a_warning(end):
+    @(mesh := Mesh()).agent
+    async def job(ctx: Context) -> None:
+        tasks, may_go_on = [], asyncio.Event()
+
+        async def transfer():
+            await may_go_on.wait()
+            await ctx.step("debit", int)
+            await ctx.step("credit", int)
+
+        async def outer():
+            tasks.append(asyncio.create_task(transfer()))
+            if end != "returns":
+                may_go_on.set() if end == "waits" else step.cancel()
+                await asyncio.shield(tasks[0])
+
+        await asyncio.wait([step := asyncio.create_task(ctx.step("outer", outer))])
+        may_go_on.set()
+        await tasks[0]
+
+    async with FakeNode(mesh):
+        run = await (await mesh.start(job)).wait()
+    assert run.error is None
+    assert ["outlived the step 'outer'" in each.message for each in run.warnings] == [True] * (end != "waits")
