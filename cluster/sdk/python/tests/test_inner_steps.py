@@ -83,6 +83,14 @@ async def in_loop(program):
             await program.step(number)
 
 
+async def in_loop_with_new_values(program):
+    attempt = program.ctx.attempt
+    for number in range(2):
+        with contextlib.suppress(*INTERRUPTS):
+            await program.io(number)
+            await program.ctx.step("x", lambda number=number: attempt and effect(number), once=True)
+
+
 async def with_own_name(program):
     try:
         await program.io(0)
@@ -147,8 +155,9 @@ async def test_the_same_step_replays_on_either_side_of_the_cancel(function):
 
 
 @crashes
-async def test_steps_of_one_line_get_a_warning_and_do_not_repeat():
-    for run, _ in await trials(in_loop, "cancel", [(0, NEVER), (NEVER, 0)], ["x#0"], ["after"]):
+@pytest.mark.parametrize("function", [in_loop, in_loop_with_new_values])
+async def test_steps_of_one_line_get_a_warning_and_do_not_repeat(function):
+    for run, _ in await trials(function, "cancel", [(0, NEVER), (NEVER, 0)], ["x#0"], ["after"]):
         assert "may have got another's result" in run.warnings[0].message
 
 

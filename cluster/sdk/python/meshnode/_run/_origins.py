@@ -36,8 +36,8 @@ class Origins:
         self._recorded: defaultdict[str, dict[int, Origin]] = defaultdict(dict)
         self._places: dict[str, int] = {}
         """The place that this execution has last recorded for each series."""
-        self._displaced: dict[tuple[str, str | None], str] = {}
-        """The keys that another step may have taken, by name and recorded call. None stands for any call."""
+        self._displaced: dict[str, str] = {}
+        """The keys that another step may have taken, by name."""
         for event in order.origins:
             series, _, count = event["key"].rpartition("#")
             self._recorded[series][int(count)] = Origin(*event["data"])
@@ -50,14 +50,11 @@ class Origins:
         if not self._order.is_new(key):
             if scope.canceled_step() is None:  # Otherwise the request cancels its task.
                 self._compare(scope, key, call)
-        elif once and self._displaced and (rival := self._rival(key, call())):
+        elif once and (rival := self._displaced.get(_name(key))):
             reason = f"the new step {key} may have executed as {rival}, since a cancel or timeout came at another await"
             execution.report_stall(rival, f"{reason}; it is marked 'once', so it was not executed again")
         elif scope.may_be_canceled or scope.cancels:
             self._record(scope, key, call)
-
-    def _rival(self, key: str, call: str) -> str | None:
-        return self._displaced.get((_name(key), call)) or self._displaced.get((_name(key), None))
 
     def _record(self, scope: Scope, key: str, call: Callable[[], str]) -> None:
         """An event costs a write, so the steps of a loop share one until a cancel comes."""
@@ -90,8 +87,7 @@ class Origins:
             # It may be the same step: captured values may differ between executions, and new code moves lines.
             series = key.rpartition("#")[0]
             execution.warn_once(f"after a cancel or timeout, a step {series} may have got another's result; {advice}")
-            if has_moved or first.call is not None:
-                self._displaced[_name(key), None if has_moved else first.call] = key
+            self._displaced[_name(key)] = key
 
 
 def _name(key: str) -> str:
