@@ -28,11 +28,13 @@ let staticRuntime: [LinkerSetting] =
     [.unsafeFlags(["-static-stdlib", "-use-ld=lld"])]
     + ["_FoundationCShims", "_FoundationCollections", "swiftSynchronization"].map { .linkedLibrary($0) }
 
-/// `build_release --product meshnode` sets the variable, which changes only the link. It cannot be the default in
-/// release: the tests inherit meshnode's linker settings, and Swift Testing loads the shared runtime.
+/// `build_release` and `scripts/test` set the variable for the daemon, and it changes only the link. It cannot be the
+/// default: the tests inherit meshnode's linker settings, and Swift Testing loads the shared runtime.
 let isStatic = Context.environment["MESHNODE_STATIC"] == "1"
+/// The process tests start the program thousands of times, and at a fixed address it needs no relocation.
+let fixedAddress = LinkerSetting.unsafeFlags(["-Xclang-linker", "-no-pie"], .when(configuration: .debug))
 let daemonRuntime: [LinkerSetting] =
-    isStatic ? staticRuntime + ["CoreFoundation", "_FoundationICU"].map { .linkedLibrary($0) } : []
+    isStatic ? staticRuntime + ["CoreFoundation", "_FoundationICU"].map { .linkedLibrary($0) } + [fixedAddress] : []
 
 /// A libcrypto.so in the packages would replace the newer one that the system's libpq needs.
 let libcrypto: [LinkerSetting] =

@@ -23,12 +23,29 @@ precompiled_headers() {
     echo "$place.pch"
 }
 
+# Prints the path of a copy of scripts/lib/ci-frontend. The driver looks for Swift's libraries relative to that path.
+ci_frontend() {
+    local place="$PWD/.build/ci-toolchain"
+    install --compare -D scripts/lib/ci-frontend "$place/bin/swift-frontend" &&
+        ln -sfn "$(dirname "$(realpath "$(command -v swiftc)")")/../lib" "$place/lib" &&
+        echo "$place/bin/swift-frontend"
+}
+
 # Tests and the demo use debug, which compiles several times faster. Benchmarks and scripts/stress use release.
-# Each batch of a module's files reads all the others again, so there is one batch for each core.
 build() {
-    local headers flags=("${build_flags[@]}")
+    local headers flag swift_flags flags=("${build_flags[@]}")
     if headers="$(precompiled_headers)"; then flags+=(-Xcxx -include-pch -Xcxx "$headers"); fi
-    swift_build --configuration debug "${flags[@]}" -Xswiftc -driver-batch-size-limit -Xswiftc 500 "$@"
+    if [[ -z "${CI:-}" ]]; then
+        # Each batch of a module's files reads all the others again, so there is one batch for each core.
+        swift_flags=(-driver-batch-size-limit 500)
+    else
+        # CI builds once, so it compiles each module as a whole. That takes less time, but is not incremental.
+        swift_flags=(-whole-module-optimization -disable-batch-mode -no-emit-module-separately-wmo -num-threads "$(nproc)")
+        swift_flags+=(-Xfrontend -sil-verify-none -Xfrontend -disable-llvm-verify) # the compiler's checks of itself
+        swift_flags+=(-driver-use-frontend-path "$(ci_frontend)" -use-ld=lld)
+    fi
+    for flag in "${swift_flags[@]}"; do flags+=(-Xswiftc "$flag"); done
+    swift_build --configuration debug "${flags[@]}" "$@"
 }
 # Built alone, the daemon has the Swift runtime linked in, as in the packages.
 build_release() {
