@@ -9,7 +9,7 @@ import itertools
 import pytest
 
 from meshnode import Context, Mesh, OutcomeUnknown
-from meshnode._run import _origins
+from meshnode._run import _cleanups
 from meshnode.testing import Boundary, FakeNode
 
 crashes = pytest.mark.fake_only("it crashes runs")
@@ -63,32 +63,12 @@ async def in_tasks(program):
         await asyncio.create_task(program.step("refund"))
 
 
-async def in_two_finallys(program):
-    try:
+async def after_handled_interrupt(program):
+    """Like an HTTP client that cancels its own tasks, but only when it opens a connection."""
+    with contextlib.suppress(*INTERRUPTS):
         await program.io(0)
-        try:
-            await program.io(1)
-        finally:
-            await program.step("unlock")
-    finally:
-        await program.step("close")
-
-
-async def in_loop(program):
-    with contextlib.suppress(*INTERRUPTS):  # Every step follows this first cancel.
-        await program.io(program.position)
-    for number in range(2):
-        with contextlib.suppress(*INTERRUPTS):
-            await program.io(number)
-            await program.step(number)
-
-
-async def in_loop_with_new_values(program):
-    attempt = program.ctx.attempt
-    for number in range(2):
-        with contextlib.suppress(*INTERRUPTS):
-            await program.io(number)
-            await program.ctx.step("x", lambda number=number: attempt and effect(number), once=True)
+    for number in range(3):
+        await program.step(number)
 
 
 async def with_own_name(program):
@@ -138,12 +118,11 @@ async def trials(function, source, positions, keys, moments=("unrecorded", "afte
         (in_except, "cancel", ["x#0", "x#1"]),
         (in_except, "timeout", ["x#0"]),
         (in_tasks, "cancel", ["0/x#0", "1/x#0"]),
-        (in_two_finallys, "cancel", ["x#0"]),
     ],
 )
-async def test_a_cancel_at_another_await_repeats_no_effect_and_swaps_no_result(function, source, keys):
+async def test_a_cancel_at_another_await_repeats_no_effect_and_swaps_no_result_in_silence(function, source, keys):
     results = await trials(function, source, itertools.product([0, 1], repeat=2), keys)
-    assert not any(swaps for _, swaps in results)
+    assert all("the result of another" in str(run.warnings) for run, swaps in results if swaps)
     assert any(run.error for run, _ in results)
 
 
@@ -151,37 +130,30 @@ async def test_a_cancel_at_another_await_repeats_no_effect_and_swaps_no_result(f
 @pytest.mark.parametrize("function", [with_own_name, same_call_twice])
 async def test_the_same_step_replays_on_either_side_of_the_cancel(function):
     for run, _ in await trials(function, "cancel", [(0, NEVER), (NEVER, 0)], ["x#0"]):
-        assert (run.error, run.warnings, run.attempts) == (None, [], 2)
+        assert (run.error, run.attempts) == (None, 2)
 
 
 @crashes
-@pytest.mark.parametrize("function", [in_loop, in_loop_with_new_values])
-async def test_steps_of_one_line_get_a_warning_and_do_not_repeat(function):
-    for run, _ in await trials(function, "cancel", [(0, NEVER), (NEVER, 0)], ["x#0"], ["after"]):
-        assert "may have got another's result" in run.warnings[0].message
+@pytest.mark.parametrize("source", ["cancel", "timeout"])
+async def test_an_interrupt_that_is_over_does_not_affect_later_steps(source):
+    for run, swaps in await trials(after_handled_interrupt, source, [(0, NEVER), (NEVER, 0)], ["x#1"], ["after"]):
+        assert (run.error, run.warnings, run.attempts, swaps) == (None, [], 2, [])
 
 
 @crashes
-async def test_a_run_without_recorded_origins_continues(monkeypatch):
-    monkeypatch.setattr(_origins.Origins, "_record", lambda *_: None)
+async def test_a_cleanup_step_at_its_first_place_gets_no_warning():
     [(run, _)] = await trials(in_except, "cancel", [(1, 1)], ["x#1"], ["after"])
     assert (run.error, run.warnings, run.attempts) == (None, [], 2)
 
 
-@pytest.mark.parametrize("has_task", [False, True])
-async def test_a_loop_records_one_origin_and_only_if_a_cancel_is_possible(has_task):
-    @(mesh := Mesh()).agent
-    async def job(ctx: Context) -> None:
-        async def outer():
-            for number in range(3):
-                await ctx.step("x", int, number)
-
-        await (asyncio.create_task(ctx.step("outer", outer)) if has_task else ctx.step("outer", outer))
-
-    async with FakeNode(mesh) as node:
-        await mesh.call(job)
-        kinds = [event["kind"] for _, frame in node.frames for event in frame.get("events", ())]
-    assert kinds.count("origin") == has_task
+@crashes
+async def test_without_marks_a_run_continues_and_the_search_finds_the_repeated_effect(monkeypatch):
+    monkeypatch.setattr(_cleanups, "CLEANUP", "unknown")
+    [(run, _)] = await trials(in_except, "cancel", [(1, 1)], ["x#1"], ["after"])
+    assert (run.error, run.attempts) == (None, 2)
+    with pytest.raises(AssertionError):
+        await trials(in_except, "cancel", [(0, 1)], ["x#0"], ["after"])
+    assert EFFECTS == ["refund", "refund"]
 
 
 @pytest.mark.parametrize("end", ["returns", "is canceled", "waits"])

@@ -6,8 +6,6 @@ A step's function may take any time to stop, or may not stop at all, and a repla
 from __future__ import annotations
 
 import asyncio
-import weakref
-from collections.abc import Callable
 from typing import Any
 
 from .._network._connection import Frame
@@ -26,17 +24,6 @@ def cancel_count(task: asyncio.Task[Any] | None = None) -> int:
     task = task or asyncio.current_task()
     cancelling = getattr(task, "cancelling", None)
     return int(cancelling() if cancelling else getattr(task, "cancels", 0))
-
-
-def watch_cancels(task: asyncio.Task[Any]) -> Callable[[], int]:
-    """Counts the task's cancels from now on, including those that `uncancel` takes back."""
-    reference = weakref.ref(task)
-
-    def count() -> int:
-        return 0 if (own := reference()) is None else getattr(own, "cancels", 0) or cancel_count(own)
-
-    before = count()
-    return lambda: max(0, count() - before)
 
 
 def is_leaked_cancel(execution: Execution, scope: Scope, cancels: int) -> bool:

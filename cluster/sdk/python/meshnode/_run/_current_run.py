@@ -12,10 +12,10 @@ from .._errors import InvalidInput, InvalidOutput, from_wire
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
 from ._awaits import Call, watched
+from ._cleanups import Cleanups
 from ._execution import Execution
 from ._identity import RunIdentity
 from ._log import RunLog
-from ._origins import Origins
 from ._scope import Scope, current_scope
 from ._step_method import Pending
 from ._steps import ActiveStep, current_step
@@ -113,9 +113,9 @@ class CurrentRun:
             usage.model = str(model)[:128]
 
     @functools.cached_property
-    def _origins(self) -> Origins | None:
+    def _cleanups(self) -> Cleanups | None:
         execution = self._execution
-        return Origins(execution, execution.order) if execution.order and execution.is_ordered else None
+        return Cleanups(execution, execution.order) if execution.order and execution.is_ordered else None
 
     def _watch(self, method: str, coroutine: Pending[T]) -> Pending[T]:
         call = Call(coroutine, self._execution.awaits, method)

@@ -6,7 +6,6 @@ import contextlib
 import functools
 import inspect
 import threading
-import zlib
 from collections.abc import Callable
 from typing import Any
 
@@ -70,28 +69,6 @@ class RunIdentity:
             marks.append(checksum)
         is_named = any(type(each) in (str, int) and str(each) and str(each) in name[1:] for each in values)
         return "#" * is_named + _json.digest((marks, getattr(call.func, "__qualname__", "")), {})
-
-    def call(self, scope: Scope, function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
-        """A hash of a step's function, and of what it is given or has captured. It tells two lambdas apart."""
-        values, marks = _bound(functools.partial(function, *args, **kwargs)), list[object]()
-        for index, value in enumerate(values):
-            with contextlib.suppress(Exception):  # A value cannot be read.
-                values += _bound(value) if index < _ENTRIES_MAX else ()
-                if inspect.isroutine(value) or inspect.isclass(value):
-                    marks.append(value.__qualname__)
-                if inspect.isfunction(value):
-                    marks.append(_code_mark(value.__code__))
-                marks.append(
-                    mark(self.step_name(value) if type(value) is str else value, scope.package, 3, _ENTRIES_MAX)
-                )
-        return _json.digest((marks,), {})
-
-
-def _code_mark(value: Any) -> object:
-    """For code and its constants, without line numbers."""
-    if inspect.iscode(value):
-        return [zlib.crc32(value.co_code), *value.co_names, *map(_code_mark, value.co_consts)]
-    return sorted(map(ascii, value)) if isinstance(value, frozenset) else ascii(value)
 
 
 def _bound(function: Any) -> list[Any]:

@@ -135,8 +135,8 @@ class Methods(ChildMethods, Steps):
         if returns is None and adapter is None and not keeps:
             self._execution.has_plain_results = True
         key, data = scope.key(name), data or data_of_call(function, args, kwargs)
-        if scope.step is not None and more_fields is None and self._origins is not None:
-            self._origins.note(scope, key, lambda: self._identity.call(scope, function, args, kwargs), once=once)
+        if scope.step is not None and more_fields is None and self._cleanups is not None:
+            self._cleanups.note(scope, key, digest, once=once)
         if options is None:
             return self._watch(
                 "step", run_step(self._execution, scope, key, fields, body, adapter, policy, keeps, data=data)

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 from .._network._connection import Frame
-from ._positions import DECISION, FORMAT, ORIGIN, OUTCOME, REQUEST, Need, Position, outer_keys, recorded_positions
+from ._positions import CLEANUP, DECISION, FORMAT, OUTCOME, REQUEST, Need, Position, outer_keys, recorded_positions
 
 Action = Callable[[], object]
 Taker = Callable[[Position], Action | None]
@@ -61,8 +61,8 @@ class Order:
         self.skipped: list[str] = []
         """The prefixes of the recorded keys that the function need not ask for."""
         self.formats = [each for each in events if each["kind"] == FORMAT]
-        self.origins = [each for each in events if each["kind"] == ORIGIN]
-        positions = recorded_positions(recorded, [each for each in events if each["kind"] not in (FORMAT, ORIGIN)])
+        self.cleanups = [each for each in events if each["kind"] == CLEANUP]
+        positions = recorded_positions(recorded, [each for each in events if each["kind"] not in (FORMAT, CLEANUP)])
         self._recorded = len(positions)
         self._numbers = itertools.count(self._recorded)
         self.is_live = not positions

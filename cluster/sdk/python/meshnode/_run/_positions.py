@@ -16,8 +16,8 @@ REQUEST = "request"
 """The function has asked for a step after an `asyncio.sleep`, so no outcome tells when."""
 FORMAT = "format"
 """An event without a position, which names a Python that has executed the run, or a feature that its worker needs."""
-ORIGIN = "origin"
-"""An event without a position, which tells an inner step from others of its name."""
+CLEANUP = "cleanup"
+"""An event without a position, which marks an inner step that was taken while a cancel or a timeout was handled."""
 # A key that was too long no longer names the steps around it.
 SHORTENED = re.compile(r"~[0-9a-f]{24}/")
 DECISION = re.compile(r"(^|/)(race|sequence|zip)#\d+$")

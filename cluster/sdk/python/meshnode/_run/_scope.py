@@ -11,7 +11,6 @@ import hashlib
 import sys
 import threading
 import weakref
-import zlib
 from collections.abc import Callable
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -104,8 +103,6 @@ class Timer:
     def fire(self) -> None:
         if self.is_active and not self.has_fired:
             self.has_fired = True
-            if self.scope.step is not None:
-                self.scope.step.inner_cancels += 1
             self._callback(*self._arguments)
             if self._callback.__name__ != "_release_waiter":  # The others no longer cancel their timer.
                 self.handle.cancel()
@@ -118,17 +115,12 @@ class Timer:
             self.scope.timeouts.expire(self)
 
 
-@dataclass(eq=False)
+@dataclass
 class StepScope:
     """The innermost step around a scope."""
 
     key: str
-    own_cancels: Callable[[], int]
-    """How often its task was canceled since its function began."""
-    inner_cancels: int = 0
-    """How often a timeout has fired in its function, or one of the function's tasks was canceled."""
     has_steps: bool = False
-    has_tasks: bool = False
     has_ended: bool = False
     is_canceled: bool = False
     """A cancel has ended its function. Tasks that the function has created may go on."""
@@ -169,7 +161,7 @@ class Scope:
         self.taken = 0
         """How many keys it has given out."""
         self._counts: dict[str, int] = {}
-        self._place = 0
+        self._began_in_cleanup = False
 
     @property
     def is_plain_step(self) -> bool:
@@ -177,31 +169,10 @@ class Scope:
         return self.step is not None and not self.step.has_steps
 
     @property
-    def may_be_canceled(self) -> bool:
-        """There has been a task or a timeout that could interrupt the function of a step around it."""
-        return self.timeouts.has_branches or any(
-            each.timers or (each.step and each.step.has_tasks) for each in self.chain()
-        )
-
-    @property
-    def cancels(self) -> int:
-        """How many cancels and timeouts have reached the functions of the steps around it."""
-        return sum(step.inner_cancels + step.own_cancels() for step in {each.step for each in self.chain()} if step)
-
-    def place(self) -> int:
-        """Inside a step: a checksum of the user's lines that have led to the caller, and that have created its task.
-
-        A line counts from the start of its function, so that edits elsewhere do not move it.
-        """
-        task = asyncio.current_task() if asyncio._get_running_loop() else None
-        outermost, place = getattr(task.get_coro(), "cr_frame", None) if task else None, self._place
-        frame: FrameType | None = sys._getframe(1) if outermost else None
-        while frame is not None and (module := frame.f_globals.get("__name__", "")) != f"{__package__}._steps":
-            package, code = module.partition(".")[0], frame.f_code
-            if package == self.package or not (package in sys.stdlib_module_names or _is_library(self, frame)):
-                place = zlib.crc32(f"{code.co_name}:{(frame.f_lineno or 0) - code.co_firstlineno}".encode(), place)
-            frame = None if frame is outermost else frame.f_back
-        return place
+    def is_cleanup(self) -> bool:
+        """Inside a step: the caller, or the creator of this scope, is handling a cancel or a timeout."""
+        interrupts = (asyncio.CancelledError, asyncio.TimeoutError, TimeoutError)
+        return self._began_in_cleanup or isinstance(sys.exc_info()[1], interrupts)
 
     def ended_step(self) -> StepScope | None:
         """A step around it whose function has ended in any way."""
@@ -238,14 +209,11 @@ class Scope:
     def below(self, key: str) -> Scope:
         """The scope inside a step or branch."""
         scope = Scope(self.package, self.timeouts, as_prefix(key) + "/", current_scope.get())
-        if self.step is not None:
-            scope._place = self.place()
+        scope._began_in_cleanup = self.step is not None and self.is_cleanup
         return scope
 
     def for_task(self, coroutine: Any, caller: FrameType) -> Scope:
         module = module_of(coroutine)
-        if self.step is not None and module != "meshnode._threads":
-            self.step.has_tasks = True
         # `wait_for` creates a task before Python 3.12 and none since. A run must be able to move between the two.
         if module in _KEYED_MODULES or is_in(asyncio.tasks.wait_for, caller):
             return self

@@ -19,7 +19,7 @@ from .._errors import InvalidOutput
 from .._state._files import View, current_view
 from .._values import _exceptions, _json, _results, _shown
 from .._values._usage import Usage
-from ._cancels import cancel_count, cancel_step, is_leaked_cancel, note_ignored, was_ignored, watch_cancels
+from ._cancels import cancel_count, cancel_step, is_leaked_cancel, note_ignored, was_ignored
 from ._execution import Execution
 from ._handover import hand_over_if_signaled
 from ._options import Retry, RetryAfter, pause_after
@@ -178,7 +178,7 @@ async def _execute(
     task = asyncio.current_task()
     assert task is not None
     outer_scope, outer_step = current_scope.get(), current_step.get()
-    scope.step = own = StepScope(step.key, watch_cancels(task))
+    scope.step = own = StepScope(step.key)
     current_scope.set(scope)
     current_step.set(step)
     outer_view = current_view.get(None) or View(execution.files)

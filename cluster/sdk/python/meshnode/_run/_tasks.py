@@ -17,7 +17,7 @@ from typing import Any
 
 from .. import _patches, _threads
 from ._awaits import Call
-from ._scope import Scope, StepScope, current_scope, is_in
+from ._scope import Scope, current_scope, is_in
 from ._wakeups import Wakeup, Wakeups, is_in_delivery
 from ._wrappers import module_of, unwrapped
 
@@ -64,8 +64,7 @@ class _Task(asyncio.Task[Any]):
     cancels = 0
     """Python 3.10 has no `cancelling`."""
 
-    def __init__(self, coroutine: Any, place: str, step: StepScope | None, **options: Any) -> None:
-        self._outer_step = step
+    def __init__(self, coroutine: Any, place: str, **options: Any) -> None:
         self._hash, self._creation_number = zlib.crc32(place.encode()), next(_numbers)
         super().__init__(coroutine, **options)
 
@@ -74,8 +73,6 @@ class _Task(asyncio.Task[Any]):
 
     def cancel(self, msg: Any = None) -> bool:
         self.cancels += 1
-        if self._outer_step is not None and not self.done():
-            self._outer_step.inner_cancels += 1
         detached = self._detach_wakeups() if is_in_delivery(sys._getframe(1)) else []
         try:
             return super().cancel(msg)
@@ -169,7 +166,7 @@ class _TaskFactory:
         """A `_Task` takes over the coroutine, the name and the context of the previous factory's task."""
         place = f"{scope.prefix}{scope.taken}.{scope.count(f'#{scope.taken}')}"
         if self._previous is None:
-            return _Task(coroutine, place, scope.step, loop=loop, **options)
+            return _Task(coroutine, place, loop=loop, **options)
         idle = _IdleLoop(loop)
         draft = self._previous(idle if self._is_plain else loop, coroutine, **options)
         if draft.get_loop() is not idle:
@@ -178,7 +175,7 @@ class _TaskFactory:
         options = {**options, "name": draft.get_name()}
         if sys.version_info >= (3, 11):
             options["context"] = idle.context
-        return _Task(draft.get_coro(), place, scope.step, loop=loop, **options)
+        return _Task(draft.get_coro(), place, loop=loop, **options)
 
 
 def _is_current(creator: Scope, coroutine: Any, inner: Any) -> bool:
