@@ -33,7 +33,9 @@ public struct CivilTime: Hashable, Sendable {
         self.month = monthFromMarch < 10 ? monthFromMarch + 3 : monthFromMarch - 9
         self.day = dayOfYear - (153 * monthFromMarch + 2) / 5 + 1
         self.weekday = (days + 4) % 7
-        (self.hour, self.minute, self.second) = (time / 3_600, time / 60 % 60, time % 60)
+        self.hour = time / 3_600
+        self.minute = time / 60 % 60
+        self.second = time % 60
     }
 }
 

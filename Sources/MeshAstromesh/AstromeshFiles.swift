@@ -28,7 +28,8 @@ package enum AstromeshFiles {
         guard isChannels || text.contains(self.apiVersion), let parts = try? DocumentParser.parse(Array(text.utf8))
         else { return nil }
         let reasons = parts.map(\.document).map { document -> String? in
-            let (version, kind) = (document.descendant(["apiVersion"]), document.descendant(["kind"]))
+            let version = document.descendant(["apiVersion"])
+            let kind = document.descendant(["kind"])
             if isChannels, version.typedScalar?.string == nil, case .mapping = document.descendant(["channels"]).content
             {
                 return "an agent lists its own channels in spec.channels"

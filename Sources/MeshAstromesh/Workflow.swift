@@ -48,7 +48,8 @@ package struct Workflow: Sendable {
     ) async throws -> State {
         // `on_error` and `on_reject` may jump back.
         let limit = min(FlowNode.iterationsMax, 100 * self.steps.count)
-        var (state, index) = (start, 0)
+        var state = start
+        var index = 0
         for _ in 0..<limit {
             let step = self.steps[index]
             // Open runs have stored their steps under the even branches: `0/`, `2/` and so on.
@@ -70,7 +71,8 @@ package struct Workflow: Sendable {
     /// The index of the step that runs next, or nil at the end.
     private func next(after index: Int, _ outcome: WorkflowStep.Outcome, _ state: inout State) -> Int? {
         func position(_ name: String) -> Int? { self.steps.firstIndex { $0.name == name } }
-        let (step, following) = (self.steps[index], index + 1 < self.steps.count ? index + 1 : nil)
+        let step = self.steps[index]
+        let following = index + 1 < self.steps.count ? index + 1 : nil
         guard outcome.error == nil else {
             switch state.isFinal ? .stop : step.onError {
             case .continue: return following

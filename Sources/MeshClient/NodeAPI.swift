@@ -16,7 +16,10 @@ package final class NodeAPI: Sendable {
         package var pieces: (@Sendable () throws -> [UInt8]?)?
 
         package init(_ method: String, _ path: String, headers: [(String, String)] = [], body: [UInt8]? = nil) {
-            (self.method, self.path, self.headers, self.body) = (method, path, headers, body)
+            self.method = method
+            self.path = path
+            self.headers = headers
+            self.body = body
         }
     }
 
@@ -48,7 +51,9 @@ package final class NodeAPI: Sendable {
     package init(
         _ address: NodeAddress, silenceMax: Duration? = NodeAPI.silenceDefault, connectTimeout: Duration = .seconds(3)
     ) {
-        (self.address, self.silenceMax, self.connectTimeout) = (address, silenceMax ?? Self.timeoutMax, connectTimeout)
+        self.address = address
+        self.silenceMax = silenceMax ?? Self.timeoutMax
+        self.connectTimeout = connectTimeout
         var configuration = HTTPClient.Configuration()
         configuration.tlsConfiguration = address.tls
         configuration.timeout.connect = TimeAmount(connectTimeout)

@@ -19,7 +19,10 @@ package struct NodeAddress: Sendable {
     private let trustRoots: [NIOSSLCertificate]?
 
     package init(_ place: Place, description: String, token: String? = nil, trustRoots: [NIOSSLCertificate]? = nil) {
-        (self.place, self.description, self.token, self.trustRoots) = (place, description, token, trustRoots)
+        self.place = place
+        self.description = description
+        self.token = token
+        self.trustRoots = trustRoots
     }
 
     /// The value of a `Host` header.

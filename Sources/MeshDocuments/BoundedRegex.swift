@@ -25,7 +25,8 @@ internal import CPCRE2
         let options =
             PCRE2_UTF | PCRE2_AUTO_CALLOUT | PCRE2_ALT_BSUX | PCRE2_DOLLAR_ENDONLY | PCRE2_NEVER_BACKSLASH_C
             | (isUnicode ? PCRE2_UCP : 0)
-        var (status, offset) = (Int32(0), 0)
+        var status = Int32(0)
+        var offset = 0
         let bytes = Array(pattern.utf8) + [0]
         // The pointers are valid during the call, and PCRE2 keeps none of them.
         guard let code = unsafe pcre2_compile_8(bytes, bytes.count - 1, options, &status, &offset, nil) else {

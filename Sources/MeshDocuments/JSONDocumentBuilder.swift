@@ -18,7 +18,8 @@ struct JSONDocumentBuilder {
 
     private init?(_ bytes: [UInt8]) {
         guard let tokens = jsonTokens(of: bytes) else { return nil }
-        (self.bytes, self.tokens) = (bytes, tokens[...])
+        self.bytes = bytes
+        self.tokens = tokens[...]
     }
 
     private mutating func value(depth: Int) throws(DocumentError) -> Document {
@@ -45,7 +46,8 @@ struct JSONDocumentBuilder {
             return document
         default:
             var document = Document(content: token == "null" ? .null : .scalar(token), place: place)
-            (document.indent, document.isPlain) = (0, true)
+            document.indent = 0
+            document.isPlain = true
             return document
         }
     }
@@ -54,7 +56,8 @@ struct JSONDocumentBuilder {
         var (fields, keys): ([Document.Field], Set<String>) = ([], [])
         while !self.takeEnd() {
             let token = self.take()
-            let (key, place) = (try self.string(token), self.place)
+            let key = try self.string(token)
+            let place = self.place
             guard keys.insert(key).inserted else {
                 throw DocumentError("the field '\(key.prefix(64))' appears twice", at: place)
             }

@@ -84,7 +84,8 @@ public struct AgentService: Sendable {
 
     /// A random id that saves messages: in the partition of the run's session, or else in one that this node leads.
     private func nearbyID(for start: RunStart) -> String {
-        let (mesh, id) = (self.engine.mesh, randomID())
+        let mesh = self.engine.mesh
+        let id = randomID()
         if let session = start.session.flatMap({ try? self.path(ofSession: $0, agent: start.agent) }) {
             return mesh.placement.id(like: id, beside: session)
         }
@@ -97,7 +98,8 @@ public struct AgentService: Sendable {
         let direct = self.engine.directCall(of: id)
         var request = try direct?.request ?? self.request(for: start)
         request.watchers = [self.actors.mesh.localNode.description]
-        (request.created, request.webhooks) = (direct?.created, start.webhooks)
+        request.created = direct?.created
+        request.webhooks = start.webhooks
         request.traceparent = self.trace.isEmpty ? nil : self.trace
         // The start may still wait in a mailbox when a backup is taken. An ephemeral run may have used its keys already.
         if direct == nil { request.identify(as: start.identity ?? randomID(), in: self.engine.mesh) }
@@ -173,9 +175,10 @@ public struct AgentService: Sendable {
     package func request(for start: RunStart, checksInput: Bool = true) throws -> RunRequest {
         if let request = start.prepared { return request }
         try self.caller.checkMayChange()
-        let (name, input, variables, session) = (
-            start.agent, start.input, start.variables, self.permissions.session(of: start)
-        )
+        let name = start.agent
+        let input = start.input
+        let variables = start.variables
+        let session = self.permissions.session(of: start)
         if let draft = start.draft {
             try self.engine.mesh.require(.drafts)
             try draft.checkPlacement(of: name, in: self.namespaces.mesh)
@@ -202,7 +205,8 @@ public struct AgentService: Sendable {
         var request = RunRequest(
             agent: name, session: session, input: input, variables: variables, definition: stored,
             retention: agent.retention.runs ?? self.settings.retention)
-        (request.tags, request.code) = (try RunTags.of(start), agent.deployment?.code)
+        request.tags = try RunTags.of(start)
+        request.code = agent.deployment?.code
         if agent.deployment?.waits == true { request.waitsForVersion = true }
         if agent.undoesOnFailure, !self.settings.isEphemeral {
             try self.engine.mesh.require(.undoOnFailure)
@@ -229,8 +233,10 @@ public struct AgentService: Sendable {
         request.setOwnTimeout(agent.timeout?.wholeMilliseconds, in: self.engine)
         if start.budget?.counts == true { try self.engine.mesh.require(.countedBudgets) }
         if self.settings.isEphemeral { try self.engine.refuseIfPaused(name) }
-        (request.delay, request.budget) = (start.delay, start.budget)
-        (request.owner, request.tokensPerDay) = (self.caller.id, self.caller.tokensPerDay)
+        request.delay = start.delay
+        request.budget = start.budget
+        request.owner = self.caller.id
+        request.tokensPerDay = self.caller.tokensPerDay
         return request
     }
 
@@ -299,7 +305,8 @@ public struct AgentService: Sendable {
         let isStuck = open?.undoing != nil && open?.stall != nil && self.caller.browser == nil
         _ = try await self.actors.call(
             SystemPath.run(isStuck ? target : id), isStuck ? RunActor.Command.skipUndo : .cancel, as: Ignored.self)
-        let (since, isPaused) = (ContinuousClock.now, self.engine.mesh.isPaused)
+        let since = ContinuousClock.now
+        let isPaused = self.engine.mesh.isPaused
         return try await self.last(from: try await self.latest(of: id)) {
             $0.end != nil || isPaused || $0.record.open?.undoing != nil && .now - since > Self.undoWaitMax
         }

@@ -46,10 +46,15 @@ public final class Engine: Sendable {
         budgets: TokenBudgets, logger: Logger, directCall: DirectCall? = nil
     ) {
         self.directCall = directCall
-        (self.mesh, self.actors) = (mesh, ActorClient(mesh: mesh))
-        (self.catalog, self.workers, self.settings) = (catalog, workers, settings)
-        (self.budgets, self.logger) = (budgets, logger)
-        (self.room, self.commands) = (Permits(settings.activationsMax), Permits(settings.commandsMax))
+        self.mesh = mesh
+        self.actors = ActorClient(mesh: mesh)
+        self.catalog = catalog
+        self.workers = workers
+        self.settings = settings
+        self.budgets = budgets
+        self.logger = logger
+        self.room = Permits(settings.activationsMax)
+        self.commands = Permits(settings.commandsMax)
         self.childStarts = Permits(settings.isEphemeral ? .max : settings.childStartsMax)
     }
 
@@ -122,7 +127,8 @@ public final class Engine: Sendable {
         }
         var settings = self.settings
         // Parking would execute the function a second time, and no other attempt can follow.
-        (settings.isEphemeral, settings.parkAfter) = (true, .seconds(365 * 86_400))
+        settings.isEphemeral = true
+        settings.parkAfter = .seconds(365 * 86_400)
         settings.lease = settings.parkAfter
         let engine = Engine(
             mesh: mesh, catalog: self.catalog, workers: self.workers, settings: settings, budgets: self.budgets,

@@ -79,7 +79,8 @@ extension ModelClient {
     private func check(_ listed: ModelCandidate, needsTools: Bool) async -> ModelCheck {
         var candidate = listed
         candidate.policy.retriesMax = 0
-        let (model, began) = (self.model(for: candidate), ContinuousClock.now)
+        let model = self.model(for: candidate)
+        let began = ContinuousClock.now
         var check = ModelCheck(
             provider: candidate.providerName, model: candidate.model, endpoint: candidate.endpoint?.description)
         do {

@@ -112,7 +112,8 @@ struct ModelCandidate: Sendable, Decodable {
         self.model = try routed?[1] ?? fields.optional("model") ?? provider.defaultModel ?? fields.required("model")
         guard !self.model.isEmpty else { throw fields.error("model", "must not be empty") }
         if Providers.served.contains(self.providerName) {
-            (self.endpoint, self.access) = (nil, ModelAccess())
+            self.endpoint = nil
+            self.access = ModelAccess()
         } else {
             let base: Endpoint =
                 try fields.optional("endpoint") ?? provider.defaultEndpoint.map { try Endpoint($0) }

@@ -32,7 +32,8 @@ public final class NamedModels: ModelDirectory {
         let parts = name.split(separator: ":", maxSplits: 1).map(String.init)
         guard parts.count == 2, self.providers.contains(parts[0]) else { return nil }
         var fields: JSONObject = ["provider": .string(parts[0]), "model": .string(parts[1])]
-        let (address, key) = (parts[0].uppercased() + "_BASE_URL", parts[0].uppercased() + "_API_KEY")
+        let address = parts[0].uppercased() + "_BASE_URL"
+        let key = parts[0].uppercased() + "_API_KEY"
         if let url = self.environment[address], !url.isEmpty { fields["endpoint"] = .string(url) }
         if self.environment[key]?.isEmpty == false { fields["api_key_env"] = .string(key) }
         do {

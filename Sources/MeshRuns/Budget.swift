@@ -13,8 +13,10 @@ public struct Budget: Codable, Hashable, Sendable {
 
     /// Creates a budget. Nil means no limit.
     public init(tokens: Int? = nil, cost: Double? = nil, steps: Int? = nil, descendants: Int? = nil) {
-        (self.tokens, self.cost) = (tokens, cost)
-        (self.steps, self.descendants) = (steps, descendants)
+        self.tokens = tokens
+        self.cost = cost
+        self.steps = steps
+        self.descendants = descendants
     }
 
     /// Those that it has.

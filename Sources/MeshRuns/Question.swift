@@ -34,8 +34,12 @@ public struct Question: Codable, Sendable {
     package init(
         id: String, prompt: String, schema: JSONValue, run: String, agent: String, step: String, deadline: String?
     ) {
-        (self.id, self.prompt, self.schema) = (id, prompt, schema)
-        (self.run, self.agent, self.step) = (run, agent, step)
+        self.id = id
+        self.prompt = prompt
+        self.schema = schema
+        self.run = run
+        self.agent = agent
+        self.step = step
         self.deadline = deadline
     }
 

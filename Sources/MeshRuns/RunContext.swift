@@ -53,7 +53,8 @@ public final class RunContext: Sendable {
         _ host: any RunHost, scope: String = "", input: JSONValue? = nil, variables: [String: JSONValue]? = nil
     ) {
         self.host = host
-        (self.replacedInput, self.replacedVariables) = (input, variables)
+        self.replacedInput = input
+        self.replacedVariables = variables
         self.scope = scope
     }
 

@@ -71,7 +71,10 @@ package struct StepIdentity: Sendable {
     package var approvedTool: String?
 
     package init(key: String, kind: StepKind, name: String?, input: JSONValue?) {
-        (self.key, self.kind, self.name, self.input) = (key, kind, name, input)
+        self.key = key
+        self.kind = kind
+        self.name = name
+        self.input = input
     }
 
     /// Stored in the journal, to detect code that has diverged.

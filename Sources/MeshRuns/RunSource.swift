@@ -11,12 +11,16 @@ public struct RunSource: Codable, Sendable {
     private enum CodingKeys: String, CodingKey { case source, pipeline, chunks, score }
 
     package init(_ source: String, pipeline: String? = nil, chunks: [Int]? = nil, score: Double? = nil) {
-        (self.source, self.pipeline, self.chunks, self.score) = (source, pipeline, chunks, score)
+        self.source = source
+        self.pipeline = pipeline
+        self.chunks = chunks
+        self.score = score
     }
 
     /// Each document once, in the order of their first use.
     package static func merging(_ sources: [RunSource]) -> [RunSource] {
-        var (merged, positions) = ([RunSource](), [[String?]: Int]())
+        var merged = [RunSource]()
+        var positions = [[String?]: Int]()
         for source in sources {
             guard let index = positions[[source.pipeline, source.source]] else {
                 positions[[source.pipeline, source.source]] = merged.count

@@ -24,7 +24,8 @@ extension Runtime {
     /// All partitions, as the members that lead them see them.
     public func partitionsView() async -> PartitionsView {
         let (known, missing) = await self.partitionStatuses()
-        let (wanted, alive) = (self.partitions.meta.replicasWanted, Set(self.directory.placeable))
+        let wanted = self.partitions.meta.replicasWanted
+        let alive = Set(self.directory.placeable)
         return PartitionsView(
             partitions: known.map { self.view(of: $0, wanted: wanted, alive: alive) }, missing: missing.sorted())
     }

@@ -113,10 +113,14 @@ extension Runtime {
             let target = named ?? partitions.meta.leader ?? self.anybodyElse ?? self.directory.localID
             switch await self.ask(target, partitions.meta, adminRequest) {
             case .refused(let error)?: throw isInDoubt ? Self.doubted(error) : error
-            case .unknown?: (named, isInDoubt) = (nil, true)
+            case .unknown?:
+                named = nil
+                isInDoubt = true
             case .elsewhere(let leader)?: named = leader
             case let answer?: return answer
-            case nil: (named, isInDoubt) = (self.anybodyElse, true)
+            case nil:
+                named = self.anybodyElse
+                isInDoubt = true
             }
             try await Task.sleep(for: Self.pause)
         }
@@ -185,7 +189,8 @@ extension Runtime {
 
     /// A damaged replica does not hear that it was removed: only the leader of the meta group can tell.
     private func replicasLeft() async -> Int {
-        let (held, damaged) = (self.partitions.held, self.partitions.meta.damages.count)
+        let held = self.partitions.held
+        let damaged = self.partitions.meta.damages.count
         guard held == 0, damaged > 0 else { return held + damaged }
         guard case .progress(let progress)? = try? await self.grant(.drain(self.directory.localID, .look)) else {
             return damaged

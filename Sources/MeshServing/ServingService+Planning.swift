@@ -57,7 +57,8 @@ extension ServingService {
         let sites = await withTaskGroup(of: Survey.Site.self) { group in
             for member in members {
                 group.addTask {
-                    let (id, boot) = (member.description.id, member.description.boot.epoch)
+                    let id = member.description.id
+                    let boot = member.description.boot.epoch
                     var site = Survey.Site(
                         id: id.description, boot: boot, state: member.state, facts: MemberFacts(member))
                     if id == self.mesh.localNode { site.facts.roundTrip = .zero }
@@ -93,7 +94,8 @@ extension ServingService {
         let survey = await self.survey()
         let deployments = self.catalog.all
         // A node that is behind with definitions would stop the replicas of those that it lacks.
-        let (digest, reports) = (Self.digest(of: deployments), survey.sites.compactMap(\.report))
+        let digest = Self.digest(of: deployments)
+        let reports = survey.sites.compactMap(\.report)
         guard reports.count(where: { $0.definitions == digest }) * 2 > reports.count else { return [:] }
         let plan = planner.plan(deployments, ledger, survey)
         if !plan.changes.isEmpty {

@@ -45,7 +45,8 @@ extension ServingService {
 
 extension Round {
     fileprivate func view(of deployment: Deployment) -> ServingView {
-        let (live, demand) = (self.live(deployment.key), self.survey.demand[deployment.key] ?? Demand())
+        let live = self.live(deployment.key)
+        let demand = self.survey.demand[deployment.key] ?? Demand()
         let failures = self.ledger.failures(of: deployment, at: self.survey.now)
         let current = live.count { $0.revision == deployment.revision }
         let obstacle = current < max(1, deployment.scaling.min) ? self.obstacle(for: deployment) : nil

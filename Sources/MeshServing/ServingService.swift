@@ -44,10 +44,14 @@ public final class ServingService: Sendable {
     private let downloads = OutboundClient(ServingService.configuration(silenceMax: .seconds(60)))
 
     public init(mesh: any MeshClient, host: any ServingHost, logger: Logger) {
-        let (ledgerDue, queueBegan) = (Signal(period: .seconds(1)), Signal(period: .seconds(30)))
+        let ledgerDue = Signal(period: .seconds(1))
+        let queueBegan = Signal(period: .seconds(30))
         let replicasChanged = Signal(period: .milliseconds(500))
-        (self.mesh, self.host, self.logger) = (mesh, host, logger)
-        (self.ledgerDue, self.queueBegan) = (ledgerDue, queueBegan)
+        self.mesh = mesh
+        self.host = host
+        self.logger = logger
+        self.ledgerDue = ledgerDue
+        self.queueBegan = queueBegan
         self.ports = EnginePorts(mesh: mesh)
         self.catalog = DeploymentCatalog(mesh: mesh)
         self.ledger = LedgerClient(mesh: mesh) {

@@ -114,7 +114,8 @@ extension Changes {
         /// Whether the first key comes before the second; nil if they are the same.
         static func isOrdered(_ first: Place, _ second: Place, in bytes: UnsafePointer<CChar>) -> Bool? {
             guard first.family == second.family else { return first.family.rawValue < second.family.rawValue }
-            let (one, other) = (first.key, second.key)
+            let one = first.key
+            let other = second.key
             let order = unsafe memcmp(bytes + one.lowerBound, bytes + other.lowerBound, min(one.count, other.count))
             if order != 0 { return order < 0 }
             return one.count == other.count ? nil : one.count < other.count

@@ -172,10 +172,12 @@ final class Committer {
 
     private func commit() {
         guard !self.deliveries.isEmpty || !self.barriers.isEmpty else { return }
-        let (deliveries, barriers) = (self.deliveries, self.barriers)
+        let deliveries = self.deliveries
+        let barriers = self.barriers
         self.deliveries = []
         self.barriers = []
-        let (started, last) = (ContinuousClock.now, self.journal.last)
+        let started = ContinuousClock.now
+        let last = self.journal.last
         self.writer.record()
         let ended = ContinuousClock.now
         for delivery in deliveries where !delivery.synced.isEmpty { delivery.done(delivery.synced) }

@@ -245,7 +245,8 @@ struct GroupWriter: ~Copyable {
         self.writeOutStates()
         if let replica = self.replicas.removeValue(forKey: group) { self.forgetEntries(of: replica) }
         self.damaged[group] = nil
-        let (first, end) = (GroupKeys.prefix(group), GroupKeys.end(group))
+        let first = GroupKeys.prefix(group)
+        let end = GroupKeys.end(group)
         for family in [Family.replicas, .groupLog, .groupState] { self.changes.delete(family, from: first, to: end) }
         for family in [Family.groupLog, .groupState] { self.deletions.note(family, first) }
         self.put(.removed, group) {

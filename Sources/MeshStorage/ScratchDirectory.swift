@@ -11,7 +11,8 @@ final class ScratchDirectory: Sendable {
         try Self.remove(self.path)
         try makeDirectory(self.path)
         for name in try fileNames(in: database) {
-            let (old, new) = ("\(database)/\(name)", "\(self.path)/\(name)")
+            let old = "\(database)/\(name)"
+            let new = "\(self.path)/\(name)"
             if name.hasSuffix(".sst") {
                 // Table files never change.
                 guard unsafe link(old, new) == 0 else {

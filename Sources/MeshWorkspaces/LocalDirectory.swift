@@ -31,7 +31,9 @@ package final class LocalDirectory: Sendable {
                 default: .special
                 }
             self.isHardLinked = self.kind != .directory && status.st_nlink > 1
-            (self.mode, self.size, self.inode) = (Int(status.st_mode & 0o7777), status.st_size, status.st_ino)
+            self.mode = Int(status.st_mode & 0o7777)
+            self.size = status.st_size
+            self.inode = status.st_ino
             (self.modified, self.changed) = (nanoseconds(status.st_mtim), nanoseconds(status.st_ctim))
         }
     }
@@ -46,7 +48,8 @@ package final class LocalDirectory: Sendable {
 
         /// Exactly `count` bytes.
         package func read(_ count: Int) throws -> [UInt8] {
-            var (bytes, done) = ([UInt8](repeating: 0, count: count), 0)
+            var bytes = [UInt8](repeating: 0, count: count)
+            var done = 0
             while done < count {
                 let more = unsafe bytes[done...].withUnsafeMutableBytes {
                     unsafe Glibc.read(self.descriptor, $0.baseAddress, $0.count)
@@ -75,7 +78,8 @@ package final class LocalDirectory: Sendable {
     /// Links in `path` itself are followed.
     package init(at path: String, owner: UInt32? = nil) throws {
         let descriptor = unsafe Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        (self.handle, self.owner) = (File(try checked(descriptor, "open", path), path), owner)
+        self.handle = File(try checked(descriptor, "open", path), path)
+        self.owner = owner
     }
 
     private init(_ handle: File, owner: UInt32?) { (self.handle, self.owner) = (handle, owner) }
@@ -161,7 +165,8 @@ package final class LocalDirectory: Sendable {
 
     /// Removes an entry and all below it, however deep that is. A missing one is no error.
     package func remove(_ name: [UInt8]) throws {
-        let (text, shown) = (name.map(CChar.init(bitPattern:)) + [0], String(decoding: name, as: UTF8.self))
+        let text = name.map(CChar.init(bitPattern:)) + [0]
+        let shown = String(decoding: name, as: UTF8.self)
         guard unsafe unlinkat(self.handle.descriptor, text, 0) != 0, errno != ENOENT else { return }
         guard errno == EISDIR else { throw failure("remove", shown) }
         _ = unsafe fchmodat(self.handle.descriptor, text, 0o700, 0)
@@ -190,7 +195,8 @@ package final class LocalDirectory: Sendable {
 
     private func empty(into other: LocalDirectory) throws {
         for (name, status) in try self.list() {
-            let (own, text) = (self.handle.descriptor, name.map(CChar.init(bitPattern:)) + [0])
+            let own = self.handle.descriptor
+            let text = name.map(CChar.init(bitPattern:)) + [0]
             guard status.kind == .directory else {
                 try checked(unsafe unlinkat(own, text, 0), "empty", "a directory")
                 continue
@@ -202,7 +208,8 @@ package final class LocalDirectory: Sendable {
     }
 
     private func directory(named name: [UInt8]) throws -> LocalDirectory {
-        let (flags, shown) = (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC, String(decoding: name, as: UTF8.self))
+        let flags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC
+        let shown = String(decoding: name, as: UTF8.self)
         let descriptor = unsafe openat(self.handle.descriptor, name.map(CChar.init(bitPattern:)) + [0], flags)
         return LocalDirectory(File(try checked(descriptor, "enter", shown), shown), owner: self.owner)
     }

@@ -14,7 +14,9 @@ package struct Manifest: Sendable {
 
         init(_ entries: [WorkPath: FileEntry], at piece: Piece) {
             let pieces = entries.values.flatMap { $0.pieces ?? [] }
-            (self.entries, self.piece, self.size) = (entries, piece, pieces.reduce(0) { $0 + $1.size })
+            self.entries = entries
+            self.piece = piece
+            self.size = pieces.reduce(0) { $0 + $1.size }
             self.packs = Set(pieces.map(\.pack) + [piece.pack])
         }
     }
@@ -31,7 +33,8 @@ package struct Manifest: Sendable {
     let buckets: [UInt8: Bucket]
 
     init(_ snapshot: Snapshot, buckets: [UInt8: Bucket]) {
-        (self.snapshot, self.buckets) = (snapshot, buckets)
+        self.snapshot = snapshot
+        self.buckets = buckets
         Self.cache.withLock { cache in
             if cache.entries > Self.cachedEntriesMax { cache = ([:], 0) }
             for bucket in buckets.values where cache.buckets.updateValue(bucket, forKey: bucket.piece) == nil {
@@ -103,7 +106,8 @@ package struct Manifest: Sendable {
     package func changes(since other: Manifest) -> [WorkPath] {
         var paths: [WorkPath] = []
         for index in UInt8.min...UInt8.max where self.buckets[index]?.piece != other.buckets[index]?.piece {
-            let (new, old) = (self.buckets[index]?.entries ?? [:], other.buckets[index]?.entries ?? [:])
+            let new = self.buckets[index]?.entries ?? [:]
+            let old = other.buckets[index]?.entries ?? [:]
             paths += new.keys.filter { new[$0] != old[$0] } + old.keys.filter { new[$0] == nil }
         }
         return paths.sorted()

@@ -33,7 +33,8 @@ package enum Patch {
         default: break
         }
         guard new?.hasContent(of: old) != true else { return text }
-        let (left, right) = (old == nil ? "/dev/null" : name("a"), new == nil ? "/dev/null" : name("b"))
+        let left = old == nil ? "/dev/null" : name("a")
+        let right = new == nil ? "/dev/null" : name("b")
         guard let hunks = Self.hunks(from: try await bytes(old), to: try await bytes(new)) else {
             return text + "Binary files \(left) and \(right) differ\n"
         }
@@ -51,7 +52,9 @@ package enum Patch {
             let start = ranges.last.flatMap { $0.upperBound >= range.lowerBound ? ranges.removeLast().lowerBound : nil }
             ranges.append((start ?? range.lowerBound)..<range.upperBound)
         }
-        var (text, position, before) = ("", 0, (old: 0, new: 0))
+        var text = ""
+        var position = 0
+        var before = (old: 0, new: 0)
         for range in ranges {
             let gap = range.lowerBound - position
             let count = (old: lines[range].count { $0.mark != "+" }, new: lines[range].count { $0.mark != "-" })
@@ -61,7 +64,8 @@ package enum Patch {
                 text += "\(mark)" + String(decoding: line, as: UTF8.self)
                 if line.last != 0x0A { text += "\n\\ No newline at end of file\n" }
             }
-            (position, before) = (range.upperBound, (before.old + gap + count.old, before.new + gap + count.new))
+            position = range.upperBound
+            before = (before.old + gap + count.old, before.new + gap + count.new)
         }
         return text
     }
@@ -78,7 +82,8 @@ package enum Patch {
     {
         let head = zip(old, new).prefix(while: ==).count
         let tail = zip(old[head...].reversed(), new[head...].reversed()).prefix(while: ==).count
-        var (removed, added) = (Set(head..<old.count - tail), Set(head..<new.count - tail))
+        var removed = Set(head..<old.count - tail)
+        var added = Set(head..<new.count - tail)
         // Lines that only one side has are changes for certain, and need no comparison.
         var numbers: [ArraySlice<UInt8>: Int] = [:]
         for index in removed { numbers[old[index]] = index }
@@ -95,7 +100,8 @@ package enum Patch {
                 }
             }
         }
-        var (lines, next) = ([(mark: Character, line: ArraySlice<UInt8>)](), 0)
+        var lines = [(mark: Character, line: ArraySlice<UInt8>)]()
+        var next = 0
         for index in 0...old.count {
             while !removed.contains(index), added.contains(next) {
                 lines.append(("+", new[next]))

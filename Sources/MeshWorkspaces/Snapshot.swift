@@ -21,7 +21,9 @@ package struct SnapshotHold: Codable, Sendable {
     package var size: Int?
 
     package init(_ manifest: Manifest) {
-        (self.snapshot, self.packs, self.size) = (manifest.snapshot, manifest.packs.sorted(), manifest.size)
+        self.snapshot = manifest.snapshot
+        self.packs = manifest.packs.sorted()
+        self.size = manifest.size
     }
 
     private enum CodingKeys: String, CodingKey { case snapshot, packs, size }
@@ -66,7 +68,8 @@ package struct DamagedSnapshot: Error, CustomStringConvertible {
 
 /// 128 bits of BLAKE2b, in hexadecimal. Equal digests stand for equal bytes.
 package func contentDigest(of bytes: [UInt8]) -> String {
-    var (digest, text) = ([UInt8](repeating: 0, count: 16), [CChar](repeating: 0, count: 33))
+    var digest = [UInt8](repeating: 0, count: 16)
+    var text = [CChar](repeating: 0, count: 33)
     // libsodium uses the buffers only during the calls, and is told their lengths.
     unsafe crypto_generichash_blake2b(&digest, 16, bytes, UInt64(bytes.count), nil, 0)
     _ = unsafe sodium_bin2hex(&text, 33, digest, 16)

@@ -34,7 +34,9 @@ package struct SnapshotActor: CommandActor {
     package static let packsMax = 100_000
     /// The most claims or releases in one turn.
     fileprivate static let batchMax = 900
-    private static let (totalsKey, holderPrefix, packPrefix) = ("totals", "h", "p")
+    private static let totalsKey = "totals"
+    private static let holderPrefix = "h"
+    private static let packPrefix = "p"
 
     package init() {}
 
@@ -110,7 +112,8 @@ package struct SnapshotActor: CommandActor {
         }
         numbers.sort()
         func isHeld(_ range: ClosedRange<Int>) -> Bool {
-            var (low, high) = (0, numbers.count)
+            var low = 0
+            var high = numbers.count
             while low < high {
                 let middle = (low + high) / 2
                 if numbers[middle] < range.lowerBound { low = middle + 1 } else { high = middle }

@@ -6,7 +6,9 @@ extension SnapshotDraft {
         func place(_ text: String) throws -> WorkPath? {
             try WorkPath.parse(text).flatMap { path in try WorkPath.parse((top?.text ?? ".") + "/" + path.text) }
         }
-        var (added, bytes, members) = ([(path: WorkPath, entry: FileEntry)](), 0, 0)
+        var added = [(path: WorkPath, entry: FileEntry)]()
+        var bytes = 0
+        var members = 0
         while let member = try await archive.next() {
             members += 1
             guard members <= 2 * Manifest.countMax else { throw Self.tooLarge }

@@ -26,7 +26,9 @@ extension SnapshotDraft {
             return free
         }
         for path in other.changes(since: ancestor) {
-            let (old, new, own) = (ancestor[path], other[path], ours[path])
+            let old = ancestor[path]
+            let new = other[path]
+            let own = ours[path]
             let isUntouched = FileEntry.isSame(own, old)
             if FileEntry.isSame(new, old) || FileEntry.isSame(new, own) {
                 // Only a time has changed, which a build may depend on.

@@ -23,8 +23,11 @@ package final class SnapshotDraft {
     private var size: Int
 
     package init(_ base: Manifest, using actors: ActorClient) {
-        (self.base, self.reader, self.writer) = (base, PackReader(actors), PackWriter(actors))
-        (self.count, self.size) = (base.count, base.size)
+        self.base = base
+        self.reader = PackReader(actors)
+        self.writer = PackWriter(actors)
+        self.count = base.count
+        self.size = base.size
     }
 
     package subscript(path: WorkPath) -> FileEntry? { self.changes[path] ?? self.base[path] }
@@ -71,7 +74,8 @@ package final class SnapshotDraft {
         -> FileEntry.Content
     {
         self.remember(self[path])
-        var (pieces, chunkBytes) = ([Piece](), Self.chunkBytesMin)
+        var pieces = [Piece]()
+        var chunkBytes = Self.chunkBytesMin
         while chunkBytes * Self.chunksMax < size { chunkBytes *= 2 }
         for start in stride(from: 0, to: size, by: chunkBytes) {
             pieces.append(try await self.piece(for: try await next(min(chunkBytes, size - start))))
@@ -104,7 +108,8 @@ package final class SnapshotDraft {
         var snapshot = self.base.snapshot
         snapshot.root = buckets.isEmpty ? nil : try await self.writer.add(Manifest.root(listing: buckets))
         try await self.writer.flush()
-        (self.base, self.changes) = (Manifest(snapshot, buckets: buckets), [:])
+        self.base = Manifest(snapshot, buckets: buckets)
+        self.changes = [:]
         return self.base
     }
 

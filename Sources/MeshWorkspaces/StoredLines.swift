@@ -17,9 +17,8 @@ enum StoredLines {
     }
 
     static func decode(_ bytes: [UInt8]) throws -> [Substring.UTF8View] {
-        let (count, block) = (
-            bytes.prefix(4).reduce(0) { $0 << 8 | Int($1) }, bytes.dropFirst(4).map(CChar.init(bitPattern:))
-        )
+        let count = bytes.prefix(4).reduce(0) { $0 << 8 | Int($1) }
+        let block = bytes.dropFirst(4).map(CChar.init(bitPattern:))
         guard count <= Self.textBytesMax else { throw DamagedSnapshot() }
         var text = [CChar](repeating: 0, count: count)
         guard unsafe LZ4_decompress_safe(block, &text, Int32(block.count), Int32(count)) == count else {

@@ -20,7 +20,10 @@ package struct TarHeader: Sendable {
     package var modified: Int
 
     package init(path: String, kind: Kind, mode: Int, modified: Int) {
-        (self.path, self.kind, self.mode, self.modified) = (path, kind, mode, modified)
+        self.path = path
+        self.kind = kind
+        self.mode = mode
+        self.modified = modified
     }
 
     package init(_ entry: FileEntry, at path: WorkPath) {
@@ -153,7 +156,8 @@ package final class TarReader {
     }
 
     private static func records(in bytes: [UInt8]) throws -> [String: [UInt8]] {
-        var (records, rest) = ([String: [UInt8]](), bytes[...])
+        var records = [String: [UInt8]]()
+        var rest = bytes[...]
         while let space = rest.firstIndex(of: 0x20) {
             guard let length = Int(String(decoding: rest[..<space], as: UTF8.self)), 1...rest.count ~= length,
                 case let record = rest.prefix(length).dropLast(), let equals = record.firstIndex(of: 0x3D),

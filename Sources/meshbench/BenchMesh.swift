@@ -17,7 +17,9 @@ struct BenchMesh {
 
     /// The sizes of a packet's header and messages, from docs/internals/protocol.md, section 3.
     private static let headerBytes = 41
-    private static let (ping, alive, event) = (1 as UInt8, 16 as UInt8, 21 as UInt8)
+    private static let ping = 1 as UInt8
+    private static let alive = 16 as UInt8
+    private static let event = 21 as UInt8
 
     private enum Mail {
         case datagram(to: Endpoint, from: Int, [UInt8])

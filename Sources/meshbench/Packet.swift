@@ -75,7 +75,8 @@ private struct PacketBench: ~Copyable {
     private var random = RandomSource(seed: 1)
 
     init(members: Int, plaintext: Int, isAnswerFull: Bool) throws {
-        let (cluster, keys) = (ClusterID.random(), MeshKeys.generate())
+        let cluster = ClusterID.random()
+        let keys = MeshKeys.generate()
         let setting = try BenchMesh(members: members, plaintext: plaintext)
         self.engine = GossipEngine(membership: setting.target, cluster: cluster, keys: keys)
         self.peer = DatagramCipher(cluster: cluster, keys: keys)
@@ -139,7 +140,9 @@ private struct PacketBench: ~Copyable {
 /// libsodium alone, as the bound.
 private enum Sodium {
     static func openAndEncrypt(bytes: Int, times: Int) -> Double {
-        let (key, nonce, associated) = (randomBytes(32), randomBytes(24), randomBytes(22))
+        let key = randomBytes(32)
+        let nonce = randomBytes(24)
+        let associated = randomBytes(22)
         var plain = randomBytes(bytes)
         var encrypted = [UInt8](repeating: 0, count: bytes + 16)
         let encrypt = {

@@ -112,7 +112,8 @@ private struct StorageDriver {
         self.applied = self.next - 1
         let position = LogPosition(index: self.applied, term: 1)
         self.perform(self.groups.map { GroupJob($0, .apply(batch, through: position)) })
-        let (settings, count) = (RaftSettings(), self.applied - self.dropped)
+        let settings = RaftSettings()
+        let count = self.applied - self.dropped
         guard count >= settings.dropEntriesMin || Int(count) * payload.count >= settings.dropBytesMin else { return }
         self.dropped = self.applied
         self.storage.perform(self.groups.map { GroupJob($0, .dropLog(through: position.index)) }) { _ in }

@@ -113,7 +113,8 @@ extension Row {
         return size * 1024
     }
 
-    let (system, count) = (ActorSystem(), 100_000)
+    let system = ActorSystem()
+    let count = 100_000
     let before = try residentBytes()
     for number in 0..<count {
         let counter = try await system.spawn("actor-\(number)") { Counter(stopPolicy: .afterIdle(.seconds(600))) }

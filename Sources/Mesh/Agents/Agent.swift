@@ -110,7 +110,10 @@ public struct FunctionAgent<Input: Codable & Sendable, Output: Codable & Sendabl
         _ name: String, card: AgentCard = AgentCard(), file: String = #fileID, line: Int = #line,
         body: @escaping @Sendable (Input, RunContext) async throws -> Output
     ) {
-        (self.name, self.card, self.body, self.place) = (name, card, body, "\(file):\(line)")
+        self.name = name
+        self.card = card
+        self.body = body
+        self.place = "\(file):\(line)"
     }
 
     /// Calls the closure.
@@ -157,7 +160,9 @@ public struct AgentCard: Hashable, Sendable {
     public init(
         description: String = "", tags: [String] = [], inputSchema: JSONValue? = nil, outputSchema: JSONValue? = nil
     ) {
-        (self.description, self.tags) = (description, tags)
-        (self.inputSchema, self.outputSchema) = (inputSchema, outputSchema)
+        self.description = description
+        self.tags = tags
+        self.inputSchema = inputSchema
+        self.outputSchema = outputSchema
     }
 }

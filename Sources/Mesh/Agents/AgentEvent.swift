@@ -32,7 +32,10 @@ public struct AgentEvent: Sendable {
         let parentAgent: String?
 
         init(run: String, agent: String, parentRun: String?, parentAgent: String?) {
-            (self.run, self.agent, self.parentRun, self.parentAgent) = (run, agent, parentRun, parentAgent)
+            self.run = run
+            self.agent = agent
+            self.parentRun = parentRun
+            self.parentAgent = parentAgent
         }
     }
 

@@ -25,7 +25,10 @@ public struct RetryPolicy: Sendable {
         attempts: Int = 3, delay: Duration = .seconds(1), factor: Double = 2, maxDelay: Duration = .seconds(3_600),
         when isRetryable: @escaping @Sendable (AgentError) -> Bool = { _ in true }
     ) {
-        (self.attempts, self.delay, self.factor, self.maxDelay) = (attempts, delay, factor, maxDelay)
+        self.attempts = attempts
+        self.delay = delay
+        self.factor = factor
+        self.maxDelay = maxDelay
         self.isRetryable = isRetryable
     }
 

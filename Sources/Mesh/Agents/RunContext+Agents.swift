@@ -95,7 +95,9 @@ extension RunContext {
     public func stream<Child: Agent, Chunk: Codable & Sendable, Value>(
         _ agent: Child, _ input: Child.Input, _ body: (ChunkSequence<Chunk>) async throws -> Value
     ) async throws -> Value where Child.Output == [Chunk] {
-        let (host, branch, chunks) = (try self.agentHost, self.branch(), ChunkBuffer<Chunk>())
+        let host = try self.agentHost
+        let branch = self.branch()
+        let chunks = ChunkBuffer<Chunk>()
         // A replay gets nothing from a canceled child, so the chunks up to that point are recorded.
         let early = branch.start("stream", name: agent.name)
         let failed = branch.start("failed_stream", name: agent.name)

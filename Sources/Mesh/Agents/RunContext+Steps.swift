@@ -28,7 +28,8 @@ extension RunContext {
         _ body: @escaping @Sendable (RunStep) async throws -> Value,
         undo: (@Sendable (Value, RunStep) async throws -> Void)? = nil
     ) async throws -> Value {
-        let (host, name) = (try self.agentHost, self.stable(name))
+        let host = try self.agentHost
+        let name = self.stable(name)
         try retry?.check()
         if let timeout, timeout <= .zero { throw AgentError(.invalidArgument, "a step's timeout must be above 0") }
         let options = StepOptions(once: once, isUndoable: undo != nil)
@@ -63,7 +64,9 @@ extension AgentHost {
         of first: StepIdentity, _ options: StepOptions, timeout: Duration?, retry: RetryPolicy?,
         _ body: @escaping @Sendable (RunStep) async throws -> Value, onCancel: (_ key: String) -> Void = { _ in }
     ) async throws -> RunContext.Recorded<Value> {
-        var (step, options, number) = (first, options, 1)
+        var step = first
+        var options = options
+        var number = 1
         func pause(after error: AgentError) -> Duration? {
             options.once && error.has(.stepTimeout) ? nil : retry?.pause(after: number, error: error)
         }
@@ -85,7 +88,8 @@ extension AgentHost {
             } catch let error as AgentError {
                 guard let pause = pause(after: error) else { throw error }
                 number += 1
-                (step.key, options.firstTry) = ("\(first.key)~\(number)", first.key)
+                step.key = "\(first.key)~\(number)"
+                options.firstTry = first.key
                 try await self.sleep(
                     for: pause, as: StepIdentity(key: "\(step.key)~wait", kind: .sleep, name: nil, input: nil))
             }

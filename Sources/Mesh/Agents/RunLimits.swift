@@ -18,7 +18,10 @@ public struct RunLimits: Hashable, Sendable {
         rate: String? = nil, maxConcurrency: Int? = nil, concurrencyKey: String? = nil, runRetention: Duration? = nil,
         sessionRetention: Duration? = nil
     ) {
-        (self.runRetention, self.sessionRetention) = (runRetention, sessionRetention)
-        (self.rate, self.maxConcurrency, self.concurrencyKey) = (rate, maxConcurrency, concurrencyKey)
+        self.runRetention = runRetention
+        self.sessionRetention = sessionRetention
+        self.rate = rate
+        self.maxConcurrency = maxConcurrency
+        self.concurrencyKey = concurrencyKey
     }
 }

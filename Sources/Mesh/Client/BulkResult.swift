@@ -14,7 +14,8 @@ public struct BulkResult: Sendable {
     public let discards: [String: [String]]
 
     init(_ json: ExactJSON) {
-        (self.count, self.failed) = (json["count"]?.integer ?? 0, json["failed"]?.integer ?? 0)
+        self.count = json["count"]?.integer ?? 0
+        self.failed = json["failed"]?.integer ?? 0
         self.undoing = json["undoing"]?.integer ?? 0
         self.discards = json["discards"]?.object?.dictionary.mapValues { $0.array?.map(\.text) ?? [] } ?? [:]
         let errors = (json["errors"]?.array ?? []).map {

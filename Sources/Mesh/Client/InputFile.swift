@@ -16,7 +16,9 @@ public struct InputFile: Sendable {
 
     /// Creates a file from its content.
     public init(name: String, bytes: [UInt8], mediaType: String? = nil) {
-        (self.name, self.bytes, self.mediaType) = (name, bytes, mediaType)
+        self.name = name
+        self.bytes = bytes
+        self.mediaType = mediaType
     }
 
     /// Reads a file of this machine.

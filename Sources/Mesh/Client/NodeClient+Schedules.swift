@@ -112,10 +112,11 @@ public struct ScheduleInfo: Sendable {
     public let json: JSONValue
 
     fileprivate init(_ view: ExactJSON) {
-        (self.name, self.next, self.sent) = (
-            view["name"]?.text ?? "", view["next_ms"]?.integer, view["sent"]?.integer ?? 0
-        )
-        (self.lastRun, self.error) = (view["last_run"]?.string, view["error"]?["message"]?.string)
+        self.name = view["name"]?.text ?? ""
+        self.next = view["next_ms"]?.integer
+        self.sent = view["sent"]?.integer ?? 0
+        self.lastRun = view["last_run"]?.string
+        self.error = view["error"]?["message"]?.string
         self.json = JSONValue(view)
     }
 }

@@ -18,7 +18,8 @@ public struct Nodes: Sendable {
     ///   - token: an API key or the admin token. Several are separated by commas, one for each node.
     ///   - certificateFile: the PEM certificates to trust for `https`, instead of the system's.
     public init(_ addresses: [String], token: String? = nil, certificateFile: String? = nil) {
-        (self.addresses, self.certificateFile) = (addresses, certificateFile)
+        self.addresses = addresses
+        self.certificateFile = certificateFile
         self.tokens = Self.list(token ?? "")
     }
 

@@ -62,17 +62,26 @@ public struct RunInfo: Sendable {
         guard let id = run["id"]?.string, let status = run["status"]?.string.flatMap(RunStatus.init) else {
             throw AgentError(.invalidResponse, "the node's response has no run")
         }
-        (self.id, self.status, self.agent) = (id, status, run["agent"]?.string ?? "")
-        (self.session, self.version, self.user) = (run["session"]?.string, run["version"]?.string, run["user"]?.string)
+        self.id = id
+        self.status = status
+        self.agent = run["agent"]?.string ?? ""
+        self.session = run["session"]?.string
+        self.version = run["version"]?.string
+        self.user = run["user"]?.string
         self.labels = run["labels"]?.object?.dictionary.mapValues(\.text) ?? [:]
         self.priority = run["priority"]?.integer ?? 0
         self.stalled = try convert(run["stalled"] ?? .null, code: .invalidResponse, as: "the run's stall")
-        (self.waitingFor, self.isUndoing) = (run["waiting_for"]?.string, run["undoing"]?.bool ?? false)
-        (self.forkedFrom, self.retriedAs) = (run["forked_from"]?.string, run["retried_as"]?.string)
-        (self.continuedFrom, self.continuedAs) = (run["continued_from"]?.string, run["continued_as"]?.string)
+        self.waitingFor = run["waiting_for"]?.string
+        self.isUndoing = run["undoing"]?.bool ?? false
+        self.forkedFrom = run["forked_from"]?.string
+        self.retriedAs = run["retried_as"]?.string
+        self.continuedFrom = run["continued_from"]?.string
+        self.continuedAs = run["continued_as"]?.string
         self.error = run["error"].flatMap { $0.object == nil ? nil : AgentError(json: $0) }
-        (self.created, self.ended) = (run["created"]?.string ?? "", run["ended"]?.string)
-        (self.latest, self.joined) = (run["latest"]?.string, run["joined"]?.string)
+        self.created = run["created"]?.string ?? ""
+        self.ended = run["ended"]?.string
+        self.latest = run["latest"]?.string
+        self.joined = run["joined"]?.string
         self.warnings = try convert(
             run["warnings"] ?? ExactJSON.array([]), code: .invalidResponse, as: "the run's warnings")
         self.unreceivedSignals = run["unreceived_signals"]?.object?.dictionary.compactMapValues(\.integer) ?? [:]

@@ -57,14 +57,18 @@ public struct Flow<Input: Codable & Sendable, Output: Codable & Sendable>: Agent
             builder.callees = agents
             return definition.node
         }
-        (self.givenName, self.card, self.timeout) = (definition.name, definition.card, definition.timeout)
+        self.givenName = definition.name
+        self.card = definition.card
+        self.timeout = definition.timeout
         self.undoesOnFailure = definition.undoesOnFailure
     }
 
     /// The same flow with a name. Inside another flow it then becomes a child run, instead of being inlined.
     public func named(_ name: String, card: AgentCard = AgentCard(), timeout: Duration? = nil) -> Flow {
         var flow = self
-        (flow.givenName, flow.card, flow.timeout) = (name, card, timeout)
+        flow.givenName = name
+        flow.card = card
+        flow.timeout = timeout
         return flow
     }
 

@@ -27,7 +27,10 @@ public struct MixtureLayer<Value: Codable & Sendable>: Sendable {
         proposers: [any Agent<Value, Proposal>], aggregator: some Agent<Proposals<Value, Proposal>, Value>,
         quorum: Int = 1, timeout: Duration? = nil
     ) {
-        (self.proposers, self.aggregator, self.quorum, self.timeout) = (proposers, aggregator, quorum, timeout)
+        self.proposers = proposers
+        self.aggregator = aggregator
+        self.quorum = quorum
+        self.timeout = timeout
     }
 
     /// A layer whose aggregator can give the next layer a directive. That layer must be of this kind too.
@@ -35,7 +38,10 @@ public struct MixtureLayer<Value: Codable & Sendable>: Sendable {
         directing proposers: [any Agent<Directed<Value>, Proposal>],
         aggregator: some Agent<Proposals<Value, Proposal>, Directed<Value>>, quorum: Int = 1, timeout: Duration? = nil
     ) {
-        (self.proposers, self.aggregator, self.quorum, self.timeout) = (proposers, aggregator, quorum, timeout)
+        self.proposers = proposers
+        self.aggregator = aggregator
+        self.quorum = quorum
+        self.timeout = timeout
     }
 }
 

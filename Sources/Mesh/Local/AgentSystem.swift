@@ -26,7 +26,8 @@ public final class AgentSystem: Service {
 
     /// Creates a system in which these agents can also be called by name. A repeated name throws `duplicate_name`.
     public init(agents: [any Agent], logger: Logger = Logger(label: "mesh.agents")) throws(AgentError) {
-        (self.table, self.logger) = (try AgentTable(agents), logger)
+        self.table = try AgentTable(agents)
+        self.logger = logger
     }
 
     /// The cards of the registered agents, by name.

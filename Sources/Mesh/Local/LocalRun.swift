@@ -45,9 +45,15 @@ final class LocalRun: AgentHost, StepOutput {
         let number = Self.lastNumber.add(1, ordering: .relaxed).newValue
         self.origin = AgentEvent.Origin(
             run: id ?? "local-\(number)", agent: agent.name, parentRun: parent?.id, parentAgent: parent?.agent)
-        (self.system, self.parent, self.tree, self.number) = (system, parent, tree ?? parent?.tree, number)
-        (self.depth, self.callees, self.payload) = (parent.map { $0.depth + 1 } ?? 0, agent.callees, input)
-        (self.variables, self.receiver) = (variables, receiver)
+        self.system = system
+        self.parent = parent
+        self.tree = tree ?? parent?.tree
+        self.number = number
+        self.depth = parent.map { $0.depth + 1 } ?? 0
+        self.callees = agent.callees
+        self.payload = input
+        self.variables = variables
+        self.receiver = receiver
         self.undoesOnFailure = Atomic(agent.undoesOnFailure || parent?.undoesAll == true)
     }
 
@@ -92,7 +98,8 @@ final class LocalRun: AgentHost, StepOutput {
     /// Executes the agent again whenever it continues as new.
     private func output<Body: Agent>(of agent: Body, _ input: Body.Input, limit: Duration?) async throws -> Body.Output
     {
-        var (input, run) = (input, RunContext(self))
+        var input = input
+        var run = RunContext(self)
         while true {
             do {
                 guard let limit else { return try await agent.execute(input, in: run) }
@@ -186,7 +193,8 @@ final class LocalRun: AgentHost, StepOutput {
             builder.callees = self.callees
             return flow
         }
-        let (name, logger) = (self.agent, self.system.logger)
+        let name = self.agent
+        let logger = self.system.logger
         let logged = FunctionAgent<ExactJSON, ExactJSON>(name) { input, run in
             do { return try await run.ask(side, input) } catch let error as AgentError {
                 logger.warning("a diverted flow failed", metadata: ["flow": "\(name)", "error": "\(error)"])

@@ -45,8 +45,12 @@ public struct MeshWorker: Service {
         agents: [any Agent] = [], actors: [any VirtualActor] = [], nodes: Nodes = .environment, slots: Int = 64,
         drainTimeout: Duration = .seconds(30), logger: Logger = Logger(label: "mesh.worker")
     ) {
-        (self.agents, self.actors, self.nodes) = (agents, actors, nodes)
-        (self.slots, self.drainTimeout, self.logger) = (slots, drainTimeout, logger)
+        self.agents = agents
+        self.actors = actors
+        self.nodes = nodes
+        self.slots = slots
+        self.drainTimeout = drainTimeout
+        self.logger = logger
     }
 
     /// The same worker with a version for all its agents. Without one, the version is a digest of the executable.
@@ -55,7 +59,8 @@ public struct MeshWorker: Service {
     /// version, unless an operator has pinned another.
     public func versioned(_ version: String?, onNewVersion: OnNewVersion = .replay) -> MeshWorker {
         var worker = self
-        (worker.version, worker.onNewVersion) = (version, onNewVersion)
+        worker.version = version
+        worker.onNewVersion = onNewVersion
         return worker
     }
 
@@ -63,9 +68,11 @@ public struct MeshWorker: Service {
     ///
     /// It registers nothing, and executes no step. The token must be allowed to read all runs.
     public func check() async throws -> [RunCheck] {
-        var (setup, addresses) = (try self.setup(), try self.nodes.resolve()[...])
+        var setup = try self.setup()
+        var addresses = try self.nodes.resolve()[...]
         while true {
-            let (checks, endings) = (Inbox<RunCheck>(), Inbox<WorkerConnection.Ending>())
+            let checks = Inbox<RunCheck>()
+            let endings = Inbox<WorkerConnection.Ending>()
             setup.checks = checks
             await WorkerConnection.serve(addresses.removeFirst(), after: .zero, setup, endings)
             // This has no effect if the node has finished the check.
@@ -82,15 +89,18 @@ public struct MeshWorker: Service {
     ///
     /// It throws only an error that another try cannot fix, such as a duplicate name or a refused token.
     public func run() async throws {
-        let (setup, addresses) = (try self.setup(), try self.nodes.resolve())
+        let setup = try self.setup()
+        let addresses = try self.nodes.resolve()
         let endings = Inbox<WorkerConnection.Ending>()
         try await withGracefulShutdownHandler {
             try await withThrowingDiscardingTaskGroup { group in
-                var (reader, index, failures, wasWelcomed) = (Inbox.Reader(endings), 0, 0, false)
+                var reader = Inbox.Reader(endings)
+                var index = 0
+                var failures = 0
+                var wasWelcomed = false
                 while true {
-                    let (address, pause) = (
-                        addresses[index], Failover.pause(failures: failures, nodes: addresses.count)
-                    )
+                    let address = addresses[index]
+                    let pause = Failover.pause(failures: failures, nodes: addresses.count)
                     // A connection whose node is going away finishes its work while the next one starts.
                     group.addTask { await WorkerConnection.serve(address, after: pause, setup, endings) }
                     guard let ending = try await reader.next() else { return }

@@ -35,9 +35,9 @@ struct Positions {
     private var note: (events: [ExactJSON], bytes: Int) = ([], 0)
 
     init(_ recorded: RecordedOrder) {
-        (self.recordedCount, self.count, self.missingNotes) = (
-            recorded.ended.count, recorded.ended.count, recorded.notes
-        )
+        self.recordedCount = recorded.ended.count
+        self.count = recorded.ended.count
+        self.missingNotes = recorded.notes
         self.outcomes = Dictionary(zip(recorded.ended, 0...)) { first, _ in first }
         self.unasked = recorded.exact ? Set(recorded.ended + recorded.open).subtracting(recorded.optional) : []
         self.expected = ArraySlice(recorded.ended.enumerated().map { (Position(outcome: $0), $1) })

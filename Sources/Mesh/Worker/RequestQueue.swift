@@ -45,7 +45,8 @@ struct RequestQueue {
     private var isOver = false
 
     init(_ recorded: RecordedOrder) {
-        (self.positions, self.isLive) = (Positions(recorded), recorded.ended.isEmpty && recorded.notes == 0)
+        self.positions = Positions(recorded)
+        self.isLive = recorded.ended.isEmpty && recorded.notes == 0
     }
 
     mutating func add(_ request: Request) -> Int {
@@ -113,7 +114,8 @@ struct RequestQueue {
     /// Call it only while the function is at rest.
     mutating func next() -> Action {
         guard !self.isOver, self.positions.missingNotes == 0 else { return .wait(nil) }
-        let (missing, first) = (self.positions.missing(), self.first)
+        let missing = self.positions.missing()
+        let first = self.first
         if !self.isLive, missing == nil, !self.positions.isRecorded(first?.position) {
             self.isLive = true
             let held = self.requests.keys.sorted().compactMap { self.requests[$0]?.held.take() }

@@ -28,8 +28,12 @@ final class Sequencer: Sendable {
 
     /// - Parameter replaySeconds: how long the function may take to ask for the step that the journal has next.
     init(_ recorded: RecordedOrder, replaySeconds: Int, send: @escaping @Sendable (WorkerFrame) -> Void) {
-        (self.ended, self.open, self.optional) = (Set(recorded.ended), Set(recorded.open), Set(recorded.optional))
-        (self.isExact, self.replaySeconds, self.send) = (recorded.exact, replaySeconds, send)
+        self.ended = Set(recorded.ended)
+        self.open = Set(recorded.open)
+        self.optional = Set(recorded.optional)
+        self.isExact = recorded.exact
+        self.replaySeconds = replaySeconds
+        self.send = send
         self.state = Mutex(State(queue: RequestQueue(recorded)))
     }
 

@@ -18,7 +18,8 @@ final class WebSocket: Sendable {
 
     /// Returns once the node has accepted the upgrade, and throws the node's error if it refuses.
     init(to address: NodeAddress, path: String) async throws {
-        let (handshake, messages) = (Inbox<Never>(), Inbox<ByteBuffer>())
+        let handshake = Inbox<Never>()
+        let messages = Inbox<ByteBuffer>()
         do {
             let tls = try address.tls.map { try NIOSSLContext(configuration: $0) }
             let bootstrap = ClientBootstrap(group: .singletonMultiThreadedEventLoopGroup).connectTimeout(.seconds(5))
@@ -33,7 +34,8 @@ final class WebSocket: Sendable {
                 case .host(let host, let port, _): try await bootstrap.connect(host: host, port: port).get()
                 }
         } catch { throw AgentError(.unreachable(error), at: address) }
-        (self.address, self.messages) = (address, messages)
+        self.address = address
+        self.messages = messages
 
         var headers: HTTPHeaders = ["Host": address.authority]
         if let token = address.token { headers.add(name: "Authorization", value: "Bearer \(token)") }
@@ -121,7 +123,9 @@ private final class Receiver<Message, Element: Sendable>: ChannelDuplexHandler, 
     private let receive: (Message, any Channel) -> Void
 
     init(_ address: NodeAddress, _ inbox: Inbox<Element>, receive: @escaping (Message, any Channel) -> Void) {
-        (self.address, self.inbox, self.receive) = (address, inbox, receive)
+        self.address = address
+        self.inbox = inbox
+        self.receive = receive
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

@@ -11,7 +11,9 @@ struct WorkerActivation: Work {
     private let turns = Inbox<[UInt8]>()
 
     init(_ frame: Frame, writer: FrameWriter, setup: WorkerSetup) {
-        (self.frame, self.writer, self.setup) = (frame, writer, setup)
+        self.frame = frame
+        self.writer = writer
+        self.setup = setup
     }
 
     func serve() async {

@@ -44,8 +44,10 @@ final class WorkerConnection: Sendable {
     private let state = Mutex(State())
 
     private init(_ connection: WebSocket, _ setup: WorkerSetup, _ endings: Inbox<Ending>) {
-        (self.connection, self.writer) = (connection, FrameWriter(connection.channel))
-        (self.setup, self.endings) = (setup, endings)
+        self.connection = connection
+        self.writer = FrameWriter(connection.channel)
+        self.setup = setup
+        self.endings = endings
     }
 
     /// Adds exactly one ending.
@@ -126,9 +128,8 @@ final class WorkerConnection: Sendable {
             return entry.task.cancel()
         }
         if header.type == "run" {
-            let (start, features) = (
-                try JSON.decode(NodeFrame.Run.self, from: line), self.state.withLock { $0.features }
-            )
+            let start = try JSON.decode(NodeFrame.Run.self, from: line)
+            let features = self.state.withLock { $0.features }
             let run = WorkerRun(id, start, features: features, writer: self.writer, setup: self.setup)
             run.state.withLock { $0.grant.term = term }
             return self.begin(id, run)

@@ -41,8 +41,11 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     private let writer: any FrameSink
 
     init(_ number: Int, _ frame: NodeFrame.Run, features: [String], writer: any FrameSink, setup: WorkerSetup) {
-        (self.start, self.number, self.features) = (frame, number, features)
-        (self.writer, self.setup) = (writer, setup)
+        self.start = frame
+        self.number = number
+        self.features = features
+        self.writer = writer
+        self.setup = setup
         // Unchanged code only waits for something outside its steps. Changed code may never ask for the step.
         let seconds = frame.changed == true || setup.checks != nil ? 2 : 8
         self.sequencer = frame.order.map { Sequencer($0, replaySeconds: seconds) { try? writer.send($0, id: number) } }
@@ -67,7 +70,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             }
         } catch {
             let failure = AgentError(thrown: error)
-            (last.error, last.step) = (FrameFailure(failure), failure.step)
+            last.error = FrameFailure(failure)
+            last.step = failure.step
             if !self.isOver, self.setup.checks == nil {
                 self.setup.logger.warning("run \(self.id) of \(self.agent) failed: \(error)")
             }
@@ -135,7 +139,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         let what = "the result of step \(step.key)"
         if options.isUndoable { try self.requireDeploys(for: "undo") }
         var start = WorkerFrame.Step(step, once: options.once)
-        (start.of, start.undo) = (options.firstTry, options.isUndoable ? true : nil)
+        start.of = options.firstTry
+        start.undo = options.isUndoable ? true : nil
         let value: Value = try await self.request(.step(key: step.key, start), key: step.key) { answers in
             let answer = try await Self.answer(&answers)
             guard case .execute(let order) = answer else {
@@ -160,7 +165,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             } catch {
                 try Task.checkCancellation()
                 let failure = AgentError(thrown: error)
-                (result, end.error) = (.failure(failure), FrameFailure(failure))
+                result = .failure(failure)
+                end.error = FrameFailure(failure)
             }
             end.files = running.files.withLock { $0 }.map { files in
                 self.state.withLock { $0.changes.record(files.keys) }
@@ -215,7 +221,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         }
         var frame = WorkerFrame.Ask(prompt, schema: schema, timeout: timeout)
         frame.isForEndUser = approvers?.endUser
-        (frame.approvers, frame.excludesOwner) = (approvers?.names, approvers?.excludesOwner == true ? true : nil)
+        frame.approvers = approvers?.names
+        frame.excludesOwner = approvers?.excludesOwner == true ? true : nil
         let answer = try await self.result(of: .ask(frame), key: step.key)
         return try convert(answer ?? .null, code: .invalidResponse, as: "the answer")
     }
@@ -254,7 +261,9 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         var call = WorkerFrame.Call(
             child.agent, input: try Self.checked(child.input, as: "the input of \(child.agent)"), timeout: child.timeout
         )
-        (call.context, call.session, call.budget) = (child.variables, child.session, child.budget)
+        call.context = child.variables
+        call.session = child.session
+        call.budget = child.budget
         // A cost that is not finite cannot be sent.
         _ = try child.budget.map { try ExactJSON($0, as: "the budget") }
         return try await self.call(call, key: step.key, chunks: nil)
@@ -267,7 +276,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         let sequencer = self.taskSequencer?.isExact == true ? self.sequencer : nil
         return try await self.request(.request(key: key, .call(call)), key: key, chunks: chunks) { answers in
             // Each run that continues the child has a body of its own.
-            var (position, starts) = (0, [String: Int]())
+            var position = 0
+            var starts = [String: Int]()
             func isBody(_ step: String) -> Bool { step == WorkerFrame.body || step.hasSuffix(":" + WorkerFrame.body) }
             while true {
                 switch try await Self.answer(&answers) {
@@ -390,7 +400,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             isNew ? $0.grant.execute(step, key: key, of: self.start, open: $0.answers.count - 1, notes: notes) : nil
         }
         var step = step
-        (step.begun, step.clock) = (order == nil ? nil : true, HeldGrant.clock)
+        step.begun = order == nil ? nil : true
+        step.clock = HeldGrant.clock
         try self.send(.step(key: key, step))
         if let order { answers.add(.execute(order)) }
     }

@@ -34,8 +34,12 @@ package struct ScheduleStart: Codable, Sendable {
     package var deadline: UInt64?
 
     package init(plan: String, created: UInt64, due: UInt64, overlap: Overlap, previous: String?, deadline: UInt64?) {
-        (self.plan, self.created, self.due) = (plan, created, due)
-        (self.overlap, self.previous, self.deadline) = (overlap, previous, deadline)
+        self.plan = plan
+        self.created = created
+        self.due = due
+        self.overlap = overlap
+        self.previous = previous
+        self.deadline = deadline
     }
 
     private enum CodingKeys: String, CodingKey { case plan, created, due, overlap, previous, deadline }

@@ -140,7 +140,8 @@ public final class EventJournal: Sendable {
             let told = gap == nil ? 0 : state.dropped(kinds)
             var place = gap == nil || gap?.reason == .dropped ? id.sequence : 0
             var page = Page(gap: gap, events: [], end: EventID(boot: state.boot, sequence: state.last))
-            var (events, byteCount) = (Deque<(event: NodeEvent, byteCount: Int)>(), 0)
+            var events = Deque<(event: NodeEvent, byteCount: Int)>()
+            var byteCount = 0
             var ends = state.ends(after: place, kinds)
             while let entry = state.next(&ends) {
                 if entry.sequence > told, events.count >= limit || byteCount >= Self.pageBytesMax {
@@ -225,7 +226,8 @@ extension EventJournal.Shelf {
 
     /// Where the first entry behind a sequence is.
     fileprivate func index(after sequence: UInt64) -> Int {
-        var (low, high) = (0, self.entries.count)
+        var low = 0
+        var high = self.entries.count
         while low < high {
             let middle = (low + high) / 2
             if self.entries[middle].sequence <= sequence { low = middle + 1 } else { high = middle }

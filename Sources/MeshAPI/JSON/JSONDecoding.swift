@@ -46,7 +46,8 @@ final class JSONDecoding: Decoder {
 
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
         guard self.reader.next == UInt8(ascii: "[") else { throw self.mismatch([Any].self) }
-        var (reader, starts) = (self.reader, [Int]())
+        var reader = self.reader
+        var starts = [Int]()
         while try reader.hasItem(isFirst: starts.isEmpty, before: "]") {
             starts.append(reader.position)
             try reader.skip()

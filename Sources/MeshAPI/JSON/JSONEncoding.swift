@@ -47,13 +47,16 @@ final class JSONEncoding: Encoder {
         fileprivate let rank: UInt64
 
         fileprivate init(key: String, node: Node) {
-            var (rank, shift) = (UInt64(0), 56)
+            var rank = UInt64(0)
+            var shift = 56
             for byte in key.utf8 {
                 guard shift >= 0 else { break }
                 rank |= UInt64(byte) &<< shift
                 shift -= 8
             }
-            (self.key, self.node, self.rank) = (key, node, rank)
+            self.key = key
+            self.node = node
+            self.rank = rank
         }
     }
 

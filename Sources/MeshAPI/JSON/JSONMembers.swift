@@ -35,7 +35,8 @@ struct JSONMembers {
     }
 
     func start(of key: String) -> Int? {
-        let (wanted, bytes) = (key.utf8, self.bytes.span)
+        let wanted = key.utf8
+        let bytes = self.bytes.span
         let count = wanted.count
         search: for (range, start) in self.plain where range.count == count {
             var index = range.lowerBound

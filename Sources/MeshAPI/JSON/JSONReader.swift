@@ -106,7 +106,8 @@ struct JSONReader {
 
     /// The next value without padding, checked so that `value()` can parse it.
     mutating func compactBytes() throws -> [UInt8] {
-        let (start, padding) = (self.position, self.paddingCount)
+        let start = self.position
+        let padding = self.paddingCount
         try self.skip(isChecked: true)
         guard (try? UTF8Span(validating: self.bytes.span.extracting(start..<self.position))) != nil else {
             throw self.error("invalid UTF-8")

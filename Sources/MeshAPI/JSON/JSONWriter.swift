@@ -69,7 +69,8 @@ struct JSONWriter {
 
     private mutating func write(integer: Int) {
         if integer < 0 { self.bytes.append(UInt8(ascii: "-")) }
-        var (rest, low) = (integer.magnitude, self.bytes.count)
+        var rest = integer.magnitude
+        var low = self.bytes.count
         repeat {
             self.bytes.append(UInt8(ascii: "0") + UInt8(rest % 10))
             rest /= 10
@@ -77,7 +78,8 @@ struct JSONWriter {
         var high = self.bytes.count - 1
         while low < high {
             self.bytes.swapAt(low, high)
-            (low, high) = (low + 1, high - 1)
+            low = low + 1
+            high = high - 1
         }
     }
 

@@ -84,7 +84,8 @@ public final class PipeService: MeshService {
 
     public func answer(_ request: [UInt8]) async -> [UInt8] {
         guard request.count >= 9, let verb = Verb(rawValue: request[0]) else { return [] }
-        let (number, rest) = (Self.integer(request[1..<9]), request[9...])
+        let number = Self.integer(request[1..<9])
+        let rest = request[9...]
         switch verb {
         case .open: await self.serve(number, rest)
         case .push: await self.deliver(rest, to: number)
@@ -97,7 +98,8 @@ public final class PipeService: MeshService {
     }
 
     private func open(_ pipe: Pipe, _ request: [UInt8], on node: NodeID) async {
-        let (number, end) = (UInt64.random(in: 0 ... .max), End(pipe: pipe))
+        let number = UInt64.random(in: 0 ... .max)
+        let end = End(pipe: pipe)
         self.ends.withLock { $0[number] = end }
         defer { self.ends.withLock { $0[number] = nil } }
         let local = self.mesh.localNode
@@ -191,7 +193,8 @@ public final class PipeService: MeshService {
 
     private func deliver(_ batch: ArraySlice<UInt8>, to number: UInt64) async {
         guard let end = self.ends.withLock({ $0[number] }) else { return }
-        var (rest, messages) = (batch, [[UInt8]]())
+        var rest = batch
+        var messages = [[UInt8]]()
         while rest.count >= 8 {
             let head = Self.integer(rest.prefix(8))
             let piece = rest.dropFirst(8).prefix(Int(head / 2))

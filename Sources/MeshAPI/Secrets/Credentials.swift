@@ -67,7 +67,8 @@ package enum Credentials {
 
     /// Words that are written together, such as `createCustomerInvoice`. Few random letters pass for that.
     private static func isPronounceable(_ letters: some Collection<UInt8>) -> Bool {
-        let (vowels, capitals) = (letters.map { "aeiouy".utf8.contains($0 | 0x20) }, letters.count { $0 < 0x61 })
+        let vowels = letters.map { "aeiouy".utf8.contains($0 | 0x20) }
+        let capitals = letters.count { $0 < 0x61 }
         let consonantsMax = vowels.split(separator: true).map(\.count).max() ?? 0
         return capitals * 4 <= letters.count && vowels.count { $0 } * 10 >= letters.count * 3 && consonantsMax <= 4
     }

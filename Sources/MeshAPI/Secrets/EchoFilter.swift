@@ -45,13 +45,18 @@ package struct EchoFilter: Sendable {
             guard start + digits <= bytes.count else { return nil }
             return UInt8(String(decoding: bytes[start..<start + digits], as: UTF8.self), radix: 16)
         }
-        var (plain, starts, index) = ([UInt8](), [Int32(0)], 0)
+        var plain = [UInt8]()
+        var starts = [Int32(0)]
+        var index = 0
         while index < bytes.count {
-            var (byte, length) = (bytes[index], 1)
+            var byte = bytes[index]
+            var length = 1
             if byte == UInt8(ascii: "u"), index > starts[plain.count], let escaped = code(at: index + 1, digits: 4) {
-                (byte, length) = (escaped, 5)
+                byte = escaped
+                length = 5
             } else if byte == UInt8(ascii: "%"), let escaped = code(at: index + 1, digits: 2) {
-                (byte, length) = (escaped, 3)
+                byte = escaped
+                length = 3
             }
             index += length
             guard byte != UInt8(ascii: "\\") else { continue }

@@ -38,13 +38,16 @@ package struct RedactedStream: Sendable {
         var (chunks, start, end, count, rest): ([String], Int, Int, Int, Int) =
             ([], self.released.count, self.released.count, 0, 0)
         for chunk in self.held {
-            (end, count) = (end + chunk.count, count + 1)
+            end = end + chunk.count
+            count = count + 1
             guard end <= limit else { break }
             let inside = matches.prefix { $0.lowerBound < end }
             guard inside.last?.upperBound ?? 0 <= end else { continue }
             let ranges = inside.map { max(0, $0.lowerBound - start)..<$0.upperBound - start }
             chunks.append(String(decoding: Redactor.replacing(ranges, in: Array(text[start..<end])), as: UTF8.self))
-            (matches, start, rest) = (matches.dropFirst(inside.count), end, count)
+            matches = matches.dropFirst(inside.count)
+            start = end
+            rest = count
         }
         self.held.removeFirst(rest)
         // One more byte tells whether the next chunk continues a word.

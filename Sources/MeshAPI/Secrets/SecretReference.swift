@@ -11,7 +11,9 @@ public struct SecretReference: Sendable, CustomStringConvertible {
     package var destinations: [String]
 
     package init(name: String, namespace: String?, destinations: [String]) {
-        (self.name, self.namespace, self.destinations) = (name, namespace, destinations)
+        self.name = name
+        self.namespace = namespace
+        self.destinations = destinations
     }
 
     /// The name in a text that is one reference and nothing else.
@@ -48,7 +50,9 @@ package struct SecretHost: Sendable {
             ["", "/"].contains(parts.path), parts.query == nil, parts.fragment == nil,
             let url = SecretHost(parts), url.scheme?.hasPrefix("http") == true
         else { return nil }
-        (self.scheme, self.host, self.port) = (hasScheme ? url.scheme : nil, url.host, url.port)
+        self.scheme = hasScheme ? url.scheme : nil
+        self.host = url.host
+        self.port = url.port
     }
 
     package init?(ofURL url: String) {
@@ -63,7 +67,9 @@ package struct SecretHost: Sendable {
             host.utf8.allSatisfy({ $0.isAlphanumeric || ".-_[:]".utf8.contains($0) }),
             (1...65_535).contains(parts.port ?? 80), parts.rangeOfPort == nil || parts.port != nil
         else { return nil }
-        (self.scheme, self.host, self.port) = (scheme, host, parts.port)
+        self.scheme = scheme
+        self.host = host
+        self.port = parts.port
     }
 
     /// The shortest text that admits this URL.

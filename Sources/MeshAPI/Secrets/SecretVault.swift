@@ -16,7 +16,10 @@ package enum SecretVault {
             mesh: any MeshClient, version: @escaping @Sendable () -> UInt64,
             open: @escaping @Sendable ([UInt8]) -> [UInt8]?, fetchKeys: @escaping @Sendable () async -> Void
         ) {
-            (self.mesh, self.version, self.open, self.fetchKeys) = (mesh, version, open, fetchKeys)
+            self.mesh = mesh
+            self.version = version
+            self.open = open
+            self.fetchKeys = fetchKeys
         }
     }
 

@@ -17,7 +17,9 @@ package enum Secrets {
             version: @escaping @Sendable () -> UInt64, named: @escaping @Sendable () -> NamedSecrets,
             read: @escaping @Sendable (String) -> String?
         ) {
-            (self.version, self.named, self.read) = (version, named, read)
+            self.version = version
+            self.named = named
+            self.read = read
         }
     }
 
@@ -87,7 +89,8 @@ package enum Secrets {
             let isChanged = version != state.version
             let isDue = !state.named.files.isEmpty && (readingFiles || .now - state.filesRead >= self.filePeriod)
             guard isChanged || isDue else { return }
-            let (values, seen) = (state.named.values, state.seen)
+            let values = state.named.values
+            let seen = state.seen
             if isChanged { (state.version, state.named) = (version, source.named()) }
             if state.seen.count > self.seenMax { state.seen = [] }
             state.seen.formUnion(state.named.variables.compactMap(self.value) + self.own)

@@ -27,7 +27,10 @@ package struct StoredSecret: Codable, Sendable {
     private enum CodingKeys: String, CodingKey { case name, namespace, hosts, updated, sealed }
 
     package init(name: String, namespace: String?, hosts: [String]) {
-        (self.name, self.namespace, self.hosts, self.updated) = (name, namespace, hosts, wallClock())
+        self.name = name
+        self.namespace = namespace
+        self.hosts = hosts
+        self.updated = wallClock()
     }
 
     /// Nil for a definition of another kind.

@@ -4,7 +4,10 @@ public enum Human {
     public static func duration(seconds: Double) -> String {
         guard seconds.isFinite, seconds >= 0, seconds < 1e12 else { return "-" }
         let total = Int(seconds)
-        let (days, hours, minutes, rest) = (total / 86_400, total / 3_600 % 24, total / 60 % 60, total % 60)
+        let days = total / 86_400
+        let hours = total / 3_600 % 24
+        let minutes = total / 60 % 60
+        let rest = total % 60
         if days > 0 { return hours > 0 && days < 100 ? "\(days)d\(hours)h" : "\(days)d" }
         if hours > 0 { return minutes > 0 ? "\(hours)h\(minutes)m" : "\(hours)h" }
         if minutes > 0 { return rest > 0 ? "\(minutes)m\(rest)s" : "\(minutes)m" }

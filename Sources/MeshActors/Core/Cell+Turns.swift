@@ -10,14 +10,16 @@ extension Cell {
     private static let quantum = 1024
 
     func run(_ first: Work, depth: Int) async {
-        var (next, depth) = (Optional(first), depth)
+        var next = Optional(first)
+        var depth = depth
         // A caller below this task on the stack must not wait for more than its own reply.
         var allowance = depth > 0 ? 1 : Self.quantum
         var batch = Deque<Envelope>()
         while let work = next {
             if allowance <= 0 {
                 await Task.yield()
-                (allowance, depth) = (Self.quantum, 0)
+                allowance = Self.quantum
+                depth = 0
             }
             allowance -= 1
             switch work {

@@ -260,7 +260,8 @@ final class Cell: Sendable {
                 state.phase = .stopping
                 return .stop
             }
-            (state.isRunning, state.task) = (false, nil)
+            state.isRunning = false
+            state.task = nil
             if state.phase == .open, let idle = state.idle {
                 state.idle?.since = .now
                 if state.alarm == nil { state.alarm = Alarms.shared.set(after: idle.timeout) { self.stopIfIdle() } }

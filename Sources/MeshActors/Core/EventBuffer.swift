@@ -59,14 +59,17 @@ final class EventBuffer: Sendable {
     func finish(_ result: Result<any Sendable, any Error>) {
         self.state.withLock { state in
             guard !state.isFinished else { return }
-            (state.end, state.isFinished) = (result, true)
+            state.end = result
+            state.isFinished = true
             state.wake()
         }
     }
 
     func close() {
         self.state.withLock { state in
-            (state.events, state.end, state.isFinished) = ([], nil, true)
+            state.events = []
+            state.end = nil
+            state.isFinished = true
             state.wake()
         }
     }

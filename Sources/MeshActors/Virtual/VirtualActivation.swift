@@ -16,7 +16,8 @@ private struct VirtualActivation<Actor: VirtualActor>: ActorBehavior {
     func stopped(context: Context) async { await self.registry.deactivated(context.turn.cell) }
 
     mutating func receive(_ input: any Sendable, context: Context) async throws -> any Sendable {
-        let (path, store) = (self.address.path, self.registry.store)
+        let path = self.address.path
+        let store = self.registry.store
         if case .timer(let name, let serial) = input as? Notice {
             guard self.registry.takeTimer(name, serial: serial, of: self.address) else { return () }
         }

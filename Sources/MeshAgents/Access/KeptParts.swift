@@ -71,7 +71,8 @@ package struct KeptParts {
         let before = Self.parts(of: Self.tools, in: self.applied)
         let kept = Self.parts(of: Self.tools, in: document).filter(before.contains)
         if let tool = kept.first(where: { !TeamFields.allows(tool: $0) })?["name"]?.text {
-            let (old, new) = (self.applied["spec"], document["spec"])
+            let old = self.applied["spec"]
+            let new = document["spec"]
             guard old?["permissions"] ?? .null == .null || old?["permissions"] == new?["permissions"] else {
                 return "the admin's tool '\(tool)' with other spec.permissions"
             }
@@ -84,7 +85,8 @@ package struct KeptParts {
         let models = Self.parts(of: Self.classes[0], in: document) + Self.parts(of: Self.classes[2], in: document)
         guard kept.contains(where: TeamFields.isUnconfined) || models.contains(where: { $0["token"] != nil })
         else { return nil }
-        let (old, new) = (NamedSecrets(in: self.applied), NamedSecrets(in: document))
+        let old = NamedSecrets(in: self.applied)
+        let new = NamedSecrets(in: document)
         return new.variables.union(new.references).subtracting(old.variables.union(old.references)).min().map {
             "the variable \($0) beside an admin's program"
         }

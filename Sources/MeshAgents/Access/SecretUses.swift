@@ -27,7 +27,8 @@ package enum SecretUses {
     /// Throws for a secret that is missing or bound to other hosts, or that stands where it would stay text. Returns
     /// warnings.
     package static func check(_ definition: ActorDefinition) async throws -> [String] {
-        let (name, document) = (ActorDefinition.name(inKey: definition.name), Self.document(of: definition))
+        let name = ActorDefinition.name(inKey: definition.name)
+        let document = Self.document(of: definition)
         let places = Self.places(in: document, at: [])
         guard !places.isEmpty else { return [] }
         let uses = Self.uses(in: Document(document), ofKind: definition.kind)

@@ -12,7 +12,8 @@ package struct TeamDefinitions: Sendable {
     private let namespaces: Namespaces
 
     package init(of namespace: String, _ namespaces: Namespaces) {
-        (self.namespace, self.namespaces) = (namespace, namespaces)
+        self.namespace = namespace
+        self.namespaces = namespaces
     }
 
     package func adopting(_ definitions: [ActorDefinition]) async throws -> [ActorDefinition] {

@@ -46,10 +46,14 @@ extension Agent {
                 return output
             }
         }
-        (self.model, self.needs, self.flowControl) = (model, spec.needs, spec.flowControl)
+        self.model = model
+        self.needs = spec.needs
+        self.flowControl = spec.flowControl
         self.retention = spec.retention
-        (self.needsSandbox, self.hasWorkspace) = (spec.tools.contains(where: \.needsSandbox), hasWorkspace)
-        (self.isGuarded, self.checksInput) = (spec.guardrails.hidesText, !spec.guardrails.inputRules.isEmpty)
+        self.needsSandbox = spec.tools.contains(where: \.needsSandbox)
+        self.hasWorkspace = hasWorkspace
+        self.isGuarded = spec.guardrails.hidesText
+        self.checksInput = !spec.guardrails.inputRules.isEmpty
         self.exchangeStyle = spec.pattern == .react ? .rounds : .calls
         if !spec.tools.isEmpty || spec.skills != nil { self.tools = toolbox }
     }
@@ -82,7 +86,8 @@ extension AgentSpec {
         contract.inputSchema = self.inputSchema?.json ?? [:]
         contract.outputSchema = self.outputSchema?.json ?? ["type": "string"]
         contract.tools = self.tools.map(\.name)
-        (contract.mcp, contract.recordsSteps) = (self.mcp, self.recordsSteps)
+        contract.mcp = self.mcp
+        contract.recordsSteps = self.recordsSteps
         return contract
     }
 }

@@ -19,7 +19,8 @@ extension AgentDefinitions {
             guard case .named(let kind, let compiled) = definition.handler,
                 let json = try? JSON.decode(JSONValue.self, from: compiled)
             else { return [] }
-            let (spec, flow) = (AgentSpec(definition), FlowSpec(definition))
+            let spec = AgentSpec(definition)
+            let flow = FlowSpec(definition)
             var warnings = RAGSpec.warnings(for: definition)
             if kind == self.kind { warnings = Document(json).warnings(decoding: Tolerated<AgentSpec>.self) }
             if flow != nil { warnings = Document(json).warnings(decoding: FlowSpec.self) }

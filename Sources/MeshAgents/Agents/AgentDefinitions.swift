@@ -18,7 +18,8 @@ public enum AgentDefinitions {
         kinds: [String: DefinitionReader.KindReader] = [:]
     ) throws(MeshError) -> [ActorDefinition] {
         let definitions = try self.read(files, kinds, refusing: [])
-        let (fresh, all) = (self.callees(of: definitions), self.callees(of: applied + definitions))
+        let fresh = self.callees(of: definitions)
+        let all = self.callees(of: applied + definitions)
         guard let cycle = fresh.keys.sorted().lazy.compactMap({ self.cycle(through: $0, in: all) }).first else {
             return definitions
         }
@@ -68,7 +69,8 @@ public enum AgentDefinitions {
 
     /// A shortest chain of calls that leads from `start` back to it.
     static func cycle(through start: String, in callees: [String: [String]]) -> [String]? {
-        var (paths, visited) = ([[start]][...], Set<String>())
+        var paths = [[start]][...]
+        var visited = Set<String>()
         while let path = paths.popFirst() {
             for callee in callees[path[path.count - 1]] ?? [] {
                 if callee == start { return path + [start] }

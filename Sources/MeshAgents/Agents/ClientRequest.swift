@@ -15,7 +15,10 @@ package struct ClientRequest: Codable, Sendable {
         var isStrict: Bool
 
         package init(name: String, description: String, parameters: JSONValue, isStrict: Bool) {
-            (self.name, self.description, self.parameters, self.isStrict) = (name, description, parameters, isStrict)
+            self.name = name
+            self.description = description
+            self.parameters = parameters
+            self.isStrict = isStrict
         }
 
         private enum CodingKeys: String, CodingKey {

@@ -28,7 +28,8 @@ final class PriceWarnings {
     init(among known: [String: ActorDefinition]) { self.known = known }
 
     func warnings(for definition: ActorDefinition) -> [String] {
-        let (key, own) = (definition.name, self.entry(definition.name))
+        let key = definition.name
+        let own = self.entry(definition.name)
         var warnings = (AgentSpec(definition)?.model.unpricedInCostOrder ?? []).map {
             "cost_optimized takes \($0) for free, since it has no price; \(Self.fix)"
         }
@@ -52,7 +53,9 @@ final class PriceWarnings {
 
     /// The definition, and all that its runs may call.
     private func reach(of key: String) -> [String] {
-        var (found, seen, index) = ([key], Set([key]), 0)
+        var found = [key]
+        var seen = Set([key])
+        var index = 0
         while index < found.count {
             found += self.entry(found[index]).callees.map(AgentCatalog.key).filter { seen.insert($0).inserted }
             index += 1

@@ -16,13 +16,15 @@ struct Prompt {
     let toolbox: Toolbox
 
     func transcript(in run: RunContext) async throws -> Transcript {
-        let (recall, supplied, memory) = (Recall.current, SuppliedConversation(of: run), self.spec.memory)
+        let recall = Recall.current
+        let supplied = SuppliedConversation(of: run)
+        let memory = self.spec.memory
         var transcript = self.usesSession ? try await self.session(in: run) : Transcript()
         transcript.supply(supplied.last(exchanges: memory.exchangesMax))
         if case .tokenBudget(let budget) = memory.strategy { transcript.limitHistory(toTokens: budget) }
-        let (history, summary, template) = (
-            transcript.history, transcript.summary, self.spec.systemPrompt?.source ?? ""
-        )
+        let history = transcript.history
+        let summary = transcript.summary
+        let template = self.spec.systemPrompt?.source ?? ""
         let rendered = try await self.spec.guardrails.prompt(in: run) {
             try self.spec.systemPrompt?.render(Self.variables(of: $0, history: history, summary: summary, recall)) ?? ""
         }
@@ -39,7 +41,8 @@ struct Prompt {
         }
         let system = parts.filter { !$0.isEmpty }.joined(separator: "\n\n")
         transcript.system = system.isEmpty ? [] : [ChatMessage(.system, system)]
-        (transcript.recalled, transcript.files) = (recall.text(besides: template), run.files)
+        transcript.recalled = recall.text(besides: template)
+        transcript.files = run.files
         transcript.guidance = self.toolbox.guidance
         return transcript
     }

@@ -73,7 +73,8 @@ extension [ChatMessage] {
         for (index, var message) in self.enumerated() where message.role != .tool {
             let following = self[(index + 1)...].prefix { $0.role == .tool }
             var open = Dictionary(following.map { ($0.toolCallID, $0) }) { first, _ in first }
-            var (calls, results) = ([ToolCall](), [ChatMessage]())
+            var calls = [ToolCall]()
+            var results = [ChatMessage]()
             for call in message.role == .assistant ? message.toolCalls ?? [] : [] {
                 guard var result = open.removeValue(forKey: call.id) else { continue }
                 result.toolName = call.name

@@ -51,7 +51,8 @@ extension Toolbox {
         if !self.permissions.denies([ToolCall.skillTool]), let skills = try await self.skills(skills) {
             var tool = try Document(["name": .string(ToolCall.skillTool), "type": "client"]).decode(ToolSpec.self)
             (tool.action, tool.parameters) = (.skill, try JSONSchema(skills.parameters))
-            (tool.description, toolbox.skills) = ("Loads the instructions of one of your skills.", skills)
+            tool.description = "Loads the instructions of one of your skills."
+            toolbox.skills = skills
             toolbox.tools.append(tool)
             toolbox.permissions = self.permissions.allowing(tool.name)
         }
@@ -96,7 +97,8 @@ extension Toolbox {
 extension ListedTool {
     /// Models pass arguments by name, so any other input becomes the member `input`.
     fileprivate var wrapped: ListedTool {
-        var (tool, input) = (self, self.parameters.object ?? [:])
+        var tool = self
+        var input = self.parameters.object ?? [:]
         var schema: [String: JSONValue] = ["type": "object", "required": ["input"]]
         schema["$defs"] = input.removeValue(forKey: "$defs")
         schema["properties"] = ["input": .object(input)]

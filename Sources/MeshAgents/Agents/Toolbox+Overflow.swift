@@ -31,7 +31,8 @@ extension Toolbox {
             wrapper.depth <= AgentLimits.valueDepthMax, let name = wrapper["name"]?.string
         else { return call }
         var inner = call
-        (inner.name, inner.arguments) = (name, wrapper["arguments"]?.text ?? "{}")
+        inner.name = name
+        inner.arguments = wrapper["arguments"]?.text ?? "{}"
         return inner
     }
 }

@@ -24,7 +24,9 @@ struct Toolbox: Boxable, Sendable {
 
     /// A run begins with `listed(in:)`.
     init(_ spec: AgentSpec, environment: ToolEnvironment, chat: any ChatModel) {
-        (self.tools, self.environment, self.permissions) = (spec.tools, environment, spec.permissions)
+        self.tools = spec.tools
+        self.environment = environment
+        self.permissions = spec.permissions
         self.agent = (spec, chat)
         for (index, tool) in spec.tools.enumerated() {
             guard case .mcp(let server) = tool.action else { continue }
@@ -33,7 +35,10 @@ struct Toolbox: Boxable, Sendable {
     }
 
     init(only tool: ToolSpec, environment: ToolEnvironment) {
-        (self.tools, self.environment, self.permissions, self.agent) = ([tool], environment, ToolPermissions(), nil)
+        self.tools = [tool]
+        self.environment = environment
+        self.permissions = ToolPermissions()
+        self.agent = nil
     }
 
     var permitted: [ToolSpec] { self.tools.filter { self.permissions.permits($0.name, $0.entry) } }
@@ -45,7 +50,8 @@ struct Toolbox: Boxable, Sendable {
     /// A version never changes, so this is no step.
     func skills(_ version: String?) async throws -> SkillSet? {
         guard let version else { return nil }
-        let (namespace, mesh) = (self.spec?.namespace, try self.environment.memory().actors.mesh)
+        let namespace = self.spec?.namespace
+        let mesh = try self.environment.memory().actors.mesh
         // A canceled run still replays its steps.
         return try await Task { try await SkillSet.load(version, of: namespace, in: mesh) }.value
     }
@@ -120,7 +126,9 @@ struct Toolbox: Boxable, Sendable {
                 }
             }
         case .file(let kind):
-            let (workspace, skills, guardian) = (try self.requireWorkspace(), self.skills, self.environment.guardian)
+            let workspace = try self.requireWorkspace()
+            let skills = self.skills
+            let guardian = self.environment.guardian
             return try await workspace.inTurn(key) {
                 try await step { step in
                     try await ToolLimits.run(tool.name, within: tool.timeout) {

@@ -18,7 +18,8 @@ struct InputSheet {
     private var delimiter: UInt8?
 
     init(_ text: String, schema: JSONValue) throws(Mistake) {
-        let (reader, types) = (CSVReader(text), SchemaForms(of: schema, in: schema).types)
+        let reader = CSVReader(text)
+        let types = SchemaForms(of: schema, in: schema).types
         let object = SchemaForms(of: schema, in: schema).all.first { $0["properties"] != nil }
         let properties = object?["properties"]?.object ?? [:]
         func field(_ title: String) -> String? {
@@ -32,7 +33,8 @@ struct InputSheet {
         guard let header = all.dropFirst(layout.header).first else { return }
         // Sheets that were concatenated repeat their header.
         self.rows = all.dropFirst(layout.header + 1).filter { header.cells.count == 1 || $0.cells != header.cells }
-        (self.delimiter, self.lateHeader) = (layout.delimiter, layout.header > 0 ? header.line : nil)
+        self.delimiter = layout.delimiter
+        self.lateHeader = layout.header > 0 ? header.line : nil
         self.isBare = !types.isEmpty && !types.contains("object") && header.cells.count { !$0.isEmpty } == 1
         for (index, name) in header.cells.map({ field($0) ?? $0 }).enumerated() {
             guard name.isEmpty || !self.columns.contains(where: { $0.name == name }) else {

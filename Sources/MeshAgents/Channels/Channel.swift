@@ -88,7 +88,8 @@ struct Channel: Sendable, Decodable {
 
     /// The time taken does not depend on where the texts differ.
     static func isEqual(_ offered: String, _ expected: String) -> Bool {
-        let (offered, expected) = (Array(offered.utf8), Array(expected.utf8))
+        let offered = Array(offered.utf8)
+        let expected = Array(expected.utf8)
         guard offered.count == expected.count else { return false }
         // Both buffers have this size.
         return unsafe sodium_memcmp(offered, expected, expected.count) == 0

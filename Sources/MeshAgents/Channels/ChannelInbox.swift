@@ -115,7 +115,8 @@ public struct ChannelInbox: Sendable {
         do { try AgentLimits.checkUnparsed(body, as: "the body") } catch {
             throw MeshError(.tooLarge, error.message, hint: error.hint)
         }
-        let (channel, json) = (self.channels[index], EventBody.json(of: body, type: header("Content-Type")))
+        let channel = self.channels[index]
+        let json = EventBody.json(of: body, type: header("Content-Type"))
         if signature.scheme == .slack, let json {
             if json["type"] == "url_verification" { return .challenge(json["challenge"]?.text ?? "") }
             // Slack checks the certificate of a command's URL with a request that is no event.
@@ -157,7 +158,8 @@ public struct ChannelInbox: Sendable {
             throw MeshError(
                 .invalidArgument, "the event is neither JSON nor a form", hint: "let the sender post application/json")
         }
-        let (isSlack, sender) = (signature.scheme == .slack, signature.scheme.rawValue)
+        let isSlack = signature.scheme == .slack
+        let sender = signature.scheme.rawValue
         let own = isSlack ? event["event_id"] ?? event["trigger_id"] : event["id"]
         let id = signature.id ?? own?.string ?? digest(event.json)
         let type = isSlack ? (event["event"] ?? event)["type"] ?? event["command"] : event["type"]

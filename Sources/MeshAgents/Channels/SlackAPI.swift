@@ -48,7 +48,8 @@ struct SlackAPI: Sendable {
             let answer = try? JSON.decode(JSONValue.self, from: bytes)
             if let answer, answer["ok"] == true { return answer }
             let code = answer?["error"]?.string.map { excerpt(of: $0.utf8, hiding: token) }
-            (failure.cause, failure.retryAfter) = (code ?? "HTTP \(status)", wait)
+            failure.cause = code ?? "HTTP \(status)"
+            failure.retryAfter = wait
             failure.isRefusal = status == 200 && code.map(Self.passingErrors.contains) == false
         } catch {
             try Task.checkCancellation()

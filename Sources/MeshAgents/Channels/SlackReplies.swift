@@ -97,9 +97,8 @@ package struct SlackReplies: WebhookSender {
     private static func outcome(of question: Question, _ service: AgentService) async throws -> String {
         let result = try await service.actors.history(of: question.run)?.steps[question.step]?.end?.result
         guard let answer = result?.value, let input = answer["input"] else { return "This question is no longer open." }
-        let (verb, credential) = (
-            input == true ? "Approved" : input == false ? "Rejected" : "Answered", answer.string(at: "credential")
-        )
+        let verb = input == true ? "Approved" : input == false ? "Rejected" : "Answered"
+        let credential = answer.string(at: "credential")
         guard credential.hasPrefix(SlackThread.approverPrefix) else { return "\(verb) outside Slack." }
         return "\(verb) by <@\(SlackMessage.escaped(String(credential.dropFirst(SlackThread.approverPrefix.count))))>."
     }

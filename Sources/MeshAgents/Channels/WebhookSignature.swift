@@ -18,13 +18,16 @@ package struct WebhookSignature {
     /// Nil for a request without a signature.
     init?(_ header: (String) -> String?) {
         if let signature = header("X-Hub-Signature-256") {
-            (self.scheme, self.offered) = (.github, [signature[...]])
+            self.scheme = .github
+            self.offered = [signature[...]]
             self.id = header("X-GitHub-Delivery")
         } else if let parts = header("Stripe-Signature")?.split(whereSeparator: { $0 == "," || $0 == " " }) {
-            (self.scheme, self.offered) = (.stripe, parts)
+            self.scheme = .stripe
+            self.offered = parts
             self.timestamp = String(parts.first { $0.hasPrefix("t=") }?.dropFirst(2) ?? "")
         } else if let signature = header("X-Slack-Signature") {
-            (self.scheme, self.offered) = (.slack, [signature[...]])
+            self.scheme = .slack
+            self.offered = [signature[...]]
             self.timestamp = header("X-Slack-Request-Timestamp") ?? ""
         } else if let prefix = ["webhook", "svix"].first(where: { header($0 + "-signature") != nil }) {
             (self.scheme, self.offered) = (.standard, header(prefix + "-signature")?.split(separator: " ") ?? [])
@@ -48,7 +51,8 @@ package struct WebhookSignature {
 
     /// GitHub signs no time.
     var isFresh: Bool {
-        let (now, time) = (wallClock() / 1_000, UInt64(self.timestamp) ?? 0)
+        let now = wallClock() / 1_000
+        let time = UInt64(self.timestamp) ?? 0
         return self.scheme == .github || max(now, time) - min(now, time) <= Self.toleranceSeconds
     }
 
@@ -66,7 +70,8 @@ package struct WebhookSignature {
     }
 
     package static func code(of content: [UInt8], key: [UInt8]) -> [UInt8] {
-        var (state, code) = (crypto_auth_hmacsha256_state(), [UInt8](repeating: 0, count: 32))
+        var state = crypto_auth_hmacsha256_state()
+        var code = [UInt8](repeating: 0, count: 32)
         // Each call gets its buffer's size, and the code has 32 bytes.
         _ = unsafe crypto_auth_hmacsha256_init(&state, key, key.count)
         _ = unsafe crypto_auth_hmacsha256_update(&state, content, UInt64(content.count))

@@ -42,7 +42,8 @@ package struct CaseFile: Sendable {
         let entries: [Result<Written, Mistake>]
         do {
             let file = try RowFile(bytes, name: name, encoding: encoding)
-            (entries, self.isGuessed) = (try Self.entries(in: file), file.isGuessed)
+            entries = try Self.entries(in: file)
+            self.isGuessed = file.isGuessed
         } catch { throw Mistakes(all: [error]) }
         guard 1...Self.casesMax ~= entries.count else {
             let mistake =
@@ -51,7 +52,8 @@ package struct CaseFile: Sendable {
                 : Mistake(message: "the file has more than \(Self.casesMax) cases", hint: "split it")
             throw Mistakes(all: [mistake])
         }
-        var (mistakes, names) = ([Mistake](), Set<String>())
+        var mistakes = [Mistake]()
+        var names = Set<String>()
         for entry in entries where mistakes.count < Self.mistakesMax {
             do {
                 let written = try entry.get()
@@ -136,10 +138,12 @@ extension CaseFile.Written {
 
     fileprivate func check() throws(CaseFile.Mistake) {
         do { _ = try (EvaluationCase(self.json), ChatFile.all(inCase: self.json)) } catch {
-            var (line, document) = (self.line, self.document)
+            var line = self.line
+            var document = self.document
             for key in error.path {
                 guard let part = document?[key] else { break }
-                (line, document) = (part.line, part.value)
+                line = part.line
+                document = part.value
             }
             throw CaseFile.Mistake(line: line, message: error.message, hint: error.hint)
         }

@@ -99,7 +99,8 @@ struct CaseSheet {
     private static func knownCount(in row: Row) -> Int { row.cells.compactMap(Self.path).count }
 
     private static func columns(of header: Row) throws(Mistake) -> [Column] {
-        var (columns, seen) = ([Column](), [[String]]())
+        var columns = [Column]()
+        var seen = [[String]]()
         for title in header.cells {
             guard let path = Self.path(of: title) else {
                 let known = EvaluationCase.fields + Expectations.fields

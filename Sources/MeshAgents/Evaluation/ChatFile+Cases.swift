@@ -11,7 +11,8 @@ extension ChatFile {
         for (entry, path) in try CaseFields(json, at: [], known: EvaluationCase.fields).list("files") {
             let file = try CaseFields(entry, at: path, known: ["name", "data", "media_type"])
             guard let data = try file.text("data") else { throw CaseMistake("a file has 'data' in base64", at: path) }
-            let (name, type) = (try file.text("name"), try file.text("media_type"))
+            let name = try file.text("name")
+            let type = try file.text("media_type")
             do {
                 files.append(try ChatFile(data: data, name: name, mediaType: type, stem: "file-\(files.count + 1)"))
             } catch {

@@ -97,7 +97,8 @@ extension Evaluations {
 
     /// A case has no more than the steps show to this caller.
     private func shown(_ entries: [RunCalls.Entry]) async throws -> [RecordedCall] {
-        var (calls, steps) = ([RecordedCall](), [String: [StepDetail]]())
+        var calls = [RecordedCall]()
+        var steps = [String: [StepDetail]]()
         for entry in entries {
             if steps[entry.run] == nil { steps[entry.run] = try await self.allSteps(ofRun: entry.run) }
             guard let details = steps[entry.run], let step = details.first(where: { $0.step.key == entry.key }),
@@ -111,7 +112,8 @@ extension Evaluations {
             if call.kind == .tool, call.arguments == nil || step.isRedacted { call.arguments = input }
             if call.kind == .question, step.isRedacted { call.name = input?["prompt"]?.text ?? "" }
             if step.isRedacted || last.isRedacted {
-                (call.encoded, call.changes) = (nil, nil)
+                call.encoded = nil
+                call.changes = nil
                 let text = step.step.kind == "tool" ? last.output["text"] : nil
                 let result = call.kind == .question ? last.output["input"] : text ?? last.output
                 if call.error == nil { call.result = result } else { call.error?.message = text?.text ?? "" }
@@ -137,7 +139,8 @@ extension Evaluations {
         let view = run.view
         guard let session = view.session, run.variables["_request"]?["history"] != true else { return [] }
         var filter = RunFilter(agent: view.agent, session: session, status: .completed)
-        (filter.owner, filter.until) = (view.owner, run.createdMilliseconds)
+        filter.owner = view.owner
+        filter.until = run.createdMilliseconds
         var messages: [JSONValue] = []
         for listed in try await self.service.search.runs(filter, after: nil, limit: Self.exchangesMax).runs.reversed() {
             // Sessions of different owners may have the same name.

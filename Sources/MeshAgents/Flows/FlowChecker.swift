@@ -107,9 +107,11 @@ public struct FlowChecker {
         func types(_ schema: JSONValue) -> Set<String> {
             Set((schema["type"].map { $0.array ?? [$0] } ?? []).map { $0 == "integer" ? "number" : $0.text })
         }
-        let (have, want) = (types(given), types(wanted))
+        let have = types(given)
+        let want = types(wanted)
         guard have.isEmpty || want.isEmpty || !have.isDisjoint(with: want) else {
-            let (wanted, given) = (want.sorted().joined(separator: " or "), have.sorted().joined(separator: " or "))
+            let wanted = want.sorted().joined(separator: " or ")
+            let given = have.sorted().joined(separator: " or ")
             return self.problems.append("\(what) must be \(wanted), but is \(given)")
         }
         if let items = given["items"], let wanted = wanted["items"] {

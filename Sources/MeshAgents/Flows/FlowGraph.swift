@@ -133,7 +133,8 @@ public struct FlowGraph {
             _ = self.node("\(step.name) (\(step.type))", step: own, after: [])
         }
         let jumpTargets = Set(workflow.steps.flatMap(\.targets))
-        var (exits, ends) = (start, [Exit]())
+        var exits = start
+        var ends = [Exit]()
         for (index, step) in workflow.steps.enumerated() {
             self.connect(exits, to: first + index)
             exits = [(first + index, "")]

@@ -127,7 +127,9 @@ extension Agent {
             run.remember(ChatMessage(.assistant, output.text))
             return output
         }
-        (self.undoesOnFailure, self.flowControl, self.callees) = (spec.undoesOnFailure, spec.flowControl, spec.callees)
+        self.undoesOnFailure = spec.undoesOnFailure
+        self.flowControl = spec.flowControl
+        self.callees = spec.callees
         self.retention = spec.retention
     }
 }

@@ -25,7 +25,9 @@ struct Detector: Sendable {
 
     /// `label` is the key that the text has in a JSON object.
     func matches(in text: String, from start: Int = 0, label: String = "") throws(AgentError) -> [Match] {
-        var (found, position, allowance) = ([Match](), start, BoundedRegex.Allowance())
+        var found = [Match]()
+        var position = start
+        var allowance = BoundedRegex.Allowance()
         let bytes = text.utf8
         func index(_ offset: Int) -> String.Index { bytes.index(bytes.startIndex, offsetBy: offset) }
         while position < bytes.count {
@@ -41,7 +43,8 @@ struct Detector: Sendable {
                 func part(_ from: Int, _ to: Int) -> String {
                     String(decoding: bytes[index(max(0, from))..<index(min(bytes.count, to))], as: UTF8.self)
                 }
-                let (start, end) = (range.lowerBound, range.upperBound)
+                let start = range.lowerBound
+                let end = range.upperBound
                 let key = label.isEmpty || start > NumberLabel.beforeBytesMax ? "" : label + ": "
                 let before = key + part(start - NumberLabel.beforeBytesMax, start)
                 found += refine(part(start, end), before, part(end, end + NumberLabel.afterBytesMax)).map {
@@ -72,7 +75,8 @@ struct Detector: Sendable {
     static func redact(_ text: String, _ matches: [Match], in range: Range<Int>) -> String {
         let all = text.utf8
         let bytes = Array(all.dropFirst(range.lowerBound).prefix(range.count))
-        var (output, position) = ([UInt8](), 0)
+        var output = [UInt8]()
+        var position = 0
         let ordered = matches.sorted { ($0.range.lowerBound, $1.range.count) < ($1.range.lowerBound, $0.range.count) }
         for match in ordered where match.range.lowerBound < range.upperBound {
             let start = match.range.lowerBound - range.lowerBound

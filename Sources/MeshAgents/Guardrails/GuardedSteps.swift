@@ -61,7 +61,10 @@ private struct StepGuard {
         guard !self.rules.isEmpty || self.detectors == nil else { return original }
         var step = original
         do { try self.redact(&step) } catch {
-            (step.input, step.output, step.request, step.isRedacted) = (.null, .null, nil, true)
+            step.input = .null
+            step.output = .null
+            step.request = nil
+            step.isRedacted = true
             step.notes.append("The values are not shown, because the agent's guardrails cannot be applied to them.")
             return step
         }

@@ -105,7 +105,8 @@ struct Guardrail: Sendable, Decodable {
         guard let names = try fields.optional("entities", as: [String].self) else { return Detector.Entity.allCases }
         let known = "the known ones are " + Detector.Entity.allCases.map(\.rawValue).joined(separator: ", ")
         for (index, name) in names.enumerated() where Detector.Entity(named: name) == nil {
-            let (problem, path) = ("has the unknown value '\(name.prefix(64))'", ["entities", "\(index)"])
+            let problem = "has the unknown value '\(name.prefix(64))'"
+            let path = ["entities", "\(index)"]
             guard decoder.isLenient else { throw decoder.error(problem, at: path, hint: known) }
             decoder.warn("\(problem), so such data is not detected; \(known)", at: path)
         }

@@ -59,7 +59,8 @@ struct Guardrails: Sendable {
             !self.inputRules.contains(where: { $0.action != .warn && $0.cost?.turn.cost != nil })
         else { return nil }
         let rules = self.outputRules.filter { $0.action == .redact }
-        let (detectors, limit) = (rules.flatMap(\.detectors), Self.limit(of: rules))
+        let detectors = rules.flatMap(\.detectors)
+        let limit = Self.limit(of: rules)
         return isStructured && !(detectors.isEmpty && limit.isUnlimited)
             ? nil : GuardedStream(detectors: detectors, limit: limit)
     }

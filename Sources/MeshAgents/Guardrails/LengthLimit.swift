@@ -32,7 +32,8 @@ struct LengthLimit: Sendable {
             let startsWord = !isSpace && !self.isInWord
             if self.characters == 0 || startsWord && self.words == 0 {
                 output += self.characters == 0 ? self.space : "... [truncated]"
-                (self.hasCut, self.space) = (true, "")
+                self.hasCut = true
+                self.space = ""
                 break
             }
             self.characters? -= 1

@@ -30,7 +30,8 @@ struct PhoneNumbers {
 
     /// `before` and `after` are the text around the run.
     init(run: String, before: String, after: String) {
-        (self.before, self.after) = (before, after)
+        self.before = before
+        self.after = after
         var (separator, offset, opening): (String, Int, Int?) = ("", 0, nil)
         for scalar in run.unicodeScalars {
             defer { offset += UTF8.width(scalar) }
@@ -45,7 +46,8 @@ struct PhoneNumbers {
             let last = self.groups.count - 1
             self.groups[last].digits.unicodeScalars.append(scalar)
             self.groups[last].range = self.groups[last].range.lowerBound..<offset + 1
-            (separator, opening) = ("", nil)
+            separator = ""
+            opening = nil
         }
     }
 
@@ -72,7 +74,8 @@ struct PhoneNumbers {
                 continue
             }
             found.append(self.groups[first].range.lowerBound..<self.groups[end - 1].range.upperBound)
-            (first, isFree) = (end, true)
+            first = end
+            isFree = true
         }
         return found
     }
@@ -88,7 +91,8 @@ struct PhoneNumbers {
     }
 
     private func mayBegin(at index: Int, followsWhole: Bool) -> Bool {
-        let (group, previous) = (self.groups[index], self.groups[index - 1].digits.count)
+        let group = self.groups[index]
+        let previous = self.groups[index - 1].digits.count
         if followsWhole { return group.separator.contains(" ") || group.separator == "/" }
         guard group.separator.contains(" ") else { return false }
         if group.separator.contains("(") { return true }
@@ -112,7 +116,8 @@ struct PhoneNumbers {
             }
             return first == "x" || !(first.isASCII && first.isLetter || first == "_" || first == "%")
         }
-        let (next, last) = (self.groups[range.upperBound], self.groups[range.upperBound - 1])
+        let next = self.groups[range.upperBound]
+        let last = self.groups[range.upperBound - 1]
         if self.isBoundary(range.upperBound) || self.groups[range.lowerBound].separator.contains("+") { return true }
         // A longer row of equal groups is a card, an amount or a tracking number.
         let isRow = next.separator == last.separator && next.digits.count == last.digits.count
@@ -137,7 +142,8 @@ struct PhoneNumbers {
             [".", "/", "-", ". "].contains(parts[1].separator),
             parts.count == 3 || parts[3].separator != parts[2].separator
         else { return nil }
-        let (sizes, values) = (parts.prefix(3).map(\.digits.count), parts.prefix(3).map { Int($0.digits) ?? 0 })
+        let sizes = parts.prefix(3).map(\.digits.count)
+        let values = parts.prefix(3).map { Int($0.digits) ?? 0 }
         let (year, others) = sizes[0] == 4 ? (0, [1, 2]) : (2, [0, 1])
         let isYear = sizes[year] == 2 || sizes[year] == 4 && 1900..<2200 ~= values[year]
         return isYear && others.allSatisfy { sizes[$0] <= 2 && 1...31 ~= values[$0] } ? 3 : nil
@@ -145,7 +151,8 @@ struct PhoneNumbers {
 
     private func isPhone(_ range: Range<Int>, label: NumberLabel) -> Bool {
         let groups = Array(self.groups[range])
-        let (digits, sizes) = (groups.map(\.digits).joined(), groups.map(\.digits.count))
+        let digits = groups.map(\.digits).joined()
+        let sizes = groups.map(\.digits.count)
         let separators = groups.dropFirst().map(\.separator)
         let count = digits.count
         if groups[0].separator.contains("+") {
@@ -183,7 +190,8 @@ struct PhoneNumbers {
     }
 
     private static func hasLocalShape(_ groups: [Group], _ separators: [String]) -> Bool {
-        let (digits, sizes) = (Array(groups.map(\.digits).joined()), groups.map(\.digits.count))
+        let digits = Array(groups.map(\.digits).joined())
+        let sizes = groups.map(\.digits.count)
         guard sizes.count > 1 else {
             // North America and India; then North America with its 1, and China.
             if digits.count == 10 { return digits[0] >= "2" && digits[3] >= "2" || digits[0] >= "6" }

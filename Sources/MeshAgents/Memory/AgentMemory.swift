@@ -19,7 +19,9 @@ struct AgentMemory: Sendable {
     func around(_ run: RunContext, _ pattern: () async throws -> JSONValue) async throws -> JSONValue {
         guard run.isTrial else { return try await self.remembering(run, pattern) }
         var spec = self.spec
-        (spec.semantic, spec.episodic, spec.isCopied) = (nil, nil, false)
+        spec.semantic = nil
+        spec.episodic = nil
+        spec.isCopied = false
         spec.timeToLive = min(spec.timeToLive ?? Trial.sessionLifetime, Trial.sessionLifetime)
         return try await AgentMemory(spec: spec, model: self.model, environment: self.environment)
             .remembering(run, pattern)
@@ -43,7 +45,8 @@ struct AgentMemory: Sendable {
 
     /// Not a step: repeating it changes nothing.
     private func prepareSession(in run: RunContext) async throws {
-        let (ttl, episodes) = (self.spec.timeToLive, self.spec.episodic != nil)
+        let ttl = self.spec.timeToLive
+        let episodes = self.spec.episodic != nil
         guard ttl != nil || episodes || self.spec.isCopied else { return }
         try await run.host.node?.keepSession(
             for: ttl, withEpisodes: episodes, shared: self.spec.episodic?.isPerSession == false,
@@ -100,7 +103,8 @@ struct AgentMemory: Sendable {
     /// The oldest first.
     private func episodes(_ count: Int, isPerSession: Bool, in run: RunContext) async throws -> [Episode] {
         var query = EpisodeQuery(limit: count)
-        (query.user, query.isAnonymous) = (run.endUser?.name, run.endUser == nil)
+        query.user = run.endUser?.name
+        query.isAnonymous = run.endUser == nil
         let memory = try self.environment.memory().owned(by: run.owner)
         var found = isPerSession ? [] : try await memory.episodes(of: run.agent, query).episodes
         // A user's log lacks what the session recorded before it had a user.
@@ -120,7 +124,8 @@ struct AgentMemory: Sendable {
             let passages = [("User", question), ("Assistant", answer)].flatMap { role, text in
                 chunker.chunks(of: text).prefix(Self.passagesPerMessage).map { "\(role): \($0)" }
             }
-            let (memory, scope) = (try self.environment.memory(), semantic.scope(of: run))
+            let memory = try self.environment.memory()
+            let scope = semantic.scope(of: run)
             if let user = run.endUser {
                 try await memory.log(of: user, at: run.agent).send(
                     .assign(user: user.key, external: semantic.store != nil))

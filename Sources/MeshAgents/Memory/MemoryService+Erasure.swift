@@ -70,7 +70,8 @@ extension MemoryService: UserMemory {
     }
 
     package func erase(_ user: EndUser, at agent: String, sessions: [String]) async throws -> String? {
-        let (log, semantic) = (self.log(of: user, at: agent), try self.spec(of: agent)?.memory.semantic)
+        let log = self.log(of: user, at: agent)
+        let semantic = try self.spec(of: agent)?.memory.semantic
         let filters =
             [PassageFilter(metadata: [PassageFilter.userKey: .string(user.key)])]
             + sessions.flatMap { session in

@@ -26,7 +26,8 @@ extension Pattern {
     /// - Parameter turn: the messages since the run's input that the conversation keeps, as far as they are known.
     /// - Throws: `ClientCalls` if the model calls the caller's tools.
     func converse(_ dialog: Transcript, turn: inout [ChatMessage], in run: RunContext) async throws -> Draft {
-        var (dialog, repairs) = (dialog, 0)
+        var dialog = dialog
+        var repairs = 0
         let known = turn.count
         let role = self.spec.pattern == .react ? "reasoner" : "synthesizer"
         for iteration in 1...self.spec.maxIterations + self.spec.maxRepairs {

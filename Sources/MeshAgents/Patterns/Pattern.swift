@@ -50,7 +50,8 @@ struct Pattern: Sendable {
         ).transcript(in: run)
         var draft: Draft
         if converses {
-            var (dialog, turn) = (prompt.adding(task), SuppliedConversation(of: run).turn.paired)
+            var dialog = prompt.adding(task)
+            var turn = SuppliedConversation(of: run).turn.paired
             if self.spec.pattern != .react, turn.isEmpty || turn.last?.role == .assistant {
                 var preliminary = self
                 preliminary.isPreliminary = true
@@ -158,7 +159,9 @@ struct Pattern: Sendable {
             draft.dialog = draft.dialog.adding(draft.text, as: .assistant).adding(
                 "That answer is invalid: \(violations). Answer again, with only JSON that matches the schema.")
             let reply = try await self.ask(draft.role, &draft.dialog, schema: self.schema, streams: true, in: run)
-            (draft.text, draft.streamed, draft.reasoning) = (reply.modelText, reply.text, reply.value.reasoning)
+            draft.text = reply.modelText
+            draft.streamed = reply.text
+            draft.reasoning = reply.value.reasoning
         }
     }
 }

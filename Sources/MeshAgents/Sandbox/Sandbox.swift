@@ -104,7 +104,9 @@ package struct Sandbox: Sendable {
     /// The process that runs the job. It inherits no variable.
     func supervisor(of job: Job) -> ActorDefinition.Exec {
         var job = job
-        (job.memory, job.processes, job.read) = (self.memory, self.processes, self.read)
+        job.memory = self.memory
+        job.processes = self.processes
+        job.read = self.read
         job.hidden = Self.nodePaths.withLock { $0 } + Secrets.files.sorted()
         let standard = [
             "PATH": (self.read.map { $0 + "/bin" } + Self.systemPath).joined(separator: ":"), "HOME": "/tmp",
@@ -145,7 +147,9 @@ package struct Sandbox: Sendable {
 
 extension Sandbox.Job {
     mutating func use(_ tree: WorkTree, reserve: Int) {
-        (self.tree, self.used, self.reserve) = (tree.path, [tree.manifest.size, tree.manifest.count], reserve)
+        self.tree = tree.path
+        self.used = [tree.manifest.size, tree.manifest.count]
+        self.reserve = reserve
     }
 
     /// The program gets only the variables that its definition names.

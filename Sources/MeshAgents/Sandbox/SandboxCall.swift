@@ -31,7 +31,9 @@ struct SandboxCall: Sendable {
     private let timeout: Duration
 
     init(_ sandbox: Sandbox, _ job: Sandbox.Job, timeout: Duration) {
-        (self.sandbox, self.job, self.timeout) = (sandbox, job, timeout)
+        self.sandbox = sandbox
+        self.job = job
+        self.timeout = timeout
         self.job.seconds = timeout / .seconds(1)
     }
 

@@ -46,7 +46,8 @@ public struct SandboxTool: Sendable {
             try await trees.withTree(for: draft) { tree -> Result<(SandboxCall.Result, [String]), AgentError> in
                 if let skills { try await tree.unpack(skills) }
                 job.use(tree, reserve: trees.reserve)
-                (job.skills, tree.isDirty) = (skills != nil, true)
+                job.skills = skills != nil
+                tree.isDirty = true
                 let call = SandboxCall(self.confinement, job, timeout: timeout)
                 let result = try await call.run(input: input, guardian: environment.guardian)
                 let last = result.errors.isEmpty ? result.output : result.errors
@@ -100,7 +101,8 @@ public struct SandboxTool: Sendable {
 
     /// A traceback is at the end, so a long output loses its middle.
     private static func text(of result: SandboxCall.Result, written: [WorkPath], notes: [String]) -> String {
-        var (output, notes) = (Secrets.freshRedactor.redact(result.output), notes)
+        var output = Secrets.freshRedactor.redact(result.output)
+        var notes = notes
         if case let cut = output.count - 2 * self.shownBytes, cut > 0 {
             output.replaceSubrange(
                 self.shownBytes..<self.shownBytes + cut, with: "\n[truncated: \(cut) bytes are left out]\n".utf8)

@@ -43,7 +43,9 @@ package final class TreeCache: Sendable {
 
     /// `path` is absolute, and is created when it is needed.
     package init(at path: String, reserve: Int, actors: ActorClient) {
-        (self.path, self.reserve, self.actors) = (path, reserve, actors)
+        self.path = path
+        self.reserve = reserve
+        self.actors = actors
     }
 
     var emptyDraft: SnapshotDraft { SnapshotDraft(Manifest(emptyIn: "trial"), using: self.actors) }
@@ -51,7 +53,8 @@ package final class TreeCache: Sendable {
     /// Lends a tree that has the draft's files. If `body` throws, a process may still be writing, so the tree is removed.
     func withTree<Value>(for draft: SnapshotDraft, _ body: (inout WorkTree) async throws -> Value) async throws -> Value
     {
-        let (wanted, name) = (draft.base, randomID())
+        let wanted = draft.base
+        let name = randomID()
         let known = self.state.withLock { state -> WorkTree? in
             let index =
                 state.idle.lastIndex { $0.tree.manifest.snapshot == wanted.snapshot }
@@ -114,7 +117,8 @@ package final class TreeCache: Sendable {
 
     private func evict(where isGone: (Idle) -> Bool = { _ in false }) {
         self.state.withLock { state in
-            var (kept, bytes) = ([Idle](), 0)
+            var kept = [Idle]()
+            var bytes = 0
             for idle in state.idle.reversed() {
                 let size = idle.tree.manifest.size + idle.tree.manifest.count * 4_096
                 if isGone(idle) || kept.count == Self.idleMax.count || bytes + size > Self.idleMax.bytes

@@ -32,7 +32,9 @@ struct WorkTree: Sendable {
 
     init(named name: String, in cache: LocalDirectory, at path: String, store: String) throws {
         try cache.createDirectory(name)
-        (self.name, self.path, self.manifest) = (name, path + "/" + name, Manifest(emptyIn: store))
+        self.name = name
+        self.path = path + "/" + name
+        self.manifest = Manifest(emptyIn: store)
         self.top = try cache.directory(WorkPath(name))
         try self.top.createDirectory("state")
     }
@@ -49,7 +51,8 @@ struct WorkTree: Sendable {
         }
         paths.formUnion(stale)
         let kept = paths.filter { !stale.contains($0) && wanted[$0]?.hasContent(of: self.manifest[$0]) == true }
-        let (state, sorted) = (try self.state(), paths.sorted())
+        let state = try self.state()
+        let sorted = paths.sorted()
         try await BlockingWork.run { _ in try Self.prepare(sorted.filter { !kept.contains($0) }, for: wanted, in: state)
         }
         let files = paths.subtracting(kept).compactMap { path in wanted[path]?.pieces?.first.map { (path, $0) } }
@@ -77,7 +80,8 @@ struct WorkTree: Sendable {
         }
         for path in paths where wanted[path] == nil { self.note(nil, of: path) }
         for (path, status) in statuses { self.note(status, of: path) }
-        (self.manifest, self.isDirty) = (wanted, false)
+        self.manifest = wanted
+        self.isDirty = false
         try await self.awaitClock()
     }
 
@@ -102,7 +106,8 @@ struct WorkTree: Sendable {
     /// Removes what is in the way of the wanted entries, and creates those that have no bytes. Parents come first.
     private static func prepare(_ paths: [WorkPath], for wanted: Manifest, in state: LocalDirectory) throws {
         for path in paths where path.parent.map({ wanted[$0]?.isDirectory == true }) ?? true {
-            let (directory, entry) = (try state.directory(path.parent), wanted[path])
+            let directory = try state.directory(path.parent)
+            let entry = wanted[path]
             if entry?.isDirectory == true, directory.status(of: path.name)?.kind == .directory { continue }
             try directory.remove(Array(path.name.utf8))
             switch entry?.content {
@@ -128,7 +133,8 @@ struct WorkTree: Sendable {
     /// Saves the changes in a draft of its manifest. Returns the names that were left out, or nil if the files exceed a
     /// limit.
     mutating func collect(into draft: SnapshotDraft) async throws -> [String]? {
-        let (scan, state) = (try await self.scan(limit: Manifest.countMax), try self.state())
+        let scan = try await self.scan(limit: Manifest.countMax)
+        let state = try self.state()
         guard scan.fits else { return nil }
         for path in scan.removed {
             draft.replace(path, with: nil)
@@ -169,16 +175,22 @@ struct WorkTree: Sendable {
 
     /// No process of a sandbox may be left. It stops once it has seen more than `limit` entries.
     private func scan(limit: Int) async throws -> Scan {
-        let (state, statuses) = (try self.state(), self.statuses)
+        let state = try self.state()
+        let statuses = self.statuses
         return try await BlockingWork.run { _ in
-            var (scan, count, bytes) = (Scan(), 0, 0)
-            var (pending, visited) = ([WorkPath?.none], Set<WorkPath?>())
+            var scan = Scan()
+            var count = 0
+            var bytes = 0
+            var pending = [WorkPath?.none]
+            var visited = Set<WorkPath?>()
             func path(_ name: [UInt8], in parent: WorkPath?) -> WorkPath? {
                 String(validating: name, as: UTF8.self).flatMap { WorkPath($0) }?.below(parent)
             }
             while let parent = pending.popLast() {
-                let (directory, known) = (try state.directory(parent), statuses[parent] ?? [:])
-                var (found, matched) = (try directory.list(), 0)
+                let directory = try state.directory(parent)
+                let known = statuses[parent] ?? [:]
+                var found = try directory.list()
+                var matched = 0
                 visited.insert(parent)
                 for (index, (name, status)) in found.enumerated() {
                     let old = known[name]

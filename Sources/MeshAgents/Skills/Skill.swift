@@ -21,7 +21,8 @@ struct Skill: Sendable {
                 "the skill \(name) is left out: its SKILL.md does not begin with front matter between lines of ---")
             return nil
         }
-        let (head, body) = (Array(lines[1..<end]), lines[(end + 1)...].drop(while: \.isEmpty).joined(separator: "\n"))
+        let head = Array(lines[1..<end])
+        let body = lines[(end + 1)...].drop(while: \.isEmpty).joined(separator: "\n")
         let words = Self.field("description", in: head)?.split(whereSeparator: \.isWhitespace) ?? []
         guard 1...Self.descriptionLengthMax ~= words.joined(separator: " ").count, body.utf8.count <= Self.bodyBytesMax,
             name.count <= 64

@@ -17,7 +17,8 @@ package struct SkillSet: Sendable {
         var mode: Int
 
         package init(bytes: [UInt8], isExecutable: Bool) {
-            (self.bytes, self.mode) = (bytes, isExecutable ? 0o755 : 0o644)
+            self.bytes = bytes
+            self.mode = isExecutable ? 0o755 : 0o644
         }
     }
 
@@ -71,7 +72,8 @@ package struct SkillSet: Sendable {
 
     private static func archive(of files: [WorkPath: File]) -> [UInt8] {
         files.sorted { $0.key < $1.key }.reduce(into: []) { archive, member in
-            let (size, mode) = (member.value.bytes.count, member.value.mode)
+            let size = member.value.bytes.count
+            let mode = member.value.mode
             archive += TarHeader(path: member.key.text, kind: .file(size: size), mode: mode, modified: 0).bytes
             archive += member.value.bytes + TarHeader.padding(after: size)
         } + TarHeader.archiveEnd
@@ -104,7 +106,9 @@ package struct SkillSet: Sendable {
             {
                 continue
             }
-            var (index, files, left) = (-1, [WorkPath: File](), Self.bytesMax)
+            var index = -1
+            var files = [WorkPath: File]()
+            var left = Self.bytesMax
             let archive = TarReader {
                 index += 1
                 return try await store.piece(index, of: entry)

@@ -73,7 +73,8 @@ extension RemoteAgent {
 
     /// Polls, since every agent supports that. A task may still show the question that was just answered.
     private func wait(for start: Reply, answered: String?, using http: OutboundClient) async throws -> Reply {
-        var (reply, pause) = (start, Duration.milliseconds(20))
+        var reply = start
+        var pause = Duration.milliseconds(20)
         while reply.isWorking || reply.status == answered {
             try await Task.sleep(for: pause)
             pause = min(pause * 1.5, .seconds(2))

@@ -60,7 +60,8 @@ public struct RemoteAgent: Sendable {
             "protocolVersion": "0.3",
         ]
         let offers = ((card["supportedInterfaces"]?.array ?? []) + [legacy]).compactMap { offer -> Interface? in
-            let (version, binding) = (offer["protocolVersion"]?.string ?? "", offer["protocolBinding"])
+            let version = offer["protocolVersion"]?.string ?? ""
+            let binding = offer["protocolBinding"]
             guard let url = offer["url"]?.string,
                 binding == "JSONRPC" || binding == "HTTP+JSON" && !version.hasPrefix("0.")
             else { return nil }
@@ -170,7 +171,8 @@ public struct RemoteAgent: Sendable {
     /// The parts of an artifact may be the chunks of one text, so nothing goes between them. A file has its own line.
     private static func text(of containers: [JSONValue], isResult: Bool) -> String {
         let texts = containers.map { container in
-            var (text, followsFile) = ("", false)
+            var text = ""
+            var followsFile = false
             for part in container["parts"]?.array ?? [] {
                 let content = part["text"] ?? part["data"]
                 if !text.isEmpty, followsFile || content == nil { text += "\n" }

@@ -27,7 +27,9 @@ struct ShownSchema {
     /// Renames the parameters whose names Anthropic refuses, such as `$top`. `originals` maps the new names to the old.
     static func renaming(_ schema: JSONValue) -> (schema: JSONValue, originals: [String: String]) {
         guard var top = schema.object, let properties = top["properties"]?.object else { return (schema, [:]) }
-        var (renamed, originals, names) = (JSONObject(), [String: String](), [String: String]())
+        var renamed = JSONObject()
+        var originals = [String: String]()
+        var names = [String: String]()
         for (name, value) in properties {
             var new = name
             if !name.isIdentifier(bytesMax: 64, punctuation: "_.-") {
@@ -87,7 +89,8 @@ struct ShownSchema {
             groups.append((true, [self.repaired(target, depth: 0)]))
         }
         guard !groups.isEmpty, depth < Self.depthMax else { return top }
-        var (properties, required) = (top["properties"]?.object ?? [:], top["required"]?.array ?? [])
+        var properties = top["properties"]?.object ?? [:]
+        var required = top["required"]?.array ?? []
         for group in groups {
             let forms = group.forms.map { self.flattened($0.object ?? [:], depth: depth + 1) }
             for (name, value) in forms.flatMap({ $0["properties"]?.object ?? [:] }) {

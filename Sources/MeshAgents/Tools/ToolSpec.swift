@@ -64,7 +64,9 @@ public struct ToolSpec: Sendable {
         guard case .file = self.action else { return [self] }
         return FileTool.allCases.map { kind in
             var tool = self
-            (tool.name, tool.description, tool.action) = (kind.rawValue, kind.description, .file(kind))
+            tool.name = kind.rawValue
+            tool.description = kind.description
+            tool.action = .file(kind)
             tool.parameters = (try? JSONSchema(kind.parameters)) ?? self.parameters
             return tool
         }
@@ -162,17 +164,21 @@ extension ToolSpec: Decodable {
 
         var (description, parameters): (String, JSONValue) = ("", ["type": "object", "properties": [:]])
         if case .agent(let agent, _) = self.action {
-            (description, parameters) = ("Asks the agent \(agent).", AgentTool.parameters)
+            description = "Asks the agent \(agent)."
+            parameters = AgentTool.parameters
             self.place = fields.place(of: "agent")
         }
         if case .remote = self.action {
-            (description, parameters) = ("Asks the remote agent \(self.name).", AgentTool.parameters)
+            description = "Asks the remote agent \(self.name)."
+            parameters = AgentTool.parameters
         }
         if case .builtin(let builtin) = self.action {
-            (description, parameters) = (builtin.kind.description, builtin.kind.parameters)
+            description = builtin.kind.description
+            parameters = builtin.kind.parameters
         }
         if case .sandboxed(let tool) = self.action, tool.program == nil {
-            (description, parameters) = (SandboxTool.description, SandboxTool.parameters)
+            description = SandboxTool.description
+            parameters = SandboxTool.parameters
         }
         self.description = try fields.optional("description") ?? description
         self.parameters =

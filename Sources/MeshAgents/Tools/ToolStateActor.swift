@@ -17,7 +17,9 @@ struct ToolStateActor: CommandActor {
         case expire
     }
 
-    private static let (valueKey, endKey, userKey) = ("value", "end", "user")
+    private static let valueKey = "value"
+    private static let endKey = "end"
+    private static let userKey = "user"
 
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 

@@ -13,7 +13,8 @@ struct WebhookTool: ExternalTool {
     private var user: String?
 
     init(_ fields: FieldReader) throws {
-        let (endpoint, key) = (try ToolEndpoint(fields), "end_user_header")
+        let endpoint = try ToolEndpoint(fields)
+        let key = "end_user_header"
         self.endpoint = endpoint
         self.userHeader = try fields.newer(key) {
             guard let name = try fields.optional(key, as: String.self) else { return nil }
@@ -49,7 +50,8 @@ struct WebhookTool: ExternalTool {
             throw AgentError(error.code, "\(subject) \(error.message)", hint: error.hint)
         }
         return try await ToolLimits.run(subject, within: timeout) {
-            var (request, key) = (prepared, key)
+            var request = prepared
+            var key = key
             request.headers.add(name: "Idempotency-Key", value: idempotencyKey)
             if let header = self.userHeader, let user = self.user {
                 request.headers.add(name: header, value: Self.headerValue(of: user))

@@ -39,7 +39,9 @@ struct FileSearch {
             return (files.prefix(Self.shown.files).map(\.path.text) + (files.count > Self.shown.files ? [more] : []))
                 .joined(separator: "\n")
         }
-        var (found, count, notes) = ([(path: WorkPath, lines: [String])](), 0, [String]())
+        var found = [(path: WorkPath, lines: [String])]()
+        var count = 0
+        var notes = [String]()
         let readable = files.compactMap { path, entry in
             entry.size <= Self.fileBytesMax ? entry.pieces?.first.map { (path: path, entry: entry, first: $0) } : nil
         }
@@ -61,7 +63,10 @@ struct FileSearch {
     }
 
     private static func matches(of pattern: BoundedRegex, in text: String, at path: WorkPath) throws -> [String] {
-        var (allowance, lines, start, number) = (BoundedRegex.Allowance(), [String](), 0, 1)
+        var allowance = BoundedRegex.Allowance()
+        var lines = [String]()
+        var start = 0
+        var number = 1
         let bytes = Array(text.utf8)
         do {
             while start < bytes.count, let match = try pattern.firstMatch(in: text, from: start, within: &allowance) {
@@ -101,7 +106,9 @@ struct FileSearch {
 
     /// A glob without a slash matches a name in any directory.
     private static func expression(ofGlob glob: String) -> String {
-        var (rest, text, depth) = (glob.trimmingPrefix("./"), glob.contains("/") ? "^" : "(?:^|/)", 0)
+        var rest = glob.trimmingPrefix("./")
+        var text = glob.contains("/") ? "^" : "(?:^|/)"
+        var depth = 0
         while let character = rest.popFirst() {
             switch character {
             case "*" where rest.hasPrefix("*/"):

@@ -67,7 +67,8 @@ public enum FileTool: String, CaseIterable, Sendable {
     func call(_ arguments: JSONValue, in draft: SnapshotDraft, skills: SkillSet?, guardian: OrphanGuard?) async throws
         -> String
     {
-        let (given, files) = (arguments["path"]?.string ?? "", WorkspacePaths(draft.base))
+        let given = arguments["path"]?.string ?? ""
+        let files = WorkspacePaths(draft.base)
         if let skills, given.hasPrefix(SkillSet.mountPoint + "/") {
             guard self == .read else { throw AgentError(.notPermitted, "the files of skills can only be read") }
             return try Self.lines(
@@ -83,7 +84,8 @@ public enum FileTool: String, CaseIterable, Sendable {
             guard let path, draft[path]?.isDirectory != true else {
                 throw AgentError(.invalidArguments, "'\(given.prefix(80))' is a directory", hint: "name a file in it")
             }
-            var (text, said) = (arguments["content"]?.string ?? "", draft[path] == nil ? "created" : "replaced")
+            var text = arguments["content"]?.string ?? ""
+            var said = draft[path] == nil ? "created" : "replaced"
             if self == .edit {
                 let bytes = try await Self.bytes(of: try files.entry(at: path), at: path, in: draft)
                 guard let old = String(validating: bytes, as: UTF8.self), !bytes.contains(0) else {
@@ -133,12 +135,14 @@ public enum FileTool: String, CaseIterable, Sendable {
     }
 
     private static func lines(of text: String, _ arguments: JSONValue, numbered: Bool = true) throws -> String {
-        let (lines, first) = (text.lines, max(1, arguments["offset"]?.integer ?? 1))
+        let lines = text.lines
+        let first = max(1, arguments["offset"]?.integer ?? 1)
         guard !lines.isEmpty else { return "[the file is empty]" }
         guard first <= lines.count else {
             throw AgentError(.invalidArguments, "the offset is \(first), and there are only \(lines.count) lines")
         }
-        var (shown, bytes) = ([String](), 0)
+        var shown = [String]()
+        var bytes = 0
         let limit = min(max(1, arguments["limit"]?.integer ?? .max), Self.shown.lines)
         for line in lines[(first - 1)...].prefix(limit) where bytes < Self.shown.bytes {
             let start = line.shortenedLine(to: Self.shown.lineLength)

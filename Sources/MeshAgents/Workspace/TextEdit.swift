@@ -10,9 +10,8 @@ struct TextEdit {
     private let replacesAll: Bool
 
     init(_ arguments: JSONValue) throws(AgentError) {
-        (self.old, self.new) = (
-            Array((arguments["old_string"]?.string ?? "").utf8), Array((arguments["new_string"]?.string ?? "").utf8)
-        )
+        self.old = Array((arguments["old_string"]?.string ?? "").utf8)
+        self.new = Array((arguments["new_string"]?.string ?? "").utf8)
         self.replacesAll = arguments["replace_all"] == true
         guard !self.old.isEmpty else {
             throw AgentError(.invalidArguments, "old_string is empty", hint: "use write to create or replace a file")
@@ -24,7 +23,8 @@ struct TextEdit {
 
     /// Returns the new text, and what the model is told.
     func applied(to text: String) throws(AgentError) -> (text: String, said: String) {
-        var (edit, bytes) = (self, Array(text.utf8))
+        var edit = self
+        var bytes = Array(text.utf8)
         // The tool `read` shows no carriage returns, so a model cannot know of them.
         if bytes.contains(0x0D), !(self.old + self.new).contains(0x0D) {
             let old = Self.withReturns(self.old)
@@ -33,7 +33,8 @@ struct TextEdit {
                 let feed = bytes[start...].firstIndex(of: 0x0A) ?? bytes.lastIndex(of: 0x0A),
                 feed > 0, bytes[feed - 1] == 0x0D
             {
-                (edit.old, edit.new) = (old, Self.withReturns(self.new))
+                edit.old = old
+                edit.new = Self.withReturns(self.new)
             }
         }
         let found = bytes.ranges(of: edit.old)
@@ -60,7 +61,8 @@ struct TextEdit {
     /// Shows the lines that begin like the text, apart from whitespace.
     private func hint(in text: String) -> String {
         func bare(_ line: String) -> String { line.filter { !$0.isWhitespace } }
-        let (lines, wanted) = (text.lines, String(decoding: self.old, as: UTF8.self).lines.map(bare))
+        let lines = text.lines
+        let wanted = String(decoding: self.old, as: UTF8.self).lines.map(bare)
         guard let first = wanted.first(where: { !$0.isEmpty }),
             let start = lines.firstIndex(where: { bare($0).contains(first) })
         else { return "read the file again, and copy the text without line numbers" }

@@ -15,7 +15,8 @@ struct WorkspaceInputs: Sendable {
         // A session has kept the files of earlier messages.
         for original in (run.session == nil ? run.earlierFiles : []) + run.files {
             guard let blob = original.blob else { continue }
-            var (file, change) = (original, String?.none)
+            var file = original
+            var change = String?.none
             if let rules {
                 // A canceled run still replays its steps.
                 (file, change) = try await Task {

@@ -15,12 +15,15 @@ struct WorkspacePaths {
     func resolve(_ given: String) throws(AgentError) -> WorkPath? {
         let outside = AgentError(
             .invalidArguments, "'\(given.prefix(80))' leads outside the workspace", hint: "give a path relative to it")
-        var (path, rest, links) = (WorkPath?.none, [String](), 0)
+        var path = WorkPath?.none
+        var rest = [String]()
+        var links = 0
         func enter(_ text: String) throws(AgentError) {
             var names = text.names
             if text.utf8.first == UInt8(ascii: "/") {
                 guard names.first == Self.mountPoint else { throw outside }
-                (path, names) = (nil, Array(names.dropFirst()))
+                path = nil
+                names = Array(names.dropFirst())
             }
             rest += names.reversed()
         }

@@ -48,7 +48,8 @@ internal import CLZ4Frame
 
     /// - Parameter start: what was read from the source before.
     init(start: [UInt8], source: @escaping (Int) throws -> [UInt8]) throws {
-        (self.input, self.source) = (start[...], source)
+        self.input = start[...]
+        self.source = source
         _ = try checked(unsafe LZ4F_createDecompressionContext(&self.context, UInt32(LZ4F_VERSION)))
     }
 
@@ -60,7 +61,8 @@ internal import CLZ4Frame
             while count < wanted, let start = buffer.baseAddress {
                 if self.input.isEmpty { self.input = try self.source(Self.readBytes)[...] }
                 if self.input.isEmpty, self.isAtFrameEnd { return }
-                var (written, used) = (wanted - count, self.input.count)
+                var written = wanted - count
+                var used = self.input.count
                 let awaited = unsafe self.input.withUnsafeBytes {
                     unsafe LZ4F_decompress(self.context, start + count, &written, $0.baseAddress, &used, nil)
                 }

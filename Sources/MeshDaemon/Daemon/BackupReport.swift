@@ -53,7 +53,8 @@ struct BackupScan: SnapshotInspector {
     private let now = wallClock()
 
     mutating func begin(_ position: LogPosition, of group: GroupID) {
-        (self.check, self.isMeta) = (SnapshotCheck(position, of: group), group == FirstGroups.meta)
+        self.check = SnapshotCheck(position, of: group)
+        self.isMeta = group == FirstGroups.meta
     }
 
     mutating func read(_ chunk: [UInt8]) {
@@ -77,7 +78,8 @@ struct BackupScan: SnapshotInspector {
     private var caveats: [BackupReport.Caveat] {
         let definitions = self.meta.definitions.entries.compactMap(\.definition)
         let keys = definitions.filter { $0.kind == APIKeys.kind && $0.json?["revoked"] == nil }
-        let (webhooks, providerKeys) = (self.runs.withWebhooks, self.runs.withProviderKeys)
+        let webhooks = self.runs.withWebhooks
+        let providerKeys = self.runs.withProviderKeys
         var caveats: [BackupReport.Caveat] = [
             .init(
                 kind: "push_credentials",

@@ -92,7 +92,8 @@ package enum BackupOutput {
     private static func awaitReader() throws {
         let deadline = ContinuousClock.now + Self.pipeTimeout
         while true {
-            var (watch, unread) = (pollfd(fd: STDOUT_FILENO, events: 0, revents: 0), Int32(0))
+            var watch = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
+            var unread = Int32(0)
             let isClosed = unsafe poll(&watch, 1, 10) > 0
             guard unsafe ioctl(STDOUT_FILENO, UInt(FIONREAD), &unread) == 0, unread > 0 else { return }
             guard !isClosed, .now < deadline else {

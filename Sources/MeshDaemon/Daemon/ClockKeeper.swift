@@ -23,17 +23,21 @@ struct ClockKeeper {
 
     /// The members that follow this one by id, so that every member is asked by as many as it asks.
     private var peers: [NodeID] {
-        let (members, local) = (self.runtime.members, self.runtime.localNode)
+        let members = self.runtime.members
+        let local = self.runtime.localNode
         return Array((members.filter { $0 > local } + members.filter { $0 < local }).prefix(Self.peersMax))
     }
 
     /// Until the task is cancelled.
     func run() async throws {
-        var (agreement, wasOff, saved) = (ClockAgreement(), false, self.directory.savedTime ?? 0)
+        var agreement = ClockAgreement()
+        var wasOff = false
+        var saved = self.directory.savedTime ?? 0
         // The first node to join may come before this one holds its replicas, and must find a time already.
         if self.plan == .create { agreement = ClockAgreement(origin: MeshTime.systemOrigin.lowerBound) }
         while true {
-            let (peers, own) = (self.peers, MeshTime.systemOrigin)
+            let peers = self.peers
+            let own = MeshTime.systemOrigin
             if agreement.origin == nil {
                 // Earlier releases saved no time. Such a node has used its own clock so far, and keeps it in a tie.
                 let floor = saved == 0 && self.plan == .resume ? own.lowerBound : saved - MeshTime.uptime

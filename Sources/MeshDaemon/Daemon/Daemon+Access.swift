@@ -16,10 +16,10 @@ extension Daemon {
 
     var accessPolicy: AccessPolicy {
         var policy = AccessPolicy()
-        (policy.keys, policy.jwt) = (self.apiKeys, self.jwt)
-        (policy.origins, policy.publicURL) = (
-            self.configuration.access.corsOrigins, self.configuration.access.publicURL
-        )
+        policy.keys = self.apiKeys
+        policy.jwt = self.jwt
+        policy.origins = self.configuration.access.corsOrigins
+        policy.publicURL = self.configuration.access.publicURL
         policy.audit = self.audit
         return policy
     }
@@ -55,7 +55,8 @@ extension AccessSettings {
         _ = try self.login.secret()
         var verifier = JWTVerifier(
             issuer: issuer, audiences: self.audiences, jwks: self.jwks, logger: Logger(label: "http"))
-        (verifier.mapping, verifier.login) = (self.claims, self.login)
+        verifier.mapping = self.claims
+        verifier.login = self.login
         return verifier
     }
 }

@@ -32,7 +32,8 @@ extension Daemon {
         settings.interceptor = { CaseInterceptor($0) }
         settings.retryChild = { try await $2.service.retries.retry(childAt: $0, $1, of: $2.record) }
         settings.backlogMax = self.configuration.maxBacklog
-        (settings.pushHosts, settings.fileHosts) = (self.configuration.pushHosts, self.configuration.fileHosts)
+        settings.pushHosts = self.configuration.pushHosts
+        settings.fileHosts = self.configuration.fileHosts
         // An executing run usually has a connection to a model.
         settings.activationsMax = min(self.configuration.maxRuns, max(1, OpenFiles.shared / 4))
         for warning in NetworkSettings.current.warnings { self.logger.warning("\(warning)") }
@@ -107,7 +108,8 @@ extension Daemon {
 
     /// Installs the key-value store, artifacts and subjects in the runtime, and returns their routes.
     func installSharedState(_ workers: WorkerHub) -> [any RouteGroup] {
-        let (store, subjects) = (Store(mesh: self.runtime), Subjects(mesh: self.runtime))
+        let store = Store(mesh: self.runtime)
+        let subjects = Subjects(mesh: self.runtime)
         self.runtime.install(store.meshExtension)
         self.runtime.install(MeshExtension(services: [subjects]))
         workers.onDeath = { death in

@@ -139,13 +139,16 @@ extension Daemon {
 
     /// Gives disk space and memory back after data was deleted or a load has ended.
     func reclaimSpace() async {
-        var (written, quietRounds, round) = (0, 0, 0)
+        var written = 0
+        var quietRounds = 0
+        var round = 0
         while (try? await Task.sleep(for: Self.reclaimInterval)) != nil {
             round += 1
             let now = self.storage.writtenBytes
             quietRounds = now - exchange(&written, with: now) < Self.quietBytesMax ? quietRounds + 1 : 0
             // By the second round the groups have fallen asleep, and dropped their logs.
-            let (isQuiet, isRare) = (quietRounds >= 2, round.isMultiple(of: Self.rareRounds))
+            let isQuiet = quietRounds >= 2
+            let isRare = round.isMultiple(of: Self.rareRounds)
             guard isQuiet || isRare else { continue }
             let hasReclaimed = await self.reclaimDisk(isQuiet: isQuiet)
             if hasReclaimed { self.logger.debug("reclaimed disk space") }

@@ -43,7 +43,8 @@ package enum FileIO {
                 .invalidArgument, "\(path) is larger than \(limit) bytes", hint: "it is not a meshnode file")
         }
         let size = Int(status.st_size)
-        var (offset, last) = (0, 1)
+        var offset = 0
+        var last = 1
         let secret = unsafe SecretBytes(count: size) { out in
             while offset < size, last > 0 {
                 last = unsafe Glibc.read(descriptor, out + offset, size - offset)

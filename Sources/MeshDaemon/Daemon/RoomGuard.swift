@@ -16,7 +16,8 @@ final class RoomGuard: Sendable {
         var isShort = false
 
         mutating func note(free: UInt64, reserve: UInt64) {
-            (self.free, self.reserve) = (free, reserve)
+            self.free = free
+            self.reserve = reserve
             // A little more than it took to close, or a node at the edge would open and close without end.
             self.isShort = free < (self.isShort ? reserve + reserve / 4 : reserve)
         }
@@ -68,7 +69,8 @@ final class RoomGuard: Sendable {
 
     var warnings: [Warning] {
         let refusals = self.shortRooms.map { kind, room in
-            let (free, reserve) = (room.free.megabytes, room.reserve.megabytes)
+            let free = room.free.megabytes
+            let reserve = room.reserve.megabytes
             return switch kind {
             case .disk:
                 Warning(

@@ -21,7 +21,11 @@ struct TroubleSurvey: MeshService {
         var fix: String
         var isGrave: Bool
 
-        init(_ warning: Warning) { (self.text, self.fix, self.isGrave) = (warning.text, warning.fix, warning.isGrave) }
+        init(_ warning: Warning) {
+            self.text = warning.text
+            self.fix = warning.fix
+            self.isGrave = warning.isGrave
+        }
 
         func warning(on node: String) -> Warning {
             Warning("on \(node), \(self.text)", fix: self.fix, isGrave: self.isGrave)
@@ -80,7 +84,9 @@ struct TroubleSurvey: MeshService {
             }
             return await group.reduce(into: []) { $0.append($1) }.sorted { $0.0.name < $1.0.name }
         }
-        var (runs, others, partitions) = (RunTroubles.Report(), [Warning](), [Warning]())
+        var runs = RunTroubles.Report()
+        var others = [Warning]()
+        var partitions = [Warning]()
         for case (let member, let report?) in reports {
             runs.add(report.runs)
             guard member.id != self.runtime.localNode else { continue }

@@ -51,7 +51,8 @@ struct DefinitionTable: Sendable {
         var backoff = PollBackoff(for: .seconds(20))
         while true {
             let seen = self.runtime.allDefinitions.digest(around: definitions)
-            let (own, namespaces) = (definitions.filter { $0.team == team }, Namespaces(self.runtime))
+            let own = definitions.filter { $0.team == team }
+            let namespaces = Namespaces(self.runtime)
             try await namespaces.checkMayDefine(own, in: team)
             try TeamDefinitions(of: team, namespaces).checkKeptParts(of: own)
             do { return try await self.runtime.apply(definitions, expecting: seen) } catch let error as MeshError

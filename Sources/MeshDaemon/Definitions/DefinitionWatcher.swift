@@ -35,7 +35,8 @@ package struct DefinitionWatcher: Sendable {
                 do {
                     let read = try snapshot.get()
                     report(.success(read.files.files.isEmpty ? [] : try await apply(read)))
-                    (handled, lastFailure) = (snapshot, nil)
+                    handled = snapshot
+                    lastFailure = nil
                 } catch {
                     guard !Task.isCancelled else { return }
                     let error = MeshError(wrapping: error)

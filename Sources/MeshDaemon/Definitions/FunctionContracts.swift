@@ -57,7 +57,8 @@ struct FunctionContracts: Sendable {
         do { _ = try Cron(parsing: cron) } catch {
             throw MeshError(.invalidArgument, "its schedule is invalid: \(error)")
         }
-        let (zone, payer) = (spec["timezone"], spec[ScheduleStart.payerField])
+        let zone = spec["timezone"]
+        let payer = spec[ScheduleStart.payerField]
         if let zone { try TimeZones.system.check(zone.text) }
         let key = ScheduleSpec.keyPrefix + name
         guard self.runtime.definition(named: key) == nil || self.isDeclared(key) else {

@@ -55,7 +55,10 @@ package struct SkillDirectories: Sendable, Equatable {
         }
         let isSingle = FileManager.default.fileExists(atPath: directory + "/SKILL.md")
         let top = isSingle ? WorkPath(URL(filePath: directory).absoluteURL.standardized.lastPathComponent) : nil
-        var (files, pending, count, bytes) = ([WorkPath: SkillSet.File](), [(directory, top)], 0, 0)
+        var files = [WorkPath: SkillSet.File]()
+        var pending = [(directory, top)]
+        var count = 0
+        var bytes = 0
         let tooLarge = MeshError(
             .tooLarge, "\(directory) has more than \(SkillSet.filesMax) entries or \(SkillSet.bytesMax >> 20) MiB",
             hint: "leave out installed packages and large data")
@@ -65,7 +68,8 @@ package struct SkillDirectories: Sendable, Equatable {
                 guard !name.hasPrefix("."), name != "__pycache__" else { continue }
                 count += 1
                 guard count <= SkillSet.filesMax, let path = WorkPath(name)?.below(parent) else { throw tooLarge }
-                var (source, status) = (place + "/" + name, stat())
+                var source = place + "/" + name
+                var status = stat()
                 // Both pointers last for the call.
                 guard unsafe stat(source, &status) == 0, [S_IFDIR, S_IFREG].contains(status.st_mode & S_IFMT) else {
                     throw MeshError(.invalidArgument, "\(source) is neither a file nor a directory", hint: "remove it")

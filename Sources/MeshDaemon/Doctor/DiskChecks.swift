@@ -120,7 +120,8 @@ struct DiskChecks {
             times.append(.now() - begin)
         }
         times.sort()
-        let (median, worst) = (times[times.count / 2], times[times.count - 1])
+        let median = times[times.count / 2]
+        let worst = times[times.count - 1]
         let text =
             "a write with fsync takes \(Human.milliseconds(median.inSeconds * 1000)) "
             + "(the slowest of \(times.count) \(Human.milliseconds(worst.inSeconds * 1000)))"

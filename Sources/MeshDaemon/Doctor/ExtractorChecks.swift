@@ -6,7 +6,8 @@ enum ExtractorChecks {
     static func findings() async -> [Finding] {
         var findings: [Finding] = []
         for extractor in Extractor.all {
-            let (name, format) = (extractor.name, extractor.format)
+            let name = extractor.name
+            let format = extractor.format
             guard let isUsable = await extractor.isUsable() else {
                 findings.append(Finding(.warning, "documents", name, "did not answer in time", fix: "try again"))
                 continue

@@ -48,13 +48,15 @@ struct PeerChecks {
 
     private func datagrams() -> [Finding] {
         let findings = self.answering.compactMap { peer -> Finding? in
-            let (here, there) = (peer.report.arrivedHere, peer.report.arrivedThere)
+            let here = peer.report.arrivedHere
+            let there = peer.report.arrivedThere
             // Without its word only what came here is known.
             guard let there else {
                 return Finding(
                     .warning, "udp", self.place(peer), "did not report which datagrams reached it", fix: "ask again")
             }
-            let (own, its) = (self.own.endpoint.port, peer.endpoint.port)
+            let own = self.own.endpoint.port
+            let its = peer.endpoint.port
             switch (there.contains(.small), here.contains(.small)) {
             case (true, true): return nil
             case (false, false):

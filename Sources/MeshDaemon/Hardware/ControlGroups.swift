@@ -88,7 +88,9 @@ struct ControlGroups {
         init?(_ line: Substring) {
             let parts = line.split(separator: " ")
             guard let dash = parts.firstIndex(of: "-"), dash >= 6, parts.count >= dash + 4 else { return nil }
-            (self.root, self.point, self.type) = (parts[3], parts[4], parts[dash + 1])
+            self.root = parts[3]
+            self.point = parts[4]
+            self.type = parts[dash + 1]
             self.options = parts[dash + 3].split(separator: ",")
         }
 

@@ -43,7 +43,9 @@ internal import Glibc
         if let retryAt = self.retryAt, ContinuousClock.now < retryAt { return self.lastFailure }
         let answer = self.ask()
         if answer.failure == nil {
-            (self.pause, self.retryAt, self.lastFailure) = (Self.pauseMin, nil, nil)
+            self.pause = Self.pauseMin
+            self.retryAt = nil
+            self.lastFailure = nil
         } else {
             self.endChild()
             self.lastFailure = answer

@@ -68,7 +68,8 @@ final class HardwareProbe: Sendable {
             while !self.state.withLock({ $0.isStopped }) {
                 self.read(gpus)
                 // Both pointers are to local values, and last for the call.
-                var (waiting, bytes) = (pollfd(fd: self.wake.read, events: Int16(POLLIN), revents: 0), UInt64(0))
+                var waiting = pollfd(fd: self.wake.read, events: Int16(POLLIN), revents: 0)
+                var bytes = UInt64(0)
                 unsafe poll(&waiting, 1, Int32(Self.period / .milliseconds(1)))
                 while unsafe recv(self.wake.read, &bytes, 8, 0) > 0 {}
             }

@@ -56,7 +56,8 @@ package struct ScheduleSpec: Decodable {
                 members[field] = nil
                 members[member] = value.map { .integer(Int(($0 / .milliseconds(1)).rounded())) }
             }
-            let (key, plan) = (Self.keyPrefix + spec.name, JSON.encode(JSONValue.object(members)))
+            let key = Self.keyPrefix + spec.name
+            let plan = JSON.encode(JSONValue.object(members))
             guard plan.count <= Self.planBytesMax else {
                 throw DocumentError("spec has more than \(Self.planBytesMax) bytes as JSON", at: part.document.place)
             }

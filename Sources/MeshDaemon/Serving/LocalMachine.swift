@@ -54,7 +54,8 @@ struct GPUHandlers: ActorHandlers {
 
     /// Judged by what this node advertises, as the leader has judged it.
     private func device(meeting requirement: Requirement) async -> GPUDevice? {
-        let (gpus, local) = (self.machine.gpus, self.machine.network.localID)
+        let gpus = self.machine.gpus
+        let local = self.machine.network.localID
         guard !gpus.isEmpty, let member = await self.machine.members().first(where: { $0.description.id == local })
         else { return nil }
         let name = requirement.evaluate(MemberFacts(member)).device?.description

@@ -23,7 +23,8 @@ public struct Tolerated<Value: Decodable & Sendable>: Decodable, Sendable {
                     "api_key would be stored with the definition", at: key.place.known,
                     hint: "use api_key_env or api_key_file")
             }
-            (decoder.knownKeys, decoder.nested) = (nil, [])
+            decoder.knownKeys = nil
+            decoder.nested = []
             let consequence = decoder.path.isEmpty ? "every run will fail" : "\(decoder.name) is left out"
             decoder.findings.warnings.append("\(error.message), so \(consequence)")
             self.result = .failure(AgentError(.unsupported, error.message, hint: error.hint))

@@ -39,7 +39,8 @@ package struct YAMLEditor {
             // A change below an anchor also shows at its aliases.
             let compared = isShared ? Array(edit.path.dropLast()) : []
             guard document.written.value(at: compared) == expected.value(at: compared) else { continue }
-            (self.text, self.document) = (text, document)
+            self.text = text
+            self.document = document
             return
         }
         throw DocumentError(

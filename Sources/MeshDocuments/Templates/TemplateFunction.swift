@@ -69,7 +69,8 @@ struct TemplateFunction: Sendable {
                 .joined()
         },
         "truncate": Self(["length", "killwords", "end", "leeway"]) { value, arguments in
-            let (text, end) = (value.rendered, arguments[2]?.string ?? "...")
+            let text = value.rendered
+            let end = arguments[2]?.string ?? "..."
             let length = max(0, arguments[0]?.integer ?? 255)
             guard text.count - length > arguments[3]?.integer ?? 5 else { return .string(text) }
             var kept = text.prefix(max(0, length - end.count))

@@ -64,7 +64,8 @@ struct TemplateScanner {
     mutating func rawText(from tag: Int) throws(TemplateSyntaxError) -> String {
         let start = self.offset
         while self.current != nil {
-            let (end, trimsEnd) = (self.offset, self.sees("{%-"))
+            let end = self.offset
+            let trimsEnd = self.sees("{%-")
             if self.open("{%") {
                 self.skipSpace()
                 let isEnd = self.take("endraw")

@@ -14,7 +14,9 @@ package struct BrowserScope: Codable, Sendable {
     private enum CodingKeys: String, CodingKey { case agent, session, user }
 
     package init(agent: String, session: String, user: String?) {
-        (self.agent, self.session, self.user) = (agent, session, user)
+        self.agent = agent
+        self.session = session
+        self.user = user
     }
 
     /// The runs below a turn are the agent's own business.
@@ -38,10 +40,13 @@ extension JournalEntry {
     func forBrowser(in history: RunHistory) -> JournalEntry {
         switch self {
         case .asked(var question) where question.isForEndUser != true:
-            (question.prompt, question.schema, question.approvers) = ("An approver must answer.", [:], nil)
+            question.prompt = "An approver must answer."
+            question.schema = [:]
+            question.approvers = nil
             return .asked(question)
         case .ended(var end):
-            (end.error, end.warnings) = (end.error.map(Self.shown), nil)
+            end.error = end.error.map(Self.shown)
+            end.warnings = nil
             if let question = history.question(at: end.key), question.isForEndUser != true { end.result = nil }
             return .ended(end)
         case .finished(var end):

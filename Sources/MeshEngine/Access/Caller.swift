@@ -44,7 +44,8 @@ public struct Caller: Sendable {
 
     /// For a caller without an API key. It may have the same name in several namespaces, and is another owner in each.
     package mutating func enter(_ namespace: String, as name: String) {
-        (self.namespace, self.id) = (namespace, namespace + "/" + name)
+        self.namespace = namespace
+        self.id = namespace + "/" + name
     }
 
     /// The one that `enter` has put into an id. Other ids have no slash before their first colon.

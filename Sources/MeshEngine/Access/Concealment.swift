@@ -17,7 +17,9 @@ package enum Concealment: Sendable {
     func applied(to record: RunRecord) -> RunRecord {
         guard self == .values else { return record }
         var record = record
-        (record.reported, record.attachments, record.warnings) = (nil, nil, nil)
+        record.reported = nil
+        record.attachments = nil
+        record.warnings = nil
         return record
     }
 
@@ -28,7 +30,11 @@ package enum Concealment: Sendable {
             guard kind != .question, self == .values || [.tool, .agent, .remoteAgent].contains(kind) else { break }
             end.error = end.error.map(Self.withoutText)
             if self == .values {
-                (end.result, end.text, end.findings, end.record, end.changes) = (nil, nil, nil, nil, nil)
+                end.result = nil
+                end.text = nil
+                end.findings = nil
+                end.record = nil
+                end.changes = nil
             }
             return .ended(end)
         case .accepted where self == .values: return .accepted(input: RawJSON.null, variables: nil)
@@ -36,7 +42,9 @@ package enum Concealment: Sendable {
             start.arguments = nil
             return .began(start)
         case .finished(var end) where self == .values:
-            (end.output, end.outputStep, end.error) = (nil, nil, end.error.map(Self.withoutText))
+            end.output = nil
+            end.outputStep = nil
+            end.error = end.error.map(Self.withoutText)
             return .finished(end)
         default: break
         }
@@ -67,7 +75,8 @@ extension Permissions {
     /// What a reader of a session gets of an exchange. Tools' arguments and results, and summaries of them, have passed
     /// no guardrail. Reasoning is kept for its model only.
     package func shown(_ exchange: Exchange, of agent: String) -> [ExchangeMessage] {
-        let (isOperator, isGuarded) = (self.operates(agent, isDraft: false), self.conceals(toolsOf: agent))
+        let isOperator = self.operates(agent, isDraft: false)
+        let isGuarded = self.conceals(toolsOf: agent)
         return exchange.messages.compactMap { message in
             guard message.mark != .note, message.mark != .unchecked,
                 isOperator || exchange.isWorkers != true || message.isTalk
@@ -80,7 +89,8 @@ extension Permissions {
             guard isGuarded else { return message }
             message.chat.toolCalls = message.chat.toolCalls?.map { ToolCall(id: $0.id, name: $0.name, arguments: "{}") }
             if message.chat.role == .tool || message.chat.role == .system {
-                (message.chat.content, message.chat.files) = (Concealment.placeholder, nil)
+                message.chat.content = Concealment.placeholder
+                message.chat.files = nil
             }
             return message
         }

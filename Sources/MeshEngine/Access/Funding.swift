@@ -27,7 +27,9 @@ package struct Funding: Sendable {
     private var namespace: String?
 
     init(_ caller: Caller, user: String?) {
-        (self.owner, self.user, self.namespace) = (Payer(caller), user, caller.namespace)
+        self.owner = Payer(caller)
+        self.user = user
+        self.namespace = caller.namespace
     }
 
     init(_ record: RunRecord) { self.init(record.owner, record.tokensPerDay, record.tags) }
@@ -46,13 +48,16 @@ package struct Funding: Sendable {
 
     private init(_ owner: String?, _ tokensPerDay: Int?, _ tags: RunTags?) {
         self.owner = Payer(owner, tokensPerDay, tags?.userTokensPerDay)
-        (self.payer, self.user, self.namespace) = (tags?.payer, tags?.user, tags?.namespace)
+        self.payer = tags?.payer
+        self.user = tags?.user
+        self.namespace = tags?.namespace
     }
 
     /// For a request of the same owner.
     package func apply(to request: inout RunRequest, in engine: Engine) {
         var tags = request.tags ?? RunTags()
-        (request.tokensPerDay, tags.userTokensPerDay) = (self.owner?.tokensPerDay, self.owner?.userTokensPerDay)
+        request.tokensPerDay = self.owner?.tokensPerDay
+        tags.userTokensPerDay = self.owner?.userTokensPerDay
         if engine.mesh.supports(.payers) {
             if tags.payer?.id != self.payer?.id { tags.firstPayer = tags.firstPayer ?? tags.payer?.id }
             tags.payer = self.payer

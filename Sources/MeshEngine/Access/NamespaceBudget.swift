@@ -43,7 +43,8 @@ package struct NamespaceBudget: Sendable {
     /// Nil for a definition of another kind.
     init?(_ definition: ActorDefinition) {
         guard definition.kind == Self.kind, let limit = definition.json?[Self.field]?.integer else { return nil }
-        (self.namespace, self.tokensPerDay) = (ActorDefinition.name(inKey: definition.name), limit)
+        self.namespace = ActorDefinition.name(inKey: definition.name)
+        self.tokensPerDay = limit
     }
 
     /// About a name that may be misspelled, and would then limit nobody.

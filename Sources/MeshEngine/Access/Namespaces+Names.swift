@@ -59,7 +59,8 @@ extension Namespaces {
     }
 
     private func checkMayDefine(_ definition: ActorDefinition, in namespace: String) async throws {
-        let (table, name) = (self.mesh.allDefinitions, ActorDefinition.name(inKey: definition.name))
+        let table = self.mesh.allDefinitions
+        let name = ActorDefinition.name(inKey: definition.name)
         let known = table[definition.name]
         if let existing = known?.definition, existing.namespace != namespace {
             throw MeshError(
@@ -84,7 +85,8 @@ extension Namespaces {
     /// What to apply before a definition is deleted, so that its namespace can use the name again. A table that is nearly
     /// full gets none, and the deletion goes ahead.
     package func reservation(for key: String, deletedBy caller: Caller) throws -> ActorDefinition? {
-        let (table, name) = (self.mesh.allDefinitions, Reservation.key(for: key))
+        let table = self.mesh.allDefinitions
+        let name = Reservation.key(for: key)
         guard let applied = table[key], let definition = applied.definition,
             let namespace = definition.team ?? caller.namespace,
             table[name] != nil || table.entries.count < self.teamsEntriesMax

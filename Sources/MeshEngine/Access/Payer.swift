@@ -19,7 +19,9 @@ package struct Payer: Codable, Equatable, Sendable {
 
     init?(_ id: String?, _ tokensPerDay: Int?, _ userTokensPerDay: Int?) {
         guard let id else { return nil }
-        (self.id, self.tokensPerDay, self.userTokensPerDay) = (id, tokensPerDay, userTokensPerDay)
+        self.id = id
+        self.tokensPerDay = tokensPerDay
+        self.userTokensPerDay = userTokensPerDay
     }
 
     var hasBudget: Bool { self.tokensPerDay ?? self.userTokensPerDay != nil }
@@ -28,7 +30,8 @@ package struct Payer: Codable, Equatable, Sendable {
     func current(in mesh: any MeshClient) -> Payer {
         guard let key = self.key(in: mesh), self.isOwner(of: key) else { return self }
         var payer = self
-        (payer.tokensPerDay, payer.userTokensPerDay) = (key["tokensPerDay"]?.integer, key["userTokensPerDay"]?.integer)
+        payer.tokensPerDay = key["tokensPerDay"]?.integer
+        payer.userTokensPerDay = key["userTokensPerDay"]?.integer
         return payer
     }
 

@@ -77,7 +77,8 @@ package struct Permissions: CallerService {
         let definition =
             start.spec == nil && start.draft == nil ? self.service.namespaces.mesh.definition(named: key) : nil
         var tags = given ?? RunTags()
-        (tags.userTokensPerDay, tags.payer) = (self.caller.userTokensPerDay, start.payer)
+        tags.userTokensPerDay = self.caller.userTokensPerDay
+        tags.payer = start.payer
         tags.namespace = self.caller.namespace ?? agent.contract.namespace
         tags.reach = definition?.team ?? self.caller.namespace
         if agent.isGuarded, self.engine.mesh.supports(.guardedRuns) { tags.isGuarded = true }
@@ -214,7 +215,8 @@ extension RunRequest {
     package mutating func inherit(_ earlier: RunTags?) {
         var tags = earlier ?? RunTags()
         if tags.reach == nil { tags.namespace = self.tags?.reach ?? tags.namespace ?? self.tags?.namespace }
-        (tags.reach, tags.isGuarded) = (self.tags?.reach, self.tags?.isGuarded)
+        tags.reach = self.tags?.reach
+        tags.isGuarded = self.tags?.isGuarded
         self.tags = tags == RunTags() ? nil : tags
     }
 }

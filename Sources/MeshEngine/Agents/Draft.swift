@@ -11,7 +11,8 @@ package struct Draft: Sendable {
         guard var stored = StoredAgent(definition) else { return nil }
         // As for applied definitions, a team cannot remove a text from the runs of others.
         if definition.team == nil { stored.addsSecrets = true }
-        (self.stored, self.placement) = (stored, definition.placement)
+        self.stored = stored
+        self.placement = definition.placement
     }
 
     /// The same for drafts that differ only in comments and layout.

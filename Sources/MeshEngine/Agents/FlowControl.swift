@@ -10,7 +10,8 @@ package struct FlowControl: Sendable {
 
     /// `invalid` makes the error for a field and what is wrong with it.
     init(rate: String?, key: String?, hasLimit: Bool, invalid: (String, String) -> any Error) throws {
-        (self.rate, self.key) = (rate.flatMap(RunRate.init), key.flatMap(ConcurrencyKey.init))
+        self.rate = rate.flatMap(RunRate.init)
+        self.key = key.flatMap(ConcurrencyKey.init)
         if rate != nil, self.rate == nil {
             throw invalid("rate", "must be 1 to 1000000 runs per s, m, h or d, up to 365d, such as 100/m or 5/10s")
         }
@@ -57,7 +58,8 @@ struct ConcurrencyKey: RawRepresentable, Codable, Hashable, Sendable {
 extension Agent {
     /// The rate comes last, so that runs that wait for their key's limit do not hold up the others.
     func gates(at name: String, in engine: Engine) throws(MeshError) -> [Gate] {
-        let (rate, key) = (self.flowControl?.rate, self.flowControl?.key)
+        let rate = self.flowControl?.rate
+        let key = self.flowControl?.key
         if rate != nil, engine.settings.isEphemeral {
             throw MeshError(
                 .invalidArgument, "an ephemeral run cannot wait for the rate of \(name)", hint: "make a durable call")

@@ -41,7 +41,8 @@ package struct Retention: Sendable {
 
     /// From a worker's contract, in milliseconds.
     init(runs: UInt64?, sessions: UInt64?, of agent: String) throws(MeshError) {
-        (self.runs, self.sessions) = (runs.map(Duration.milliseconds), sessions.map(Duration.milliseconds))
+        self.runs = runs.map(Duration.milliseconds)
+        self.sessions = sessions.map(Duration.milliseconds)
         guard [self.runs, self.sessions].allSatisfy({ $0.map(Self.range.contains) ?? true }) else {
             throw MeshError(.invalidArgument, "a retention of '\(agent.prefix(64))' must be from 1 second to 365 days")
         }

@@ -60,7 +60,8 @@ extension Attempt {
         else { return nil }
         let sources = Array(history.sources.prefix(Self.inheritedSourcesMax))
         var findings = try await RecordedFiles(of: history).forParent(in: self.service.engine)
-        (findings.sources, findings.isTruncated) = (sources.isEmpty ? nil : sources, history.endsTruncated ? true : nil)
+        findings.sources = sources.isEmpty ? nil : sources
+        findings.isTruncated = history.endsTruncated ? true : nil
         return findings
     }
 }

@@ -14,8 +14,10 @@ extension Attempt {
 
     /// Records the step. While this node is starting many children, each agent takes its turn.
     func begin(_ start: StepStart, child request: RunRequest) async throws {
-        let (engine, id) = (self.service.engine, self.id(ofChildAt: start.key))
-        var (start, request) = (start, request)
+        let engine = self.service.engine
+        let id = self.id(ofChildAt: start.key)
+        var start = start
+        var request = request
         if start.earlierChild != nil, try await ChildRetry.begin(start, &request, in: self) { return }
         start.child = id
         let isNew = self.state.withLock { $0.children.ids.updateValue(id, forKey: start.key) == nil }
@@ -83,7 +85,8 @@ extension Attempt {
             slot.inbox.caller.withLock { $0 = (self.inbox, key) }
             return engine.executor.execute(in: slot) { [request] in try Launch(foreseeing: request, as: id, engine) }
         }
-        let (signal, snapshot) = (Signal(period: Executor.launchTimeout), Lines.Box())
+        let signal = Signal(period: Executor.launchTimeout)
+        let snapshot = Lines.Box()
         let subscription = engine.live.subscribe(to: .launch(token: slot.claim.token)) { lines in
             snapshot.lines.withLock { $0 = lines }
             signal.fire()
@@ -100,7 +103,8 @@ extension Attempt {
     /// For a child that executes before its start has committed.
     private func created(_ request: RunRequest) -> RunRequest {
         var request = request
-        (request.created, request.traceparent) = (wallClock(), self.record.trace?.traceparent())
+        request.created = wallClock()
+        request.traceparent = self.record.trace?.traceparent()
         return request
     }
 
@@ -138,7 +142,8 @@ extension Attempt {
     /// In this run's partition, messages between the two need no outbox.
     private func id(ofChildAt key: String) -> String {
         let (record, open) = self.state.withLock { ($0.history.record, $0.busy + $0.waits.awaited.count) }
-        let (id, placement) = (record.child(at: key, of: self.id), self.service.engine.mesh.placement)
+        let id = record.child(at: key, of: self.id)
+        let placement = self.service.engine.mesh.placement
         guard record.open?.isScheduled == true, open <= Self.nearChildrenMax else { return id }
         return placement.id(like: id, beside: SystemPath.run(self.id))
     }

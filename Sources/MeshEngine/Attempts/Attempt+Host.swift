@@ -81,7 +81,8 @@ extension Attempt: RunHost {
         var question = Question(
             id: RunMachine.question(at: step.key, of: self.id), prompt: prompt, schema: schema, run: self.id,
             agent: self.agent, step: step.key, deadline: nil)
-        (question.approvers, question.excludesOwner) = (approvers?.names, approvers?.excludesOwner)
+        question.approvers = approvers?.names
+        question.excludesOwner = approvers?.excludesOwner
         question.isForEndUser = approvers?.endUser
         if let end = try await self.substitute(for: StepStart(step), step, asking: question) {
             return try Self.recorded(end).value
@@ -201,8 +202,10 @@ extension Attempt: RunHost {
             agent: self.agent, input: input, variables: variables,
             definition: StoredAgent(kind: FlowNode.definitionKind, spec: flow.document(named: self.agent).json),
             retention: .milliseconds(self.record.retention))
-        (request.owner, request.tokensPerDay) = (self.record.owner, self.record.tokensPerDay)
-        (request.isDetached, request.tags) = (true, self.record.tags)
+        request.owner = self.record.owner
+        request.tokensPerDay = self.record.tokensPerDay
+        request.isDetached = true
+        request.tags = self.record.tags
         request.identify(as: id, in: self.actors.mesh)
         _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request), as: Ignored.self)
         return id

@@ -66,7 +66,8 @@ extension Attempt: NodeRun {
     package func replays(tool: String) -> Bool { self.interceptor?.replaces(tool: tool) == true }
 
     package func record(guardrails: JSONValue) {
-        let (rules, steps) = (RawJSON(guardrails), self.state.withLock { $0.history.steps })
+        let rules = RawJSON(guardrails)
+        let steps = self.state.withLock { $0.history.steps }
         self.observer.keep(
             guardrails: steps.values.contains { $0.end != nil && $0.start.guardrails == rules } ? nil : rules)
     }

@@ -97,9 +97,13 @@ extension Attempt {
         end = try await self.values.whole(end, of: spare)
         _ = try await self.knownStep(start)
         try await self.stopIfDryRun(at: start)
-        (start.copy, start.once, start.ranOn) = (.exact, spare?.start.once, spare?.start.ranOn)
+        start.copy = .exact
+        start.once = spare?.start.once
+        start.ranOn = spare?.start.ranOn
         // A record may refer to those of the steps before it.
-        (end.key, end.record, end.blob) = (start.key, nil, nil)
+        end.key = start.key
+        end.record = nil
+        end.blob = nil
         return try await self.inTurn(start) { start in
             try await self.record(start, end)
             return end
@@ -131,7 +135,8 @@ extension Attempt {
     func executeLazily(
         _ start: StepStart, since begun: ContinuousClock.Instant? = nil, _ body: (RunStep) async throws -> JSONValue
     ) async throws -> StepEnd {
-        let (ordinal, since) = (self.nextOrdinal(), begun ?? .now)
+        let ordinal = self.nextOrdinal()
+        let since = begun ?? .now
         let idempotencyKey = begun == nil ? self.idempotencyKey(of: start) : ""
         let step = await self.withLiveStep(start) { live in
             // The run actor ignores this command if it arrives after the step's end.
@@ -220,7 +225,8 @@ extension Attempt {
 
     /// Returns once the step may begin. The caller leaves the queue, also if this throws.
     private func queue(_ start: StepStart, in lane: StepQueue.Lane?) async throws -> StepStart {
-        let (key, own) = (start.key, StepActivity.current == nil ? 0 : 1)
+        let key = start.key
+        let own = StepActivity.current == nil ? 0 : 1
         let mayBegin = self.state.withLock { state in
             let depth = own + StepKey.outerKeys(of: key).count { state.waits.queue.holders[$0] != nil }
             return state.waits.queue.enter(key, lane ?? .work(depth: depth), in: state.history)
@@ -360,7 +366,8 @@ extension Attempt {
         do {
             let result = try await body(step)
             try result.checkSize(as: "the result of step \(step.key)")
-            let (redactor, ofTeam) = (Secrets.redactor, self.teamsRedactor(forStepOfKind: kind))
+            let redactor = Secrets.redactor
+            let ofTeam = self.teamsRedactor(forStepOfKind: kind)
             let shown = ofTeam.redact(redactor.redact(result))
             if !redactor.isEmpty || !ofTeam.isEmpty, shown != result {
                 StepActivity.current?.warn("a secret in the result is recorded as [redacted], which a replay will get")
@@ -377,7 +384,8 @@ extension Attempt {
         end.files = step.files.withLock { $0 }
         end.changes = step.changes.withLock { $0 }.map { RawJSON(Secrets.redactor.redact($0)) }
         if let (text, first) = live.text, (try? JSONValue.string(text).checkSize(as: "")) != nil {
-            (end.text, end.firstItem) = (text.isEmpty ? nil : text, first == 0 ? nil : first)
+            end.text = text.isEmpty ? nil : text
+            end.firstItem = first == 0 ? nil : first
         } else {
             end.error = AgentError(
                 .tooLarge,

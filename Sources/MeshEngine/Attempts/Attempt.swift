@@ -116,8 +116,11 @@ package final class Attempt: Sendable {
         self.isDryRun = slot == nil
         self.room = room ?? ValueRoom(bytes: engine.settings.keptValueBytes)
         self.interceptor = history.record.tags?.evaluation.map(engine.settings.interceptor)
-        (self.id, self.agent, self.session) = (history.id, history.record.agent, history.record.session)
-        (self.input, self.variables) = (history.input, history.variables)
+        self.id = history.id
+        self.agent = history.record.agent
+        self.session = history.record.session
+        self.input = history.input
+        self.variables = history.variables
         self.number = history.record.attempts + (slot == nil ? 1 : 0)
         self.inbox = slot?.inbox ?? Inbox(period: .milliseconds(100))
         self.actors = engine.actors.persistent

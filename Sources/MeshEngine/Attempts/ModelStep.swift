@@ -34,7 +34,8 @@ package struct ModelStep: Sendable {
 
     /// `show` gets the model's text and reasoning, and a reset when they are withdrawn.
     package init(in step: RunStep, show: @escaping @Sendable (ChatEvent) -> Void) {
-        (self.step, self.show) = (step, show)
+        self.step = step
+        self.show = show
     }
 
     var key: String { self.step.key }

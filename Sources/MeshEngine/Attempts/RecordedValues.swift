@@ -35,7 +35,8 @@ struct RecordedValues {
 
     /// The history with the values that the run's exchange may need, as far as they fit a conversation.
     func historyWithCalls() async throws -> RunHistory {
-        var (history, bytes) = (self.attempt.history, 0)
+        var history = self.attempt.history
+        var bytes = 0
         let notes = Turn(self.attempt).notes
         guard notes.style != .remembered else { return history }
         let steps = history.steps.values.filter { step in

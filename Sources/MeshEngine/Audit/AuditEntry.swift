@@ -77,7 +77,9 @@ public struct AuditEntry: Codable, Sendable {
     }
 
     public init(_ action: Action, _ subject: String, details: [String: JSONValue?] = [:]) {
-        (self.action, self.subject, self.details) = (action.rawValue, subject, details.compactMapValues(\.self))
+        self.action = action.rawValue
+        self.subject = subject
+        self.details = details.compactMapValues(\.self)
     }
 
     var uncertain: AuditEntry {

@@ -27,7 +27,8 @@ public final class AuditLog: Sendable {
     public func recording<Value>(
         _ expected: [AuditEntry], _ change: () async throws -> Value, made: ((Value) -> [AuditEntry])? = nil
     ) async throws -> Value {
-        let (id, announced) = (randomID(), self.signed(expected))
+        let id = randomID()
+        let announced = self.signed(expected)
         let batches = Self.batches(of: announced, id: id)
         var isReachable = true
         for batch in batches where isReachable {
@@ -99,7 +100,8 @@ public final class AuditLog: Sendable {
 extension AuditEntry {
     package func signed(by caller: Caller?, on mesh: any PartitionedMesh) -> AuditEntry {
         var entry = self
-        (entry.time, entry.node) = (wallTime(wallClock()), mesh.name(of: mesh.localNode))
+        entry.time = wallTime(wallClock())
+        entry.node = mesh.name(of: mesh.localNode)
         entry.credential = caller?.credential ?? "node:self"
         entry.namespace = entry.namespace ?? caller?.namespace
         return entry

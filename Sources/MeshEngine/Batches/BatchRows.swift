@@ -14,7 +14,9 @@ package struct BatchRows: Codable, Sendable {
         var contents: [Data]
 
         package init(_ start: RunStart, file: String?) {
-            (self.input, self.file, self.files) = (start.input, file, start.files)
+            self.input = start.input
+            self.file = file
+            self.files = start.files
             self.contents = start.files.map { Data($0.bytes ?? []) }
         }
 
@@ -31,7 +33,8 @@ package struct BatchRows: Codable, Sendable {
         fileprivate var window = (range: 0..<0, bytes: [UInt8]())
 
         package mutating func row(_ index: Int) async throws -> Row {
-            let (start, end) = (self.offsets[index], self.offsets[index + 1])
+            let start = self.offsets[index]
+            let end = self.offsets[index + 1]
             if start < self.window.range.lowerBound || end > self.window.range.upperBound {
                 let range = start..<min(self.blob.size, max(end, start + Self.readAheadBytes))
                 self.window = (range, try await self.actors.read(range, ofBlob: self.blob.id))
@@ -55,7 +58,9 @@ package struct BatchRows: Codable, Sendable {
 
     /// Stores the rows as they arrive. The blob expires unless a run claims it.
     package init(through actors: ActorClient, from next: () async throws -> Row?) async throws {
-        var (offsets, fingerprint, hasEnded) = ([0], "", false)
+        var offsets = [0]
+        var fingerprint = ""
+        var hasEnded = false
         self.blob = try await Self.write(through: actors) {
             guard !hasEnded else { return nil }
             guard let bytes = try await next().map({ JSON.encode($0) }) else {
@@ -67,7 +72,9 @@ package struct BatchRows: Codable, Sendable {
             fingerprint = digest(fingerprint, String(decoding: bytes, as: UTF8.self))
             return bytes
         }
-        (self.count, self.offsetsStart, self.fingerprint) = (offsets.count - 1, offsets[offsets.count - 1], fingerprint)
+        self.count = offsets.count - 1
+        self.offsetsStart = offsets[offsets.count - 1]
+        self.fingerprint = fingerprint
     }
 
     package func reader(through actors: ActorClient) async throws -> Reader {
@@ -76,7 +83,8 @@ package struct BatchRows: Codable, Sendable {
     }
 
     func copy(through actors: ActorClient) async throws -> BatchRows {
-        var (copy, index) = (self, -1)
+        var copy = self
+        var index = -1
         copy.blob = try await Self.write(through: actors) {
             index += 1
             return try await actors.piece(index, of: StoredBytes(blob: self.blob))

@@ -26,8 +26,12 @@ package enum BatchRun {
         var request = RunRequest(
             agent: start.agent, input: start.input, variables: start.variables,
             definition: StoredAgent(kind: Self.kind, spec: "{}"), retention: .milliseconds(direct.retention))
-        (request.owner, request.tokensPerDay, request.tags) = (direct.owner, direct.tokensPerDay, direct.tags)
-        (request.budget, request.delay, request.attachments) = (direct.budget, direct.delay, rows.attachments)
+        request.owner = direct.owner
+        request.tokensPerDay = direct.tokensPerDay
+        request.tags = direct.tags
+        request.budget = direct.budget
+        request.delay = direct.delay
+        request.attachments = rows.attachments
         request.tags?.isGuarded = nil
         request.inputDigest = digest(request.fingerprint, rows.fingerprint)
         return request
@@ -37,9 +41,12 @@ package enum BatchRun {
         guard let rows = attempt.record.rows, let limit = run.input["concurrency"]?.integer else { return .null }
         attempt.hideChildren()
         attempt.stopRecording()
-        let (budgets, funding) = (attempt.service.engine.budgets, Funding(attempt.record))
+        let budgets = attempt.service.engine.budgets
+        let funding = Funding(attempt.record)
         var reader = try await rows.reader(through: attempt.actors)
-        var (open, completed, refusal) = (0, 0, AccessError?.none)
+        var open = 0
+        var completed = 0
+        var refusal = AccessError?.none
         try await withThrowingTaskGroup(of: Bool.self) { group in
             func wait(untilOpen count: Int) async throws {
                 while open > count {

@@ -89,8 +89,10 @@ extension Engine {
 extension ModelCaller {
     init(_ record: RunRecord) {
         self.init()
-        (self.agent, self.key) = (record.agent, record.tags?.payer?.id ?? record.owner)
-        (self.namespace, self.priority) = (record.tags?.namespace, record.tags?.priority ?? 0)
+        self.agent = record.agent
+        self.key = record.tags?.payer?.id ?? record.owner
+        self.namespace = record.tags?.namespace
+        self.priority = record.tags?.priority ?? 0
         self.failsFast = record.tags?.failsFast == true
         // Children have a lane of their own, so that a batch does not hold up its owner's other runs.
         self.lane = "\(record.parent != nil) \(record.owner ?? "")"
@@ -99,7 +101,9 @@ extension ModelCaller {
     /// For a request outside a run.
     package init(_ caller: Caller, priority: Int = 0) {
         self.init()
-        (self.key, self.namespace, self.priority) = (caller.id, caller.namespace, priority)
+        self.key = caller.id
+        self.namespace = caller.namespace
+        self.priority = priority
         self.lane = "false \(caller.id ?? "")"
     }
 }

@@ -65,7 +65,8 @@ struct Outage: Codable, Sendable {
 
     mutating func succeed(_ history: History, sent: Double) {
         (self.servedSent, self.luck) = (max(self.servedSent, sent), max(self.luck, history.strikes, history.refusals))
-        (self.trouble, self.failing) = (nil, [])
+        self.trouble = nil
+        self.failing = []
     }
 
     /// Nil if the request is at fault.
@@ -74,7 +75,8 @@ struct Outage: Codable, Sendable {
     {
         var history = history
         if self.trouble == nil { self.firstFailure = now }
-        (self.trouble, self.lastFailure) = (trouble, now)
+        self.trouble = trouble
+        self.lastFailure = now
         // At the end of a batch no other call is left that could succeed between two tries.
         let reference =
             trouble.kind == .error && self.failing.allSatisfy { $0 == call } ? history.first : history.latest

@@ -72,7 +72,12 @@ struct Pace: Codable, Sendable {
     /// No request is sent before this.
     var next: Double
 
-    init(at now: Double) { (self.start, self.blocked, self.end, self.next) = (now, now, now, now) }
+    init(at now: Double) {
+        self.start = now
+        self.blocked = now
+        self.end = now
+        self.next = now
+    }
 
     private func interval(at now: Double) -> Double {
         let elapsed = max(0, now - self.end)

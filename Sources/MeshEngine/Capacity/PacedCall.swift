@@ -29,11 +29,11 @@ struct PacedCall: ProviderCall {
     private var renewing: Task<Void, Never>?
 
     init(_ request: ProviderRequest, in capacity: MeshCapacity) {
-        (self.request, self.capacity) = (request, capacity)
+        self.request = request
+        self.capacity = capacity
         let record = self.step?.attempt.record
-        let (priority, waits) = (
-            record?.tags?.priority ?? 0, record != nil && record?.tags?.failsFast != true && !ChildCall.failsFast
-        )
+        let priority = record?.tags?.priority ?? 0
+        let waits = record != nil && record?.tags?.failsFast != true && !ChildCall.failsFast
         // Children have a lane of their own, so that a batch does not hold up its owner's other runs either.
         self.call = ProviderBudget.Call(
             id: String(randomID().prefix(12)), node: capacity.engine.mesh.localNode.description,
@@ -81,7 +81,8 @@ struct PacedCall: ProviderCall {
         self.sending = (now, permit)
         self.capacity.change(self.request.budget) { budget in
             if now - budget.traffic.since > Self.trafficPeriod {
-                (budget.traffic.count, budget.traffic.since) = (0, now)
+                budget.traffic.count = 0
+                budget.traffic.since = now
             }
             if permit == nil || !budget.needsPermits { budget.traffic.count += 1 }
         }
@@ -129,7 +130,8 @@ struct PacedCall: ProviderCall {
 
     /// Returns `ask` only if the wait would exceed so many milliseconds.
     private mutating func poll(for limit: Double) async throws -> ProviderBudget.Admission {
-        let (signal, began) = (Signal(period: .seconds(5)), ContinuousClock.now)
+        let signal = Signal(period: .seconds(5))
+        let began = ContinuousClock.now
         let subscription = self.capacity.engine.live.subscribe(to: .provider(call: self.call.id)) { _ in signal.fire() }
         defer { withExtendedLifetime(subscription) {} }
         while true {
@@ -207,7 +209,8 @@ struct PacedCall: ProviderCall {
                 error.code, error.message + " (this request keeps failing while others succeed)",
                 hint: "check its input, and the model server's log", details: Self.blame)
         }
-        (self.history, self.failure) = (history, (trouble, error))
+        self.history = history
+        self.failure = (trouble, error)
         if let refusal = answer.admission { _ = try await self.follow(refusal) }
         return true
     }

@@ -35,7 +35,8 @@ struct ProviderActor: CommandActor {
         // A budget is learned again within seconds, so a release may change its format.
         var budget = (try? turn.load("budget")) ?? ProviderBudget()
         var answer = Answer()
-        let (now, wasFree) = (Double(turn.now), budget.isFree(at: Double(turn.now)))
+        let now = Double(turn.now)
+        let wasFree = budget.isFree(at: Double(turn.now))
         switch command {
         case .expire: return turn.removeState()
         case .hasAnswered: return turn.reply(turn.state["answered"] != nil)

@@ -103,7 +103,8 @@ struct ProviderBudget: Codable, Sendable {
             let shared = future.earliestByProvider(other.call, at: now)
             _ = future.send(other.call, at: max(own, shared), isPaced: own <= shared)
         }
-        let (own, shared) = (future.earliestByLimits(call, at: now), future.earliestByProvider(call, at: now))
+        let own = future.earliestByLimits(call, at: now)
+        let shared = future.earliestByProvider(call, at: now)
         if shared > now { self.freeFrom = max(self.freeFrom, now + Self.permitTime.afterWait) }
         let expected = own.map { max($0, shared) - now }
         if let expected, expected <= Self.horizon {
@@ -123,15 +124,18 @@ struct ProviderBudget: Codable, Sendable {
     /// Returns the call's new history, or nil if its request is at fault.
     mutating func report(_ report: Report, _ traffic: Traffic?, at now: Double) -> Outage.History? {
         self.expire(at: now)
-        let (call, permit) = (report.call, report.permit)
-        var (history, used) = (Optional(report.history), Int?.none)
+        let call = report.call
+        let permit = report.permit
+        var history = Optional(report.history)
+        var used = Int?.none
         var refusal: (pause: Double?, wasServed: Bool)?
         self.outage.servedSent = max(self.outage.servedSent, traffic?.servedSent ?? 0)
         switch report.outcome {
         case .ended: break
         case .served(let tokens, let pause):
             self.outage.succeed(report.history, sent: report.sent)
-            (used, refusal) = (tokens, pause.map { ($0, true) })
+            used = tokens
+            refusal = pause.map { ($0, true) }
         case .failed(let trouble):
             self.lastTrouble = trouble
             history = self.outage.fail(call.id, report.history, trouble, sent: report.sent, at: now)
@@ -177,7 +181,8 @@ struct ProviderBudget: Codable, Sendable {
 
     private mutating func expire(at now: Double) {
         if now >= self.freeFrom {
-            (self.pace, self.lastTrouble) = (nil, nil)
+            self.pace = nil
+            self.lastTrouble = nil
             self.outage.rest()
         }
         self.line.removeAll { $0.due + Self.lateness.kept < now }

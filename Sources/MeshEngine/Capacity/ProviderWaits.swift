@@ -52,7 +52,8 @@ package struct ProviderWaits: Codable, Sendable {
     /// For a reader. A run records its reason when it joins the queue, and an outage may have begun since.
     package static func addOutage(to record: inout RunRecord, through actors: ActorClient) async {
         guard let (key, call) = record.open?.providers?.oldest else { return }
-        let (client, path) = (ActorClient(mesh: actors.mesh, timeout: .seconds(1)), SystemPath.provider(call.budget))
+        let client = ActorClient(mesh: actors.mesh, timeout: .seconds(1))
+        let path = SystemPath.provider(call.budget)
         let outage = try? await client.call(path, ProviderActor.Command.readOutage, as: String?.self)
         if let reason = outage?.answer { record.open?.providers?.calls[key]?.reason = reason }
         guard actors.mesh.supports(.conversations) else { return }

@@ -40,8 +40,10 @@ package struct ContextManager: Sendable {
             )
         }
         var template = template
-        (template.providerKey, template.cacheKey) = (try await self.turn.attempt.providerKey(), self.turn.cacheKey)
-        (transcript.executedStep, transcript.skills) = (step.key, self.turn.notes.skills)
+        template.providerKey = try await self.turn.attempt.providerKey()
+        template.cacheKey = self.turn.cacheKey
+        transcript.executedStep = step.key
+        transcript.skills = self.turn.notes.skills
         var steered: [String] = []
         if let check = self.steering { steered = try await Steering(self.turn).take(into: &transcript, check) }
         let earlierCut = self.turn.notes.cut
@@ -88,7 +90,8 @@ package struct ContextManager: Sendable {
                 if request.tools.count > template.tools.count, reply.calls != nil { reply.recall = true }
                 return (answer, reply)
             } catch let error as AgentError where error.has(.modelContextLength) {
-                (refusal, transcript.refusedWeight) = (error, request.weight)
+                refusal = error
+                transcript.refusedWeight = request.weight
                 view.room = min(self.model.room(for: template) ?? .max, Self.room(afterRefusalOf: request.weight))
                 step.restart(because: "the conversation exceeds the model's context, so its oldest parts are left out")
             }
@@ -107,7 +110,8 @@ package struct ContextManager: Sendable {
         of transcript: Transcript, _ template: ChatRequest, in view: Transcript.View, wasRefused: Bool
     ) -> Need? {
         guard let room = view.room else { return nil }
-        let (fixed, weight) = (transcript.fixedWeight(of: template), transcript.request(template, in: view).weight)
+        let fixed = transcript.fixedWeight(of: template)
+        let weight = transcript.request(template, in: view).weight
         // The estimate of the room may be too low, so only a refusal proves that the fixed parts leave none.
         var free = wasRefused ? max(room - fixed, (weight - fixed) / 2) : room - fixed
         guard free > 0, weight - fixed > free * Transcript.Share.full / 100 else { return nil }
@@ -151,7 +155,8 @@ package struct ContextManager: Sendable {
         async throws
     {
         guard var cut = transcript.cut(keeping: kept, above: limit) else { return }
-        let (before, covered) = (transcript, transcript.covered(by: cut))
+        let before = transcript
+        let covered = transcript.covered(by: cut)
         let summary = try await run.step("memory", name: "summary", key: "memory/summary") { step in
             try await self.summary(of: covered, in: before, bytesMax: Transcript.summaryBytesMax, room: nil, step) ?? ""
         }.value

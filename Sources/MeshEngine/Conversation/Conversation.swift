@@ -12,7 +12,9 @@ package struct Conversation: Sendable {
     private let actors: ActorClient
 
     package init(at path: ActorPath, gate: GateActor.Record, using actors: ActorClient) {
-        (self.path, self.gate, self.actors) = (path, gate, actors)
+        self.path = path
+        self.gate = gate
+        self.actors = actors
     }
 
     package init(at path: ActorPath, using actors: ActorClient) async throws {
@@ -24,7 +26,8 @@ package struct Conversation: Sendable {
 
     /// The position of the first of the last `count` exchanges before `end`.
     package func start(ofLast count: Int, before end: Int) -> Int {
-        var (position, left) = (min(end, self.count), count)
+        var position = min(end, self.count)
+        var left = count
         for gap in (self.gate.gaps ?? []).reversed() where gap.from < position {
             guard left > position - gap.to else { break }
             left -= max(0, position - gap.to)
@@ -35,12 +38,15 @@ package struct Conversation: Sendable {
 
     /// The exchanges in a range, without their bodies. Stops early, at `end`, once they have `bytesMax`.
     package func entries(in range: Range<Int>, bytesMax: Int = .max) async throws -> (entries: [Entry], end: Int) {
-        var (entries, position, bytes) = ([Entry](), range.lowerBound, 0)
+        var entries = [Entry]()
+        var position = range.lowerBound
+        var bytes = 0
         var page: ArraySlice<[UInt8]> = []
         while position < min(range.upperBound, self.count), bytes < bytesMax {
             // A segment may not have emptied its part of a gap yet.
             if let gap = self.gate.gaps?.first(where: { $0.from <= position && position < $0.to }) {
-                (page, position) = (page.dropFirst(gap.to - position), gap.to)
+                page = page.dropFirst(gap.to - position)
+                position = gap.to
                 continue
             }
             if page.isEmpty {

@@ -85,7 +85,10 @@ package struct ExchangeMessage: Codable, Sendable {
     package var time: UInt64?
 
     package init(_ chat: ChatMessage, mark: Mark? = nil, run: String? = nil, time: UInt64? = nil) {
-        (self.chat, self.mark, self.run, self.time) = (chat, mark, run, time)
+        self.chat = chat
+        self.mark = mark
+        self.run = run
+        self.time = time
     }
 
     private enum CodingKeys: String, CodingKey { case place, chat, mark, run, time }
@@ -150,7 +153,8 @@ extension [ExchangeMessage] {
 
     /// Providers repeat or omit the ids of tool calls, and refuse a conversation in which they do.
     var withUniqueIDs: [ExchangeMessage] {
-        var (messages, used) = (self, Set([""]))
+        var messages = self
+        var used = Set([""])
         var open: [(old: String, new: String)] = []
         for (index, message) in self.enumerated() {
             if let call = open.firstIndex(where: { $0.old == message.chat.toolCallID }) {

@@ -31,7 +31,9 @@ struct ExchangeBuilder {
     private let undone: Set<String>
 
     init(_ history: RunHistory, _ notes: Turn.Notes) {
-        (self.history, self.notes, self.steps) = (history, notes, history.orderedSteps)
+        self.history = history
+        self.notes = notes
+        self.steps = history.orderedSteps
         var inner: [String: [RunHistory.Step]] = [:]
         for step in self.steps {
             for outer in StepKey.outerKeys(of: step.start.key) { inner[outer, default: []].append(step) }
@@ -94,7 +96,8 @@ struct ExchangeBuilder {
     }
 
     func rounds(as style: ExchangeStyle, error: AgentError? = nil) -> [Round] {
-        var (rounds, steered) = ([Round](), Set<String>())
+        var rounds = [Round]()
+        var steered = Set<String>()
         func addSteering(_ step: RunHistory.Step?) {
             guard let step, let message = Steering.message(of: step), steered.insert(step.start.key).inserted else {
                 return

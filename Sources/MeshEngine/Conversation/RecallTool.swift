@@ -39,7 +39,9 @@ package struct RecallTool: Sendable {
 
     package init(over transcript: Transcript, model: any ChatModel, in turn: Turn) {
         let room = model.room(for: ChatRequest(messages: [])) ?? transcript.refusedWeight
-        (self.transcript, self.turn, self.view) = (transcript, turn, Transcript.View(room: room, mayRecall: true))
+        self.transcript = transcript
+        self.turn = turn
+        self.view = Transcript.View(room: room, mayRecall: true)
     }
 
     /// An answer stays well below the size at which a result is shortened.
@@ -79,7 +81,8 @@ package struct RecallTool: Sendable {
             return found == nil
         }
         guard let found else { return nil }
-        let (count, start) = (found.text.utf8.count, min(offset, found.text.utf8.count))
+        let count = found.text.utf8.count
+        let start = min(offset, found.text.utf8.count)
         let end = start + self.pageBytes
         return found.text.slice(bytes: start..<end)
             + (end < count ? "\n[continues at the offset \(end) of \(count)]" : "")
@@ -116,7 +119,8 @@ package struct RecallTool: Sendable {
     }
 
     private static func excerpts(of passage: Passage, around term: [UInt8], in text: [UInt8]) -> [String] {
-        var (excerpts, start) = ([String](), 0)
+        var excerpts = [String]()
+        var start = 0
         while excerpts.count < Self.matchesPerPassage, start < text.count,
             let match = text[start...].firstRange(of: term)
         {

@@ -68,7 +68,8 @@ struct Steering {
 
     /// False if the run keeps its place, and so holds back those behind it.
     private func record(_ run: String, _ check: ContextManager.SteeringCheck) async throws -> Bool {
-        let (key, actors) = (Self.keyPrefix + run, self.attempt.actors)
+        let key = Self.keyPrefix + run
+        let actors = self.attempt.actors
         guard self.attempt.recordedEnd(of: key)?.result == nil, let record = try await actors.record(of: run),
             let open = record.open
         else { return true }

@@ -10,7 +10,8 @@ extension Transcript {
         static let (rounds, talk) = (24, 18)
         /// The model is working on the newest round, or on a follow-up to the newest answer. They stay up to this.
         static let newest = 60
-        static let (summary, index) = (10, 6)
+        static let summary = 10
+        static let index = 6
     }
 
     static let summaryBytesMax = 4_000
@@ -33,10 +34,12 @@ extension Transcript {
         var rounds = self.shown(in: view).messages.filter { !self.isPinned($0) }.rounds
         var cut = self.cut(at: self.nextPlace, talkStart: self.position)
         var left = free * Share.rounds / 100
-        var (newestLeft, isClosed) = (free * Share.newest / 100, false)
+        var newestLeft = free * Share.newest / 100
+        var isClosed = false
         if let last = rounds.last, last[0].place.exchange == self.position {
             rounds.removeLast()
-            let (whole, resultCount) = (weight(last), max(1, last.count - 1))
+            let whole = weight(last)
+            let resultCount = max(1, last.count - 1)
             let each = (left - last[0].chat.weight) / resultCount
             if whole <= free * Share.newest / 100 {
                 cut.end = last[0].place
@@ -44,7 +47,10 @@ extension Transcript {
                 newestLeft -= whole
                 if self.cut?.end == cut.end { cut.resultBytesMax = self.cut?.resultBytesMax }
             } else if each >= Self.resultBytesMin {
-                (cut.end, cut.resultBytesMax, left, isClosed) = (last[0].place, each, 0, true)
+                cut.end = last[0].place
+                cut.resultBytesMax = each
+                left = 0
+                isClosed = true
                 newestLeft -= free * Share.rounds / 100
             } else {
                 isClosed = true
@@ -60,7 +66,8 @@ extension Transcript {
             newestLeft = 0
         }
         for round in rounds.reversed() where !isClosed {
-            let (place, isKept) = (round[0].place, round[0].isTalk && round[0].place.exchange < self.position)
+            let place = round[0].place
+            let isKept = round[0].isTalk && round[0].place.exchange < self.position
             guard place.exchange >= cut.talkStart, isKept || weight(round) <= left else { break }
             if !isKept { left -= weight(round) }
             if cut.resultBytesMax == nil { cut.end = place }

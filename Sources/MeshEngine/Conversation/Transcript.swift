@@ -135,7 +135,8 @@ package struct Transcript: Sendable {
 
     /// The messages that the cut has left, with the results that are too large shortened.
     func shown(in view: View) -> (messages: [ExchangeMessage], isWhole: Bool) {
-        var (messages, isWhole) = ((self.earlier + self.own).filter(self.shows), self.cut == nil)
+        var messages = (self.earlier + self.own).filter(self.shows)
+        var isWhole = self.cut == nil
         var limit: Int?
         for (index, message) in messages.enumerated() {
             guard message.isResult else {

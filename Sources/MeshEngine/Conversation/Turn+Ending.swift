@@ -41,16 +41,20 @@ extension Turn {
             guard kept.contains(where: { $0.chat.role == .user }) || notes.style == .remembered else { return nil }
             return try await self.finished(kept, in: 0, at: &end).map(\.chat).thirdFormatEntry
         }
-        var (change, position) = (EntryChange(body: nil), history.record.open?.gates.history ?? 0)
+        var change = EntryChange(body: nil)
+        var position = history.record.open?.gates.history ?? 0
         var followsHistory = true
-        var (retried, replaced) = (Exchange.Files?.none, Exchange.Files?.none)
+        var retried = Exchange.Files?.none
+        var replaced = Exchange.Files?.none
         if history.record.lineage?.forkedFrom != nil, let conversation = try await self.conversation() {
             let retry = try await RetriedExchanges(of: history.record, in: conversation, from: position)
             let asked =
                 retry.others.isEmpty ? opening : [ExchangeMessage(ChatMessage(.user, Self.retryNote), mark: .note)]
             exchange.messages = asked + retry.merging(rounds) + ending
-            (change.replaces, change.releases) = (retry.last?.position, retry.last?.exchange.blobs)
-            (position, followsHistory) = (conversation.count, retry.isAlone)
+            change.replaces = retry.last?.position
+            change.releases = retry.last?.exchange.blobs
+            position = conversation.count
+            followsHistory = retry.isAlone
             replaced = retry.last?.exchange.files
             retried = replaced ?? retry.others.compactMap(\.files).last
         }
@@ -61,7 +65,8 @@ extension Turn {
         exchange.isWorkers = notes.style == .chats ? true : nil
         if followsHistory { exchange.cut = self.cut(in: exchange, at: position) }
         let (entry, body) = try await exchange.stored(using: self.attempt.actors)
-        (change.body, change.opening) = (body, exchange.opening)
+        change.body = body
+        change.opening = exchange.opening
         end.change = change
         return entry
     }
@@ -69,7 +74,8 @@ extension Turn {
     /// The run's latest cut, with its end as a place in the exchange.
     private func cut(in exchange: Exchange, at position: Int) -> Cut? {
         guard let noted = self.notes.cut, let seen = self.attempt.record.open?.gates.history else { return nil }
-        var (cut, calls) = (noted.cut, Set(noted.calls))
+        var cut = noted.cut
+        var calls = Set(noted.calls)
         if cut.talkStart >= seen { cut.talkStart = position }
         guard cut.end.exchange >= seen else { return cut }
         // A list of calls has those of all branches, and the cut is of one branch.
@@ -91,7 +97,8 @@ extension Turn {
         -> [ExchangeMessage]
     {
         var messages = messages.numbered(in: position).withUniqueIDs
-        var (files, room) = (messages.flatMap { $0.chat.files ?? [] }, Self.fileBytesMax)
+        var files = messages.flatMap { $0.chat.files ?? [] }
+        var room = Self.fileBytesMax
         for (index, file) in files.enumerated() {
             files[index].bytes = file.size <= room ? try await self.attempt.actors.bytes(of: file) : nil
             if file.size <= room { room -= file.size }

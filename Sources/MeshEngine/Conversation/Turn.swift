@@ -139,15 +139,20 @@ package struct Turn: Sendable {
     /// A transcript without messages, and the exchanges from its cut on.
     private func read(_ window: Window, before end: Int) async throws -> (Transcript, [Conversation.Entry]) {
         var transcript = Transcript()
-        (transcript.session, transcript.position, transcript.isSessions) = (0..<end, end, true)
+        transcript.session = 0..<end
+        transcript.position = end
+        transcript.isSessions = true
         guard end > 0, let conversation = try await self.conversation() else { return (transcript, []) }
-        var (likely, keptBySummary) = (0, Int?.none)
+        var likely = 0
+        var keptBySummary = Int?.none
         switch window {
         case .exact(let count):
             likely = count
             transcript.session = conversation.start(ofLast: count, before: end)..<end
         case .blocks(let count): likely = count + count / 2 + 1
-        case .summarized(let kept, let limit): (likely, keptBySummary) = (limit + 1, kept)
+        case .summarized(let kept, let limit):
+            likely = limit + 1
+            keptBySummary = kept
         }
         let floor = transcript.session.lowerBound
         func isUsable(_ cut: Cut) -> Bool { cut.floor == floor }
@@ -198,7 +203,8 @@ package struct Turn: Sendable {
         guard let path = self.path, !self.attempt.isDryRun else { return exchange }
         let (bytes, body) = try await exchange.stored(using: self.attempt.actors)
         var change = EntryChange(body: body)
-        (change.releases, change.opening) = (exchange.body.map { [$0.id] }, exchange.opening)
+        change.releases = exchange.body.map { [$0.id] }
+        change.opening = exchange.opening
         let command = GateActor.Command.replace(run: self.attempt.id, position: entry.position, change)
         _ = try await self.attempt.actors.call(path, command, entries: [bytes], as: Ignored.self)
         return exchange

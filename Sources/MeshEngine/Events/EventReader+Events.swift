@@ -38,7 +38,8 @@ extension EventReader {
                 self.reset(step, to: Self.afterAllItems, in: history)
                 position.bytes = 0
             }
-            let (rest, values) = (text.dropFirst(position.bytes), step.start.values == true)
+            let rest = text.dropFirst(position.bytes)
+            let values = step.start.values == true
             for piece in values ? rest.split(separator: 0x0A) : rest.isEmpty ? [] : [rest] {
                 position = EventCursor.Step(
                     item: Self.afterAllItems, bytes: position.bytes + piece.count + (values ? 1 : 0))

@@ -49,7 +49,8 @@ public struct RunEvents: Sendable {
 
     /// Delivers batches until the run has ended. An empty batch comes at least every few seconds.
     public func read(_ deliver: ([RunEvent]) async throws -> Void) async throws {
-        var (next, cursor) = (String?.some(self.id), self.cursor)
+        var next = String?.some(self.id)
+        var cursor = self.cursor
         while let id = next {
             var reader = EventReader(service: self.service, root: id, cursor: cursor)
             try await reader.read { all in
@@ -63,7 +64,8 @@ public struct RunEvents: Sendable {
                     })
             }
             guard self.followed != nil else { return }
-            (next, cursor) = (try await reader.successor(), EventCursor())
+            next = try await reader.successor()
+            cursor = EventCursor()
         }
     }
 }

@@ -16,7 +16,8 @@ final class RunWatch: Sendable {
     private let room = ValueRoom.ofAnswer()
 
     init(_ id: String, topic: Topic, actors: ActorClient, service: RunService, period: Duration) {
-        let (signal, snapshot) = (Signal(period: period), Lines.Box())
+        let signal = Signal(period: period)
+        let snapshot = Lines.Box()
         self.id = id
         self.actors = actors
         self.signal = signal

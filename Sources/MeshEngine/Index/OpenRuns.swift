@@ -37,7 +37,8 @@ package struct OpenRuns: PartitionQuery {
     package func merge(_ results: [[Count]]) -> [Count] {
         var sums: [[String?]: Count] = [:]
         for count in results.joined() {
-            let (name, zero) = ([count.agent, count.version], Count(agent: count.agent, version: count.version))
+            let name = [count.agent, count.version]
+            let zero = Count(agent: count.agent, version: count.version)
             sums[name, default: zero].open += count.open
             sums[name, default: zero].stalled += count.stalled
         }

@@ -61,7 +61,8 @@ extension Engine {
     package func gather<Query: PartitionQuery>(_ query: Query) async throws -> Query.Result {
         guard self.mesh.supports(.partitionKeys) else { return query.merge([]) }
         var missing = query.partitions ?? Set((0..<self.mesh.placement.partitions).map(UInt16.init))
-        var (results, backoff) = ([Query.Result](), PollBackoff(for: Self.gatherTimeout))
+        var results = [Query.Result]()
+        var backoff = PollBackoff(for: Self.gatherTimeout)
         // A frozen member is left out after a short time. A large result gets more in the next round.
         var timeout = Duration.seconds(2)
         repeat {

@@ -30,7 +30,10 @@ package struct RunChanges: PartitionQuery {
     var count: Int
 
     package init(filter: RunFilter, since: UInt64, before: RunChange? = nil, count: Int) {
-        (self.filter, self.since, self.before, self.count) = (filter, since, before, count)
+        self.filter = filter
+        self.since = since
+        self.before = before
+        self.count = count
     }
 
     package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> RunChangeList {

@@ -48,9 +48,9 @@ public struct RunFilter: Codable, Equatable, Sendable {
 
     /// Apart from the time, the words, and a parent that the entry does not name.
     package func matches(_ entry: IndexEntry, terms: [String]) -> Bool {
-        let (status, isOpen, isStalled) = (
-            entry.end ?? entry.status ?? .running, entry.end == nil, entry.isStalled == true
-        )
+        let status = entry.end ?? entry.status ?? .running
+        let isOpen = entry.end == nil
+        let isStalled = entry.isStalled == true
         guard self.mayMatch(entry), status == self.status ?? status, isOpen == self.isOpen ?? isOpen else {
             return false
         }

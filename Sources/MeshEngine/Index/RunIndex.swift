@@ -79,7 +79,9 @@ package struct RunIndex: PartitionQuery {
     var count: Int
 
     package init(filter: RunFilter, after: String? = nil, count: Int) {
-        (self.filter, self.after, self.count) = (filter, after, count)
+        self.filter = filter
+        self.after = after
+        self.count = count
     }
 
     /// A new run's position, without its id.
@@ -156,7 +158,8 @@ package struct RunIndex: PartitionQuery {
         let start = max(newest, self.after.map { $0 + "\0" } ?? "")
         let entries = try await mesh.entries(prefix: prefix, from: prefix + start, limit: limit, in: partition)
         var page = Page()
-        let (terms, words) = (self.filter.terms, WordSketch.hashes(of: self.filter.words ?? []))
+        let terms = self.filter.terms
+        let words = WordSketch.hashes(of: self.filter.words ?? [])
         for stored in entries {
             let position = String(decoding: stored.key.dropFirst(prefix.utf8.count), as: UTF8.self)
             if let oldest, position > oldest { return Page(matches: page.matches) }
@@ -180,12 +183,14 @@ extension RunRecord {
     func indexEntry(of run: String) -> IndexEntry {
         var entry = self.oldIndexEntry(of: run)
         entry.status = self.open.map { self.attempts == 0 ? .pending : $0.questions == nil ? .running : .inputRequired }
-        (entry.version, entry.isStalled) = (self.code?.name, self.open?.stall.map { _ in true })
+        entry.version = self.code?.name
+        entry.isStalled = self.open?.stall.map { _ in true }
         entry.terms = self.tags.map { IndexEntry.terms(labels: $0.labels, user: $0.user, namespace: $0.namespace) }
         entry.parent = self.parent?.run ?? RunFilter.noParent
         if self.open != nil { entry.above = self.parent?.above }
         if self.hasChildList == true, let parent = self.parent { entry.terms = (entry.terms ?? []) + [parent.run] }
-        (entry.changed, entry.isSequel) = (self.changed, self.isSequel ? true : nil)
+        entry.changed = self.changed
+        entry.isSequel = self.isSequel ? true : nil
         return entry
     }
 

@@ -51,7 +51,9 @@ struct WordSketch {
     }
 
     private static func hashes(in text: [UInt8]) -> [Int] {
-        var (hashes, window, length) = ([Int](), UInt32(0), 0)
+        var hashes = [Int]()
+        var window = UInt32(0)
+        var length = 0
         for byte in text {
             // JSON may escape these, and no word has a space.
             let isBreak = byte <= 0x20 || byte == 0x22 || byte == 0x2F || byte == 0x5C

@@ -29,7 +29,8 @@ struct AttemptActor: SharedHandler {
             let definition = try? JSON.decode(StoredAgent.self, from: lines[1])
         else { throw .refused(MeshError(.invalidArgument, "\(path) takes messages from its run only", accepted: .yes)) }
         guard !self.engine.mesh.supports(.dispatcher) else { return TurnAnswer(Self.deferred) }
-        let (agent, run) = (String(path.segments[2]), String(path.segments[3]))
+        let agent = String(path.segments[2])
+        let run = String(path.segments[3])
         var hasClaimed = true
         if let hub = self.engine.workers, definition.kind == WorkerRegistry.kind {
             let keepsWaiting: (Duration) async throws -> Bool = { waited in

@@ -61,7 +61,8 @@ extension Transcript {
         let bytes = Array(result.content.utf8)
         let kept = max(Self.keptBytesMin, bytes.count - excess - Self.marker.utf8.count)
         if kept + Self.marker.utf8.count < bytes.count {
-            var (head, tail) = (kept * 3 / 4, bytes.count - kept / 4)
+            var head = kept * 3 / 4
+            var tail = bytes.count - kept / 4
             while UTF8.isContinuation(bytes[head]) { head -= 1 }
             while UTF8.isContinuation(bytes[tail]) { tail += 1 }
             result.content =

@@ -26,14 +26,16 @@ extension LooseFiles {
         of step: RunStep, leaving draft: SnapshotDraft, since before: Manifest, mediaType: Workspace.MediaTypes,
         _ actors: ActorClient
     ) async throws -> StepEnd {
-        let (old, new) = (Dictionary(before.tableEntries) { $1 }, draft.base.tableEntries)
+        let old = Dictionary(before.tableEntries) { $1 }
+        let new = draft.base.tableEntries
         guard new.count <= FileTable.countMax, draft.base.size <= ListedFiles.bytesMax,
             new.allSatisfy({ $0.path.utf8.count <= FileTable.pathBytesMax })
         else {
             throw AgentError(
                 .tooLarge, "until every member is upgraded, a workspace has at most \(Self.limits), and short paths")
         }
-        var (end, attached) = (StepEnd(key: step.key), [ChatFile]())
+        var end = StepEnd(key: step.key)
+        var attached = [ChatFile]()
         var writes = Dictionary(Set(old.keys).subtracting(new.map(\.path)).map { ($0, FileWrite(data: nil)) }) { $1 }
         for (path, entry) in new where !entry.hasContent(of: old[path]) {
             let bytes = try await draft.reader.read(entry)

@@ -118,7 +118,8 @@ package struct RequestPool: Sendable {
             return
         }
         guard mark != .outside, mark != .literal else { return }
-        var (list, entries) = (argument.string, [Entry]())
+        var list = argument.string
+        var entries = [Entry]()
         while let id = list, self.lists[id] == nil, let cell = source.lists[id], let item = source.values[cell.item] {
             entries.append((cell.item, item))
             list = cell.before
@@ -166,9 +167,13 @@ package struct RequestPool: Sendable {
     private static func split(_ text: String) -> [String] {
         guard text.utf8.count > 2 * self.pieceBytes.lowerBound else { return text.isEmpty ? [] : [text] }
         let bytes = Array(text.utf8)
-        var (pieces, start, index, window) = ([String](), 0, 0, UInt32(0))
+        var pieces = [String]()
+        var start = 0
+        var index = 0
+        var window = UInt32(0)
         while index < bytes.count {
-            let (byte, length) = (bytes[index], index - start)
+            let byte = bytes[index]
+            let length = index - start
             let isDue =
                 length >= self.pieceBytes.upperBound || length >= self.pieceBytes.lowerBound && window >> 24 == 0
             if isDue, byte & 0xC0 != 0x80 {
@@ -207,18 +212,21 @@ package struct RequestPool: Sendable {
     }
 
     private mutating func list(_ mark: Mark, of entries: [Entry], after start: String? = nil) -> JSONValue {
-        var (list, rest) = (start, entries[...])
+        var list = start
+        var rest = entries[...]
         while let first = rest.first, case let next = Self.id(after: list, first.id), self.lists[next] != nil,
             self.values[first.id] != nil
         {
-            (list, rest) = (next, rest.dropFirst())
+            list = next
+            rest = rest.dropFirst()
         }
         return mark.with(.string(self.append(Array(rest), after: list) ?? ""))
     }
 
     private mutating func append(_ entries: [Entry], after start: String?) -> String? {
         guard !entries.isEmpty else { return start }
-        var (list, addition) = (start, Addition(after: start, items: []))
+        var list = start
+        var addition = Addition(after: start, items: [])
         for entry in entries {
             let isKnown = self.values.updateValue(entry.value, forKey: entry.id) != nil
             addition.items.append(isKnown ? Addition.Item(id: entry.id) : Addition.Item(value: entry.value))
@@ -244,7 +252,8 @@ package struct RequestPool: Sendable {
         }
         guard mark != .literal else { return argument }
         guard mark != .outside else { return .string(outside(argument.text, size)) }
-        var (list, items) = (argument.string, [JSONValue]())
+        var list = argument.string
+        var items = [JSONValue]()
         while let id = list {
             let cell = self.lists[id]
             let item = cell.flatMap { self.values[$0.item] }

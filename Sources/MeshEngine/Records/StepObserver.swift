@@ -42,7 +42,9 @@ final class StepObserver: Sendable {
         let files = messages.flatMap { $0.files ?? [] }
         self.state.withLock { state in
             guard conversation.from < state.conversation?.from ?? .max else { return }
-            (state.conversation, state.texts, state.files) = (conversation, texts, files)
+            state.conversation = conversation
+            state.texts = texts
+            state.files = files
         }
     }
 

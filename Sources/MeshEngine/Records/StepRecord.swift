@@ -60,7 +60,8 @@ extension ActorClient {
     package func completingRecords(of steps: [RunHistory.Step], in history: RunHistory) async throws -> [RunHistory
         .Step]
     {
-        var (steps, pool) = (steps, RequestPool())
+        var steps = steps
+        var pool = RequestPool()
         let source = RequestPool(history.steps.values.lazy.compactMap { $0.end?.decodedRecord })
         for (index, step) in steps.enumerated() where step.end != nil && step.start.isUnrecorded != true {
             var record = step.end?.decodedRecord ?? StepRecord()

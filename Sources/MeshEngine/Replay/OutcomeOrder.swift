@@ -24,7 +24,8 @@ final class OutcomeOrder: Sendable {
     private let state: Mutex<State>
 
     init(after recorded: RecordedOrder, of history: RunHistory, on channel: WorkerChannel) {
-        (self.isExact, self.channel) = (recorded.exact, channel)
+        self.isExact = recorded.exact
+        self.channel = channel
         let waits = recorded.open.filter { history.steps[$0]?.start.isWait == true }
         self.state = Mutex(State(listed: Set(recorded.ended), possible: Set(waits), count: history.endedKeys.count))
     }

@@ -25,6 +25,7 @@ extension RecordedOrder {
         let latest = steps.map(\.index).max() ?? 0
         self.seen = ended.count { $0.position ?? 0 < latest || $0.attempt == nil && $0.start.copy != .resumed }
         self.copied = ended.count { $0.attempt == nil && $0.start.copy != .resumed }
-        (self.exact, self.notes) = (unordered.isEmpty, unordered.isEmpty ? history.notes.count : 0)
+        self.exact = unordered.isEmpty
+        self.notes = unordered.isEmpty ? history.notes.count : 0
     }
 }

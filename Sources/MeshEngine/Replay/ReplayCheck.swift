@@ -59,7 +59,8 @@ struct ReplayCheck: Sendable {
 
     mutating func match(_ step: RunHistory.Step) {
         let branch = StepKey.branch(of: step.start.key)
-        (self.reached, self.progress) = (max(self.reached, step.index), .now)
+        self.reached = max(self.reached, step.index)
+        self.progress = .now
         self.expected[branch]?[step.start.key] = nil
         if self.expected[branch]?.isEmpty == true { self.expected[branch] = nil }
         guard step.start.kind.isDecision else { return }

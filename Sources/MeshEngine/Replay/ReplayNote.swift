@@ -22,7 +22,8 @@ package struct ReplayNote: Sendable {
         let kept = Set(steps.filter { !$0.start.isNodes }.map(\.start.key))
         let canceled = Set(steps.filter { $0.end?.error == .canceled }.map(\.start.key))
         let latest = steps.filter { $0.start.copy != .optional }.map(\.index).max() ?? 0
-        var (anchors, anchor) = ([String: String](), "")
+        var anchors = [String: String]()
+        var anchor = ""
         for key in history.endedKeys {
             if kept.contains(key) { anchor = key }
             anchors[key] = anchor

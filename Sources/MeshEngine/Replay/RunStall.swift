@@ -23,7 +23,8 @@ public struct RunStall: Codable, Sendable {
     /// For a caller that may not read the values of steps.
     package var withoutValues: RunStall {
         var stall = self
-        (stall.recorded, stall.asked) = (nil, nil)
+        stall.recorded = nil
+        stall.asked = nil
         return stall
     }
 }

@@ -35,7 +35,8 @@ struct StallReport {
         }
         if start.kind == .model, start.input != nil {
             // The recorded request has its provider's form, so only the texts can be compared.
-            let (old, new) = (values[0].map(Self.texts) ?? [], values[1].map(Self.texts) ?? [])
+            let old = values[0].map(Self.texts) ?? []
+            let new = values[1].map(Self.texts) ?? []
             values = [old.last { !new.contains($0) }, new.last { !old.contains($0) }]
         }
         (stall.recorded, stall.asked) = Self.excerpts(values[0]?.canonical, values[1]?.canonical)

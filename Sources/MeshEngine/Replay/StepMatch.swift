@@ -15,7 +15,9 @@ enum StepMatch {
     /// - Parameter check: nil for an agent in the daemon. Its definition cannot change, but a release may reword its prompts.
     init(_ start: StepStart, prompt: String?, with known: RunHistory.Step, in history: RunHistory, check: ReplayCheck?)
     {
-        let (old, key, isChanged) = (known.start, start.key, check?.isChanged == true)
+        let old = known.start
+        let key = start.key
+        let isChanged = check?.isChanged == true
         // Changes were accepted for the code that took the retry over, and not for later code.
         let isAccepted = old.copy == .loose && (history.record.copiedCode != nil || !isChanged)
         let asked =

@@ -12,7 +12,8 @@ package enum ChildRetry: Sendable {
 
     /// Records the step. Returns false if the child must start from its beginning.
     static func begin(_ start: StepStart, _ request: inout RunRequest, in attempt: Attempt) async throws -> Bool {
-        var (start, retry) = (start, ChildRetry.expired)
+        var start = start
+        var retry = ChildRetry.expired
         do { retry = try await attempt.service.settings.retryChild(start, request, attempt) } catch {
             try Task.checkCancellation()
             attempt.abandon(ifMeshFailed: error)
@@ -20,7 +21,8 @@ package enum ChildRetry: Sendable {
         }
         switch retry {
         case .held(let child):
-            (start.child, start.earlierChild) = (child.new, nil)
+            start.child = child.new
+            start.earlierChild = nil
             attempt.state.withLock { $0.children.ids[child.step] = child.new }
             try await attempt.begin(start, .retriedChild(child))
         case .ended(let end):

@@ -50,7 +50,8 @@ struct CopiedSteps: Sendable {
     /// The text with the id of each earlier run in place of this run's, also where that is shortened.
     fileprivate static func earlierForms(of text: @autoclosure () -> String, in history: RunHistory) -> [String] {
         guard let earlier = history.record.lineage?.earlier else { return [] }
-        let (text, id) = (text(), history.record.undoneRun ?? history.id)
+        let text = text()
+        let id = history.record.undoneRun ?? history.id
         guard text.contains(id.prefix(8)) else { return [] }
         return earlier.map { text.replacing(run: id, with: $0) }
     }

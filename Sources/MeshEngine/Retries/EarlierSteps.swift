@@ -17,8 +17,10 @@ package struct EarlierSteps: Codable, Sendable {
             guard [.step, .agent].contains(start.kind) && start.digest != nil || start.isSwiftStep,
                 StepKey.isPlain(StepKey.branch(of: start.key))
             else { return nil }
-            (self.slot, self.name) = (start.effect, "\(start.kind.rawValue) \(start.name ?? "")")
-            (self.digest, self.item) = (start.digest ?? WorkerFrame.anyDigest, start.isSwiftStep ? "" : start.item)
+            self.slot = start.effect
+            self.name = "\(start.kind.rawValue) \(start.name ?? "")"
+            self.digest = start.digest ?? WorkerFrame.anyDigest
+            self.item = start.isSwiftStep ? "" : start.item
         }
 
         private enum CodingKeys: String, CodingKey { case slot, name, digest, item }
@@ -47,7 +49,8 @@ package struct EarlierSteps: Codable, Sendable {
 
     /// Nil if the steps that the retry need not replay exactly were sequential.
     package init?(of run: RunHistory, kept: [StepStart], unkept: [StepStart], undone: [String], isFork: Bool) {
-        let (inherited, free) = (run.record.lineage?.steps, unkept + kept.filter { $0.copy != .exact })
+        let inherited = run.record.lineage?.steps
+        let free = unkept + kept.filter { $0.copy != .exact }
         let branches = Set(free.filter { Step($0) != nil }.map { StepKey.branch(of: $0.key) })
         guard inherited != nil || branches.count > 1 || free.contains(where: { $0.isBeside == true }) else {
             return nil
@@ -64,7 +67,8 @@ package struct EarlierSteps: Codable, Sendable {
         let hiding = Dictionary(grouping: all.filter { $0.item != nil && seen.insert($0.slot).inserted }, by: \.name)
         let late = Self.names(in: run, after: unkept)
         self.pools = hiding.filter { $0.value.count > 1 }.mapValues { steps in
-            let (tasks, name) = (Dictionary(grouping: steps) { StepKey.branch(of: $0.slot) }.values, steps[0].name)
+            let tasks = Dictionary(grouping: steps) { StepKey.branch(of: $0.slot) }.values
+            let name = steps[0].name
             let items = Set(steps.map(\.item)).count
             return Pool(
                 isBlind: items == 1 || tasks.reduce(0) { $0 + Set($1.map(\.item)).count } > items,

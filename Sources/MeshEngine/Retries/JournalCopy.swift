@@ -15,7 +15,10 @@ package struct JournalCopy {
     private let actors: ActorClient
 
     package init(of history: RunHistory, to run: String, takesOver: Bool, through actors: ActorClient) {
-        (self.history, self.run, self.takesOver, self.actors) = (history, run, takesOver, actors)
+        self.history = history
+        self.run = run
+        self.takesOver = takesOver
+        self.actors = actors
     }
 
     /// The entries keep their order, since a replay follows it.
@@ -29,7 +32,9 @@ package struct JournalCopy {
         for note in notes {
             groups.append((note.index, [.began(ReplayNote.start), .ended(try await self.actors.storing(note.end))]))
         }
-        var (lines, bytes, length) = ([[UInt8]](), 0, 1)
+        var lines = [[UInt8]]()
+        var bytes = 0
+        var length = 1
         func flush() async throws {
             _ = try await self.actors.call(
                 SystemPath.run(self.run), RunActor.Command.copy(from: length), entries: lines, as: Ignored.self)
@@ -57,14 +62,22 @@ package struct JournalCopy {
     }
 
     private func entries(for step: RunHistory.Step) async throws -> ([JournalEntry], [JournalEntry]) {
-        var (start, ends) = (step.start, [JournalEntry]())
+        var start = step.start
+        var ends = [JournalEntry]()
         (start.ranOn, start.copy) = (step.node, start.copy ?? .exact)
         guard step.end != nil else { return ([.began(start)], []) }
         // The child and the cost belong to the earlier run.
         (start.child, start.earlierChild) = (nil, start.child ?? start.earlierChild)
         for var end in [step.received, step.end].compactMap(\.self) {
-            (end.usage, end.model, end.firstItem, end.isUnpriced) = (nil, nil, nil, nil)
-            if !self.takesOver { (start.undo, end.undo, end.effects) = (nil, nil, nil) }
+            end.usage = nil
+            end.model = nil
+            end.firstItem = nil
+            end.isUnpriced = nil
+            if !self.takesOver {
+                start.undo = nil
+                end.undo = nil
+                end.effects = nil
+            }
             // The new run holds the workspace's packs too.
             if end.findings?.workspace == nil {
                 let attachments = try await self.files(end.findings?.attachments)
@@ -73,7 +86,8 @@ package struct JournalCopy {
             ends.append(.ended(try await self.actors.storing(end)))
         }
         guard var question = self.history.question(at: start.key) else { return ([.began(start)], ends) }
-        (question.id, question.run) = (RunMachine.question(at: start.key, of: self.run), self.run)
+        question.id = RunMachine.question(at: start.key, of: self.run)
+        question.run = self.run
         return ([.began(start), .asked(question)], ends + [.settled(questions: [question.id])])
     }
 }

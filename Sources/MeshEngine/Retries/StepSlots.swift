@@ -30,7 +30,8 @@ struct StepSlots: Sendable {
     }
 
     init(_ steps: EarlierSteps, in history: RunHistory) {
-        (self.distinct, self.steps) = (Set(steps.distinct), steps)
+        self.distinct = Set(steps.distinct)
+        self.steps = steps
         let spares = history.spares.values.sorted { $0.index < $1.index }.compactMap { EarlierSteps.Step($0.start) }
         for step in spares + steps.unkept where self.earlier[step.slot] == nil {
             self.earlier[step.slot] = step
@@ -45,7 +46,8 @@ struct StepSlots: Sendable {
     }
 
     mutating func choose(for start: StepStart, once: Bool, in history: RunHistory) -> Choice {
-        let (key, known) = (start.of ?? start.key, history.steps[start.key])
+        let key = start.of ?? start.key
+        let known = history.steps[start.key]
         if start.kind == .undo {
             let prefix = WorkerFrame.undoPrefix
             return Choice(slot: self.byKey[String(key.trimmingPrefix(prefix))].map { prefix + $0 })
@@ -70,7 +72,8 @@ struct StepSlots: Sendable {
 
     /// Corrects the choice by digest for a step whose item is hidden, as in a closure.
     private func recognize(_ step: EarlierSteps.Step, in history: RunHistory, or plain: Choice) -> Choice {
-        let (slot, pool) = (history.steps[step.slot]?.start.effect ?? step.slot, self.steps.pools?[step.name])
+        let slot = history.steps[step.slot]?.start.effect ?? step.slot
+        let pool = self.steps.pools?[step.name]
         let own = self.taken.contains(slot) ? nil : self.earlier[slot]
         let isShuffled = pool?.isShuffled == true || !self.moved.isEmpty
         guard pool != nil || step.item != nil && (isShuffled || step.item?.first == "#" && own == nil),
@@ -112,7 +115,8 @@ struct StepSlots: Sendable {
     }
 
     private func place(_ step: EarlierSteps.Step, of start: StepStart, once: Bool, in history: RunHistory) -> Choice {
-        let (key, copy) = (start.key, history.steps[start.key]?.start)
+        let key = start.key
+        let copy = history.steps[start.key]?.start
         let own = copy?.effect ?? key
         let same = ([step.digest] + start.earlierDigests).flatMap { self.byInput[[step.name, $0]] ?? [] }.lazy
             .filter { !self.taken.contains($0) }

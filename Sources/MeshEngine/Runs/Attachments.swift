@@ -17,7 +17,9 @@ package struct Attachments: Codable, Sendable {
     @Boxed var rows: BatchRows? = nil
 
     package init(blob: Blob? = nil, files: [ChatFile], earlier: Int? = nil) {
-        (self.blob, self.files, self.earlier) = (blob, files, earlier)
+        self.blob = blob
+        self.files = files
+        self.earlier = earlier
     }
 
     private enum CodingKeys: String, CodingKey { case blob, files, earlier, rows }

@@ -1,7 +1,8 @@
 extension [UInt8] {
     /// Whether the text occurs in these bytes. The standard library's generic search is far slower.
     func holds(_ text: String) -> Bool {
-        let (wanted, bytes) = (Array(text.utf8), self.span)
+        let wanted = Array(text.utf8)
+        let bytes = self.span
         guard let first = wanted.first, bytes.count >= wanted.count else { return wanted.isEmpty }
         for start in 0...(bytes.count - wanted.count) where bytes[start] == first {
             var length = 1

@@ -10,7 +10,9 @@ package struct Evaluation: Codable, Equatable, Sendable {
     package var liveTools: [String] = []
 
     package init(run: String? = nil, isLive: Bool = false, liveTools: [String] = []) {
-        (self.run, self.isLive, self.liveTools) = (run, isLive, liveTools)
+        self.run = run
+        self.isLive = isLive
+        self.liveTools = liveTools
     }
 
     private enum CodingKeys: String, CodingKey { case run, path, isLive, liveTools }

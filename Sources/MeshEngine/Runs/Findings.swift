@@ -17,7 +17,8 @@ extension StepEnd {
     package func inheriting(_ findings: Findings?) -> StepEnd {
         var end = self
         let isEmpty = findings?.sources == nil && findings?.attachments == nil && findings?.workspace == nil
-        (end.isTruncated, end.findings) = (findings?.isTruncated, isEmpty ? nil : findings)
+        end.isTruncated = findings?.isTruncated
+        end.findings = isEmpty ? nil : findings
         end.findings?.isTruncated = nil
         return end
     }
@@ -48,6 +49,7 @@ extension RunHistory {
         view.truncated = self.status == .completed && self.endsTruncated ? true : nil
         let sources = self.sources
         let files = self.files.map { RunFile(name: $0.name, mediaType: $0.mediaType, size: $0.size, step: $1) }
-        (view.sources, view.files) = (sources.isEmpty ? nil : sources, files.isEmpty ? nil : files)
+        view.sources = sources.isEmpty ? nil : sources
+        view.files = files.isEmpty ? nil : files
     }
 }

@@ -118,8 +118,15 @@ package struct StepStart: Boxable, Codable, Sendable {
         key: String, kind: StepKind, name: String? = nil, digest: String? = nil, arguments: JSONValue? = nil,
         node: String? = nil, values: Bool? = nil, of: String? = nil, undo: Bool? = nil
     ) {
-        (self.key, self.kind, self.name, self.digest) = (key, kind, name, digest)
-        (self.arguments, self.node, self.values, self.of, self.undo) = (arguments, node, values, of, undo)
+        self.key = key
+        self.kind = kind
+        self.name = name
+        self.digest = digest
+        self.arguments = arguments
+        self.node = node
+        self.values = values
+        self.of = of
+        self.undo = undo
     }
 
     private enum CodingKeys: String, CodingKey {
@@ -173,8 +180,12 @@ package struct StepEnd: Codable, Sendable {
         key: String, result: RawJSON? = nil, error: AgentError? = nil, usage: Usage? = nil, token: String? = nil,
         at: UInt64 = 0
     ) {
-        (self.key, self.result, self.error, self.usage) = (key, result, error, usage)
-        (self.token, self.at) = (token, at)
+        self.key = key
+        self.result = result
+        self.error = error
+        self.usage = usage
+        self.token = token
+        self.at = at
     }
 
     private enum CodingKeys: String, CodingKey {

@@ -50,7 +50,8 @@ package struct JournalPage: Sendable {
         /// Nil if all entries are needed.
         package init?(of page: JournalPage, _ record: RunRecord) {
             guard page.count > 1, let summary = record.summary, summary.needsWholeJournal == nil else { return nil }
-            (self.range, self.count) = (page.range, record.journal.count)
+            self.range = page.range
+            self.count = record.journal.count
             self.unfinished = Set(record.open.map { ($0.claim?.steps ?? []) + $0.waits.byKey.keys } ?? [])
         }
 
@@ -63,7 +64,8 @@ package struct JournalPage: Sendable {
             case .ended(let end): self.open.remove(end.key)
             default: break
             }
-            let (next, tail) = (index + 1, self.count - JournalPage.tail)
+            let next = index + 1
+            let tail = self.count - JournalPage.tail
             if next >= JournalPage.head, next < self.range.lowerBound { return min(self.range.lowerBound, self.count) }
             return next >= self.range.upperBound && self.open.isEmpty && next < tail ? tail : nil
         }

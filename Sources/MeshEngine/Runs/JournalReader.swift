@@ -27,11 +27,15 @@ package struct JournalReader {
         }
         guard lines.first != RawJSON.null.bytes else { return nil }
         self.record = try JSON.decode(RunRecord.self, from: lines.first ?? [])
-        (self.id, self.actors, self.index, self.lines) = (id, actors, index ?? 0, lines.dropFirst())
+        self.id = id
+        self.actors = actors
+        self.index = index ?? 0
+        self.lines = lines.dropFirst()
     }
 
     package mutating func skip(to index: Int) {
-        (self.lines, self.index) = (self.lines.dropFirst(index - self.index), index)
+        self.lines = self.lines.dropFirst(index - self.index)
+        self.index = index
     }
 
     /// Nil after the last entry. Throws `notFound` if the run was deleted meanwhile.

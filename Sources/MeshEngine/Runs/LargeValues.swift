@@ -103,11 +103,16 @@ extension ActorClient {
         switch entry {
         case .accepted: return .accepted(input: values.value ?? RawJSON.null, variables: values.variables)
         case .ended(var end):
-            (end.result, end.text, end.files, end.blob) = (values.value, values.text, values.files, nil)
-            (end.record, end.changes) = (values.record, values.changes)
+            end.result = values.value
+            end.text = values.text
+            end.files = values.files
+            end.blob = nil
+            end.record = values.record
+            end.changes = values.changes
             return .ended(end)
         case .finished(var end):
-            (end.output, end.blob) = (values.value, nil)
+            end.output = values.value
+            end.blob = nil
             return .finished(end)
         default: return entry
         }
@@ -146,7 +151,9 @@ extension ActorClient {
         guard bytes.count > AgentLimits.inlineBytesMax else { return request }
         var request = request
         let large = RunRequest.LargeInput(blob: try await self.writeBlob(bytes), fingerprint: request.fingerprint)
-        (request.input, request.variables, request.large) = (RawJSON.null, nil, large)
+        request.input = RawJSON.null
+        request.variables = nil
+        request.large = large
         return request
     }
 
@@ -157,7 +164,10 @@ extension ActorClient {
         var end = end
         end.blob = try await self.writeBlob(bytes)
         // An empty text tells readers that the blob has one.
-        (end.result, end.text, end.files, end.record) = (nil, end.text.map { _ in "" }, nil, nil)
+        end.result = nil
+        end.text = end.text.map { _ in "" }
+        end.files = nil
+        end.record = nil
         end.changes = nil
         return end
     }

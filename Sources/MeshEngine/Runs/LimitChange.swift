@@ -20,13 +20,16 @@ struct LimitChange {
             let limits = engine.limits(of: record.agent),
             Gate.signature(of: limits) != Gate.signature(of: open.gates.all)
         else { return nil }
-        (self.record, self.old, self.limits) = (record, open, limits)
+        self.record = record
+        self.old = open
+        self.limits = limits
     }
 
     /// The gates of a run that has entered none of its limits.
     var gates: OpenRun.Gates {
         var gates = self.old.gates
-        (gates.all, gates.hasChanged) = (gates.sessions + self.limits, true)
+        gates.all = gates.sessions + self.limits
+        gates.hasChanged = true
         return gates
     }
 
@@ -38,7 +41,8 @@ struct LimitChange {
 
     /// The run keeps its places up to the first gate that is another one.
     private func moveInQueues(_ open: inout OpenRun, in turn: inout ActorTurn) -> Next {
-        let (old, admitted) = (self.old.gates.all, self.old.gates.admitted)
+        let old = self.old.gates.all
+        let admitted = self.old.gates.admitted
         var kept = open.gates.sessions.count
         while kept < min(old.count, open.gates.all.count), open.gates.all[kept].isSame(as: old[kept]) {
             open.gates.all[kept].path = old[kept].path
@@ -60,7 +64,8 @@ struct LimitChange {
             gates.sessions
             + self.limits.map { $0.keyed(tags: record.tags, session: record.session, owner: record.owner) }
         gates.admitted = gates.all.count
-        let (old, new) = (self.old.gates.limit, gates.limit)
+        let old = self.old.gates.limit
+        let new = gates.limit
         guard old?.path != new?.path else {
             if let new, new != old { Self.adjust(new, in: &turn) }
             return .nothing

@@ -41,7 +41,9 @@ package struct Lineage: Codable, Sendable {
     var seed: String?
 
     package init(origin: String? = nil, continuedFrom: String? = nil, identity: String? = nil) {
-        (self.origin, self.continuedFrom, self.identity) = (origin, continuedFrom, identity)
+        self.origin = origin
+        self.continuedFrom = continuedFrom
+        self.identity = identity
     }
 
     private enum CodingKeys: String, CodingKey {

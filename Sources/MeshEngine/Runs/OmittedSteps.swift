@@ -16,7 +16,9 @@ extension RunView {
     /// Keeps the first `limit` steps of each kind, name and state, and sums up the others.
     package func abridged(to limit: Int?) -> RunView {
         guard let limit, self.steps.count > limit else { return self }
-        var (view, seen, omitted) = (self, [String: Int](), [String: OmittedSteps]())
+        var view = self
+        var seen = [String: Int]()
+        var omitted = [String: OmittedSteps]()
         for rest in self.omittedSteps ?? [] { omitted["\(rest.kind) \(rest.name ?? "")"] = rest }
         view.steps = self.steps.filter { step in
             let outcome = step.error.map { $0.code == AgentError.canceled.code ? "canceled" : "failed" }

@@ -88,7 +88,9 @@ extension OpenRun: Codable {
             try put(.isParked, true)
             try put(.wasParked, true)
         }
-        let (gates, waits, costs) = (self.gates, self.waits, self.costs)
+        let gates = self.gates
+        let waits = self.waits
+        let costs = self.costs
         try put(.gates, gates.all)
         try put(.admitted, gates.admitted)
         try put(.history, gates.history)

@@ -21,7 +21,8 @@ struct RunClock: Codable, Sendable {
     mutating func set(isRunning: Bool, in turn: inout ActorTurn) {
         guard isRunning != (self.since != nil) else { return }
         let left = self.left(at: turn.now)
-        (self.used, self.since) = (self.limit - left, isRunning ? turn.now : nil)
+        self.used = self.limit - left
+        self.since = isRunning ? turn.now : nil
         guard isRunning else { return turn.cancelTimer(Self.timer) }
         turn.setTimer(Self.timer, after: left, RunActor.Command.clockRanOut)
     }

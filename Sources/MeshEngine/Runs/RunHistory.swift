@@ -45,7 +45,8 @@ public struct RunHistory: Sendable {
     private(set) var isPartial = false
 
     package init(id: String, record: RunRecord, concealment: Concealment? = nil) {
-        (self.id, self.concealment) = (id, concealment)
+        self.id = id
+        self.concealment = concealment
         self.record = concealment?.applied(to: record) ?? record
     }
 
@@ -58,7 +59,8 @@ public struct RunHistory: Sendable {
 
     /// The next entry has this index. It needs a record with a summary.
     package mutating func skip(to index: Int) {
-        (self.count, self.isPartial) = (index, true)
+        self.count = index
+        self.isPartial = true
         guard let number = self.record.summary?.attempt else { return }
         let node = self.record.summary?.moves?.last { $0.index < index }?.node ?? self.attempt?.node
         self.attempt = AttemptStart(number: number, host: "", node: node ?? "")
@@ -72,7 +74,8 @@ public struct RunHistory: Sendable {
     package mutating func apply(_ entry: JournalEntry) {
         switch self.shown(entry) {
         case .accepted(let input, let variables, _):
-            (self.input, self.variables) = (input.value, variables?.value.object?.dictionary ?? [:])
+            self.input = input.value
+            self.variables = variables?.value.object?.dictionary ?? [:]
         case .attempt(let attempt):
             self.attempt = attempt
             self.openSteps = self.openSteps.filter { self.steps[$0]?.start.isWait == true }
@@ -105,7 +108,8 @@ public struct RunHistory: Sendable {
         case .settled(let ids): self.questions.removeAll { ids.contains($0.id) }
         case .finished(let end):
             self.end = end
-            (self.openSteps, self.questions) = ([], [])
+            self.openSteps = []
+            self.questions = []
         }
         self.count += 1
     }
@@ -170,11 +174,16 @@ public struct RunHistory: Sendable {
             created: wallTime(self.record.created),
             ended: self.end.map { wallTime($0.at) }, waitingFor: self.end == nil ? WaitingText(run: self).text : nil,
             traceID: self.record.trace?.id)
-        let (tags, lineage, open) = (self.record.tags, self.record.lineage, self.end == nil ? self.record.open : nil)
-        (view.labels, view.priority, view.user) = (tags?.labels ?? [:], tags?.priority ?? 0, tags?.user)
+        let tags = self.record.tags
+        let lineage = self.record.lineage
+        let open = self.end == nil ? self.record.open : nil
+        view.labels = tags?.labels ?? [:]
+        view.priority = tags?.priority ?? 0
+        view.user = tags?.user
         view.version = (open?.stall == nil ? open?.claim?.code ?? self.record.code : self.record.code)?.name
         view.stalled = open == nil ? nil : self.record.stall?.withoutValues
-        (view.forkedFrom, view.continuedFrom) = (lineage?.forkedFrom, lineage?.continuedFrom)
+        view.forkedFrom = lineage?.forkedFrom
+        view.continuedFrom = lineage?.continuedFrom
         if self.status == .completed { view.continuedAs = lineage?.next }
         if view.continuedAs != nil, lineage?.origin == nil { view.latest = lineage?.successor }
         if self.status == .failed || self.status == .canceled { view.retriedAs = lineage?.next }
@@ -185,12 +194,17 @@ public struct RunHistory: Sendable {
         if self.attempt != nil { view.progress = self.record.reported?.value }
         self.addFindings(to: &view)
         view.withheld = self.concealment == .values ? true : nil
-        if self.isForBrowser { (view.waitingFor, view.stalled, view.warnings) = (nil, nil, nil) }
+        if self.isForBrowser {
+            view.waitingFor = nil
+            view.stalled = nil
+            view.warnings = nil
+        }
         view.rows = self.record.rows?.count
         guard self.isPartial, let summary = self.record.summary else { return view }
         view.usage = summary.end?.usage ?? self.record.open.map { summary.usage(of: $0.costs) } ?? Usage()
         view.unpriced = summary.end?.isUnpriced ?? self.record.open?.costs.isUnpriced
-        (view.children, view.attempts) = (summary.children ?? ChildCounts(), summary.attempt ?? 0)
+        view.children = summary.children ?? ChildCounts()
+        view.attempts = summary.attempt ?? 0
         return view
     }
 

@@ -83,7 +83,8 @@ extension RunMachine {
         case .park(let attempt, let entries, let stall, let step) where self.isCurrent(attempt):
             return self.park(entries: entries, stall: stall, step: step)
         case .finish(let attempt, let end, let next) where self.isCurrent(attempt):
-            let (isStopping, claim) = (self.record.open?.ending != nil, self.record.open?.claim)
+            let isStopping = self.record.open?.ending != nil
+            let claim = self.record.open?.claim
             if !isStopping { self.noteProgress(nil) }
             self.record.open?.phase = .queued(due: nil, wasParked: false)
             if let next, !isStopping { self.continueAsNew(next) }
@@ -193,7 +194,8 @@ extension RunMachine {
         if step.kind == .agent, wait == nil {
             self.record.summary?.countChild(endingWith: AgentError(.notAvailable, ""), hasRun: false)
         }
-        var (step, question) = (step, Question?.none)
+        var step = step
+        var question = Question?.none
         step.at = self.turn.now
         switch wait {
         case nil: self.record.open?.changeClaim { $0.steps.append(step.key) }
@@ -226,7 +228,8 @@ extension RunMachine {
             let child =
                 step.child.flatMap { SystemPath.isSegment($0) ? $0 : nil }
                 ?? self.record.child(at: step.key, of: self.turn.runID)
-            (step.child, request.hasChildList) = (child, self.record.hasChildList)
+            step.child = child
+            request.hasChildList = self.record.hasChildList
             request.watchers = self.record.open?.watchers ?? []
             request.traceparent = self.record.trace?.traceparent()
             self.turn.tell(SystemPath.run(child), RunActor.Command.start(request))

@@ -154,7 +154,8 @@ extension RunMachine {
     mutating func endJoinedRuns(as end: RunEnd, outputs: [RunEnd]) {
         for (index, run) in (self.record.open?.joined ?? []).enumerated() {
             var own = outputs.dropFirst(index).first ?? RunEnd(status: end.status)
-            (own.status, own.error) = (end.status, end.error)
+            own.status = end.status
+            own.error = end.error
             // All of them travel in this turn.
             own.error?.details = nil
             self.turn.tell(SystemPath.run(run), RunActor.Command.turnEnded(self.turn.runID, own))

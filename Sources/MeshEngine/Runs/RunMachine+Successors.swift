@@ -14,7 +14,10 @@ package struct RunFork: Codable, Sendable {
         var progress: Int
 
         package init(step: String, old: String, new: String, progress: Int) {
-            (self.step, self.old, self.new, self.progress) = (step, old, new, progress)
+            self.step = step
+            self.old = old
+            self.new = new
+            self.progress = progress
         }
 
         private enum CodingKeys: String, CodingKey { case step, old, new, progress }
@@ -45,7 +48,9 @@ extension RunMachine {
 
     /// The turn's entry has the signals that it must receive again.
     mutating func hold(for fork: RunFork) {
-        (self.record.copiedCode, self.record.history, self.record.isAside) = (fork.code, fork.history, fork.isAside)
+        self.record.copiedCode = fork.code
+        self.record.history = fork.history
+        self.record.isAside = fork.isAside
         self.record.open?.phase = .held(fork)
         for child in fork.children { self.record.open?.waits.byKey[child.step] = .child(child.new) }
         self.turn.state[Self.returnedKey] = self.turn.entries.first
@@ -141,10 +146,12 @@ extension RunMachine {
         request.lineage = Lineage(origin: self.record.lineage?.origin ?? run, continuedFrom: run)
         request.lineage?.identity = digest(self.record.identity(of: run), "next")
         if self.record.parent != nil { request.undo = request.undo ?? self.record.undo }
-        (request.parent, request.watchers, request.keyMarker) = (
-            self.record.parent, open.watchers, self.record.keyMarker
-        )
-        (request.budget, request.spent, request.usage) = (open.costs.budget, open.costs.spent, open.costs.usage)
+        request.parent = self.record.parent
+        request.watchers = open.watchers
+        request.keyMarker = self.record.keyMarker
+        request.budget = open.costs.budget
+        request.spent = open.costs.spent
+        request.usage = open.costs.usage
         request.begun = self.record.summary?.begun
         if request.parent != nil, let due = open.timeout?.due { request.timeout = due - min(due, self.turn.now) }
         if request.parent != nil, let clock = open.clock { request.ownTimeout = clock.left(at: self.turn.now) }

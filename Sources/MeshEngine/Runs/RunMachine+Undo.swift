@@ -57,7 +57,9 @@ extension RunMachine {
         let failure = open.undoing == nil || end.error == .canceled ? nil : end.error
         if open.undoing != nil {
             self.turn.cancelTimer("undo")
-            (end.status, end.error, end.failedStep) = (cause.status, cause.error, cause.failedStep)
+            end.status = cause.status
+            end.error = cause.error
+            end.failedStep = cause.failedStep
         }
         let problems = [failure?.message, open.unsettled.report].compactMap(\.self)
         guard !problems.isEmpty else {
@@ -132,7 +134,9 @@ extension RunMachine {
         for gate in self.enteredGates where !gate.isSession { self.turn.leave(gate) }
         open.gates = OpenRun.Gates(
             all: Array(open.gates.all.prefix(1)), admitted: min(1, open.gates.admitted), history: open.gates.history)
-        (open.closing, open.failures, open.needsWorker) = (end, 0, false)
+        open.closing = end
+        open.failures = 0
+        open.needsWorker = false
         self.record.open = open
         self.turn.cancelTimer("stop")
         if open.gates.admitted > 0 { self.dispatchClosing() }

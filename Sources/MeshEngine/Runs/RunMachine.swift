@@ -55,24 +55,31 @@ package struct RunMachine {
         }
         var open = OpenRun(gates: .init(all: request.gates), watchers: request.watchers, isScheduled: isScheduled)
         open.timeout = request.timeout.map { OpenRun.Timeout(limit: $0) }
-        (open.clock, open.delayEnd) = (
-            request.ownTimeout.map(RunClock.init(limit:)), request.delay.map { turn.now + $0 }
-        )
+        open.clock = request.ownTimeout.map(RunClock.init(limit:))
+        open.delayEnd = request.delay.map { turn.now + $0 }
         open.costs = OpenRun.Costs(budget: request.budget, spent: request.spent, usage: request.usage ?? Usage())
-        (open.needsWorker, open.waitsForVersion) = (request.needsWorker, request.waitsForVersion == true)
+        open.needsWorker = request.needsWorker
+        open.waitsForVersion = request.waitsForVersion == true
         let created = request.created ?? turn.now
         var record = RunRecord(
             agent: request.agent, session: request.session, parent: request.parent, fingerprint: request.fingerprint,
             created: created, retention: request.retention, open: open)
-        (record.keyMarker, record.digitsDigest) = (request.keyMarker, request.digitsDigest)
-        (record.attachments, record.tags, record.code) = (request.attachments, request.tags, request.code)
-        (record.lineage, record.isDetached, record.undo) = (request.lineage, request.isDetached, request.undo)
-        (record.inheritsCode, record.workspace) = (request.inheritsCode, request.workspace)
+        record.keyMarker = request.keyMarker
+        record.digitsDigest = request.digitsDigest
+        record.attachments = request.attachments
+        record.tags = request.tags
+        record.code = request.code
+        record.lineage = request.lineage
+        record.isDetached = request.isDetached
+        record.undo = request.undo
+        record.inheritsCode = request.inheritsCode
+        record.workspace = request.workspace
         record.hasChildList = engine.mesh.supports(.largeRuns) ? true : request.hasChildList
         record.trace = RunTrace(
             run: turn.runID, created: created, continuing: request.traceparent,
             sampler: engine.settings.telemetry?.sampler)
-        (record.owner, record.tokensPerDay) = (request.owner, request.tokensPerDay)
+        record.owner = request.owner
+        record.tokensPerDay = request.tokensPerDay
         if isScheduled, !engine.settings.isEphemeral { record.order = RunIndex.order(at: turn.now) }
         if engine.mesh.supports(.summaries) || request.budget?.counts == true {
             record.summary = RunSummary(
@@ -251,7 +258,8 @@ package struct RunMachine {
             self.turn.answer.reply = Lines.join(line: self.turn.answer.reply, Self.launchSnapshot(of: self.turn))
         }
         if !self.isForeseen, case let work = self.record.work, work != self.before?.work {
-            let (run, bytes) = (self.turn.runID, work.map { JSON.encode($0) })
+            let run = self.turn.runID
+            let bytes = work.map { JSON.encode($0) }
             self.turn.write(bytes, toPartition: RunWork.prefix + run)
             self.turn.answer.notices.append(
                 Notice(
@@ -380,7 +388,9 @@ package struct RunMachine {
         self.dropWaits()
         var end = end
         if let closing = open.closing {
-            (end.status, end.error, end.failedStep) = (closing.status, closing.error, closing.failedStep)
+            end.status = closing.status
+            end.error = closing.error
+            end.failedStep = closing.failedStep
         }
         end.at = self.turn.now
         if let stop = open.stop { (end.status, end.error) = (stop.status, stop.error) }
@@ -426,10 +436,17 @@ package struct RunMachine {
         self.record.summary?.close(with: end, costs: open.costs)
         if !self.record.isTrial { self.engine.troubles.count(end.status, of: self.record.agent) }
         if end.outputStep != nil { end.output = nil }
-        (end.parentBlob, end.files, end.sessionBlob, end.findings, end.isHandedOver) = (nil, nil, nil, nil, nil)
-        (end.change, end.joined, end.sessionFiles) = (nil, nil, nil)
+        end.parentBlob = nil
+        end.files = nil
+        end.sessionBlob = nil
+        end.findings = nil
+        end.isHandedOver = nil
+        end.change = nil
+        end.joined = nil
+        end.sessionFiles = nil
         self.append(.finished(end))
-        (self.record.status, self.record.budget) = (end.status, open.costs.budget)
+        self.record.status = end.status
+        self.record.budget = open.costs.budget
         if self.record.parent != nil, end.status != .completed { self.record.timeout = open.timeout?.limit }
         if self.record.session != nil, open.gates.admitted > 0 { self.record.history = open.gates.history }
         self.record.open = nil
@@ -453,7 +470,9 @@ package struct RunMachine {
         step.isUnpriced = costs.isUnpriced
         if self.record.undo != nil || self.engine.mesh.supports(.undoOnFailure) { step.effects = effects }
         switch end.status {
-        case .completed: (step.result, step.blob) = (end.output, end.parentBlob)
+        case .completed:
+            step.result = end.output
+            step.blob = end.parentBlob
         case .canceled: step.error = ChildCounts.cancelError(of: self.record.agent)
         default: break
         }

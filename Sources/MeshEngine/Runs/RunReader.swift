@@ -19,9 +19,12 @@ package struct RunReader: CallerService {
         guard SystemPath.isSegment(id), let start = try await JournalReader(of: id, from: 0, using: self.actors),
             self.service.permissions.maySee(start.record)
         else { return nil }
-        let (record, page) = (start.record, try page(start.record))
+        let record = start.record
+        let page = try page(start.record)
         func read(_ scan: JournalPage.Scan?) async throws -> RunHistory {
-            var (reader, scan, history) = (start, scan, self.service.permissions.history(id, record))
+            var reader = start
+            var scan = scan
+            var history = self.service.permissions.history(id, record)
             let room = ValueRoom(bytes: Self.outlineBytesMax)
             while let entry = try await reader.next(detail, within: room, kind: { _ in .step }) {
                 history.apply(entry)

@@ -82,8 +82,11 @@ package struct RunRequest: Codable, Sendable {
         agent: String, session: String? = nil, input: JSONValue, variables: [String: JSONValue],
         definition: StoredAgent, retention: Duration
     ) {
-        (self.agent, self.session, self.definition) = (agent, session, definition)
-        (self.input, self.variables) = (RawJSON(input), variables.isEmpty ? nil : RawJSON(.object(variables)))
+        self.agent = agent
+        self.session = session
+        self.definition = definition
+        self.input = RawJSON(input)
+        self.variables = variables.isEmpty ? nil : RawJSON(.object(variables))
         self.retention = retention.wholeMilliseconds
         self.inputDigest = Self.fingerprint(session, input, .object(variables))
         let numbers = Self.longNumbers(in: [input, .object(variables)])
@@ -171,8 +174,12 @@ package struct RunParent: Codable, Hashable, Sendable {
     var above: [String]?
 
     package init(run: String, agent: String, step: String, depth: Int, gates: [String], budgets: [String]? = nil) {
-        (self.run, self.agent, self.step, self.depth) = (run, agent, step, depth)
-        (self.gates, self.budgets) = (gates, budgets)
+        self.run = run
+        self.agent = agent
+        self.step = step
+        self.depth = depth
+        self.gates = gates
+        self.budgets = budgets
     }
 
     private enum CodingKeys: String, CodingKey {

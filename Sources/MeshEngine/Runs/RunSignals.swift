@@ -173,7 +173,8 @@ extension RunMachine {
         guard var queue = bytes.flatMap({ try? JSON.decode(SignalQueue.self, from: $0) }) else { return }
         let own = self.signals
         // The positions are those of another journal.
-        (queue.waiting, queue.positions) = (queue.waiting.map { RunSignal(name: $0.name, input: $0.input) }, nil)
+        queue.waiting = queue.waiting.map { RunSignal(name: $0.name, input: $0.input) }
+        queue.positions = nil
         queue.waiting += own.waiting
         queue.tokens += own.tokens
         self.save(queue)

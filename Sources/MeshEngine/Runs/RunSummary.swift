@@ -80,9 +80,8 @@ struct RunSummary: Codable, Sendable {
 
     /// - Parameter end: with its output, unless that is a blob.
     mutating func close(with end: RunEnd, costs: OpenRun.Costs) {
-        let (usage, output) = (
-            self.usage(of: costs), end.output.flatMap { $0.bytes == RawJSON.null.bytes ? nil : $0.value }
-        )
+        let usage = self.usage(of: costs)
+        let output = end.output.flatMap { $0.bytes == RawJSON.null.bytes ? nil : $0.value }
         self.end = End(
             usage: usage == Usage() ? nil : usage, isUnpriced: costs.isUnpriced, output: output.map(Preview.of),
             error: end.error.map(Preview.of))

@@ -12,7 +12,9 @@ public struct RunView: Boxable, Codable, Sendable {
         @Nullable public var next: String?
 
         package init(_ page: JournalPage) {
-            (self.number, self.count, self.after) = (page.number, page.count, String(page.range.lowerBound))
+            self.number = page.number
+            self.count = page.count
+            self.after = String(page.range.lowerBound)
             self._next = Nullable(wrappedValue: page.next)
         }
     }
@@ -104,10 +106,14 @@ public struct RunView: Boxable, Codable, Sendable {
     /// As a brief listing shows it.
     package var brief: RunView {
         var view = self
-        (view.steps, view.omittedSteps, view.sources, view.files, view.truncated) = ([], nil, nil, nil, nil)
-        (view.input, view.output, view.error) = (
-            Preview.of(self.input), self.output.map(Preview.of), self.error.map(Preview.of)
-        )
+        view.steps = []
+        view.omittedSteps = nil
+        view.sources = nil
+        view.files = nil
+        view.truncated = nil
+        view.input = Preview.of(self.input)
+        view.output = self.output.map(Preview.of)
+        view.error = self.error.map(Preview.of)
         return view
     }
 
@@ -120,7 +126,9 @@ public struct RunView: Boxable, Codable, Sendable {
             output: nil,
             error: nil, usage: Usage(), attempts: self.attempts, parent: self.parent, question: questions.first,
             questions: questions, steps: steps, created: self.created, ended: self.ended, waitingFor: nil)
-        (view.labels, view.priority, view.user) = (self.labels, self.priority, self.user)
+        view.labels = self.labels
+        view.priority = self.priority
+        view.user = self.user
         return view
     }
 }

@@ -11,7 +11,8 @@ public struct RunWarning: Codable, Sendable {
     public var message: String
 
     package init(at step: String?, _ message: String) {
-        (self._step, self.message) = (Nullable(wrappedValue: step), message.clipped(to: AgentLimits.noteLengthMax))
+        self._step = Nullable(wrappedValue: step)
+        self.message = message.clipped(to: AgentLimits.noteLengthMax)
     }
 
     init(unreceived counts: [String: Int]) {

@@ -19,7 +19,8 @@ package final class ValueRoom: Sendable {
     /// A room that `isForAnswer` abridges only the plain steps of functions, which no answer or event shows.
     package init(bytes: Int, isForAnswer: Bool = false) {
         self.left = Atomic(bytes)
-        (self.smallBytesMax, self.isForAnswer) = (min(bytes, Self.smallBytesMax), isForAnswer)
+        self.smallBytesMax = min(bytes, Self.smallBytesMax)
+        self.isForAnswer = isForAnswer
     }
 
     /// For the readers of events and for protocols, which show some results, and all that was streamed.
@@ -43,7 +44,11 @@ package final class ValueRoom: Sendable {
 extension StepEnd {
     package func abridged(keepingResult: Bool = false) -> StepEnd {
         var end = self
-        (end.text, end.files, end.changes, end.record, end.isAbridged) = (nil, nil, nil, nil, true)
+        end.text = nil
+        end.files = nil
+        end.changes = nil
+        end.record = nil
+        end.isAbridged = true
         if !keepingResult { end.result = nil }
         return end
     }

@@ -8,7 +8,8 @@ extension Dispatcher {
     private static let triesAtOnce = 16
 
     func offerStalledRuns() {
-        let (workers, now) = (self.engine.workers?.workers.filter { !$0.draining } ?? [], wallClock())
+        let workers = self.engine.workers?.workers.filter { !$0.draining } ?? []
+        let now = wallClock()
         let tries = self.shared.state.withLock { state -> [(String, Backlog.Entry, [WorkerVersion])] in
             state.arrivals = Dictionary(workers.map { ($0.instance, state.arrivals[$0.instance] ?? now) }) { $1 }
             guard !state.backlog.stalled.isEmpty else { return [] }

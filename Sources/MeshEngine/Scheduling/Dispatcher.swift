@@ -55,7 +55,8 @@ struct Dispatcher: MeshService {
 
     func receive(notice: [UInt8]) {
         guard let end = notice.firstIndex(of: 0x0A) else { return }
-        let (run, rest) = (String(decoding: notice[..<end], as: UTF8.self), notice[(end + 1)...])
+        let run = String(decoding: notice[..<end], as: UTF8.self)
+        let rest = notice[(end + 1)...]
         let work = rest.isEmpty ? nil : try? JSON.decode(RunWork.self, from: rest)
         let partition = self.engine.mesh.placement.partition(of: SystemPath.run(run))
         self.change(work?.queue) { $0.set(work, of: run, in: partition, at: wallClock()) }
@@ -137,7 +138,8 @@ struct Dispatcher: MeshService {
 
     /// Nil if no node has taken the offer.
     private func host(of offer: Executor.Offer, isWanted: @escaping @Sendable () -> Bool) async -> Backlog.Phase? {
-        let (executor, local) = (self.engine.executor, self.engine.mesh.localNode)
+        let executor = self.engine.executor
+        let local = self.engine.mesh.localNode
         let route = offer.needsWorker ? self.engine.route(of: offer.agent, offer.need) : nil
         let hosts = executor.hosts(for: offer.run, of: offer.agent, route: route)
         for host in hosts.prefix(Self.hostsMax) {

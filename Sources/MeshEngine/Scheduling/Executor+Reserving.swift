@@ -13,7 +13,8 @@ extension Executor {
 
     /// The best other node for a run that has got no slot here. Nil if the run must wait its turn.
     func distantHost(for run: String, _ request: RunRequest) -> NodeID? {
-        let (engine, needsWorker) = (self.engine, request.needsWorker && self.engine.workers != nil)
+        let engine = self.engine
+        let needsWorker = request.needsWorker && self.engine.workers != nil
         guard engine.mesh.supports(.distantChildren), !engine.settings.isEphemeral, self.mayBeginAtOnce(request)
         else { return nil }
         return self.hosts(for: run, of: request.agent, route: needsWorker ? engine.route(for: request) : nil)
@@ -40,7 +41,8 @@ extension Executor {
         guard let slot = self.reserve(run, for: request) else { return nil }
         var request = request
         request.claim = slot.claim
-        let (signal, news) = (Signal(period: Self.launchTimeout), Lines.Box())
+        let signal = Signal(period: Self.launchTimeout)
+        let news = Lines.Box()
         let subscription = self.engine.live.subscribe(to: .launch(token: slot.claim.token)) { lines in
             news.lines.withLock { $0 += lines }
             signal.fire()

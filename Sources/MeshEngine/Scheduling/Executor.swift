@@ -109,7 +109,9 @@ struct Executor: MeshService {
     /// Puts the nodes first whose workers serve most of a flow's callees, since a child on another node needs an offer.
     private func byWorkers(of agent: String, _ nodes: [NodeID]) -> [NodeID] {
         guard nodes.count > 1, let hub = self.engine.workers else { return nodes }
-        var (seen, pending, served) = (Set([agent]), self.engine.agent(agent)?.callees ?? [], [NodeID: Int]())
+        var seen = Set([agent])
+        var pending = self.engine.agent(agent)?.callees ?? []
+        var served = [NodeID: Int]()
         while let name = pending.popLast() {
             guard seen.insert(name).inserted, let callee = self.engine.agent(name) else { continue }
             pending += callee.callees
@@ -161,7 +163,8 @@ struct Executor: MeshService {
                 for: run, room: self.engine.room.force(), lease: call.lease,
                 code: call.lease.channel.versions[request.agent], in: self.engine)
         }
-        let (agent, needsWorker) = (request.agent, request.needsWorker && self.engine.workers != nil)
+        let agent = request.agent
+        let needsWorker = request.needsWorker && self.engine.workers != nil
         let route = needsWorker ? self.engine.route(for: request) : nil
         guard self.mesh.supports(.dispatcher), self.takesRuns, self.mayBeginAtOnce(request),
             needsWorker || self.placement(of: agent).isEmpty && self.engine.agent(agent)?.callees.isEmpty != false
@@ -253,7 +256,9 @@ struct Executor: MeshService {
     func claim(_ dispatch: Int, in slot: Slot, isClosing: Bool = false, holding permit: Permits.Permit? = nil)
         async throws -> Launch?
     {
-        let (token, host, node) = (slot.claim.token, slot.claim.host, slot.claim.node)
+        let token = slot.claim.token
+        let host = slot.claim.host
+        let node = slot.claim.node
         let command: RunActor.Command =
             isClosing
             ? .claimClosing(dispatch: dispatch, token: token, host: host, node: node)
@@ -284,7 +289,9 @@ struct Executor: MeshService {
             if let agent = try? loaded.get() {
                 let style = launch.definition.kind == WorkerRegistry.kind ? .chats : agent.exchangeStyle
                 Turn(attempt).note {
-                    ($0.style, $0.checksInput, $0.hasWorkspace) = (style, agent.checksInput, agent.hasWorkspace)
+                    $0.style = style
+                    $0.checksInput = agent.checksInput
+                    $0.hasWorkspace = agent.hasWorkspace
                 }
             }
             release = try await attempt.run { run in

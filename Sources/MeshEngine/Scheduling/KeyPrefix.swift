@@ -14,7 +14,8 @@ enum KeyPrefix {
     /// Names a few of the partitions, at random. Nil if there are none.
     static func naming(_ partitions: [Partition]) -> String? {
         guard !partitions.isEmpty else { return nil }
-        let (all, first) = (partitions.sorted(), Int.random(in: partitions.indices))
+        let all = partitions.sorted()
+        let first = Int.random(in: partitions.indices)
         let named = (all[first...] + all[..<first]).prefix(Self.partitionsMax)
         return Self.marker + named.map { String($0.index) }.joined(separator: ".") + "-"
     }

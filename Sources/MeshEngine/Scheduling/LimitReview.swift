@@ -95,7 +95,8 @@ package struct LimitReview: Sendable {
             limits[agent] = Gate.signature(of: gates)
         }
         guard !limits.isEmpty else { return }
-        let (mesh, request) = (self.engine.mesh, JSON.encode(Request.count(limits: limits)))
+        let mesh = self.engine.mesh
+        let request = JSON.encode(Request.count(limits: limits))
         await withDiscardingTaskGroup { group in
             for member in mesh.members {
                 group.addTask {

@@ -58,7 +58,8 @@ package final class Permits: Sendable {
 
     /// Nil after `timeout`, and at once if the line is full or its first waiter has used up half of that time.
     package func wait(in key: String, timeout: Duration) async -> Permit? {
-        let (signal, since) = (Signal(period: min(timeout, .seconds(1))), ContinuousClock.now)
+        let signal = Signal(period: min(timeout, .seconds(1)))
+        let since = ContinuousClock.now
         let number = self.state.withLock { state -> Int? in
             let length = state.lines[key]?.count ?? 0
             guard length < Self.lineMax, since - (state.lines[key]?.first?.since ?? since) <= timeout / 2 else {

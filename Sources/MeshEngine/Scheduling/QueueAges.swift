@@ -20,7 +20,8 @@ struct QueueAges {
     }
 
     func waiting(in queue: Queue, at now: UInt64) -> (runs: Int, seconds: UInt64) {
-        let (counts, second) = (self.counts[queue] ?? [:], now / 1_000)
+        let counts = self.counts[queue] ?? [:]
+        let second = now / 1_000
         return (counts.values.reduce(0, +), second - counts.keys.reduce(second, min))
     }
 }

@@ -23,11 +23,15 @@ final class Slot: Sendable {
         for run: String, offer: String? = nil, room: Permits.Permit, lease: WorkerLease?, code: WorkerVersion?,
         in engine: Engine
     ) {
-        let (node, inbox) = (engine.mesh.localNode, Attempt.Inbox(period: min(.seconds(1), engine.settings.parkAfter)))
+        let node = engine.mesh.localNode
+        let inbox = Attempt.Inbox(period: min(.seconds(1), engine.settings.parkAfter))
         let token = randomID()
         self.run = run
         self.claim = RunRecord.Claim(token: token, host: node.description, node: engine.mesh.name(of: node), code: code)
-        (self.room, self.lease, self.inbox, self.engine) = (room, lease, inbox, engine)
+        self.room = room
+        self.lease = lease
+        self.inbox = inbox
+        self.engine = engine
         self.subscription = engine.live.subscribe(to: .attempt(run)) { inbox.receive($0) }
         engine.tokens.withLock { $0[token] = offer ?? token }
     }

@@ -30,7 +30,8 @@ struct WaitGraph: Equatable {
 
     /// Nil if one of the runs can continue.
     private init?(behind run: String, _ actors: ActorClient) async throws {
-        var (unread, holders) = ([run], [String: [String]]())
+        var unread = [run]
+        var holders = [String: [String]]()
         while let id = unread.popLast() {
             guard self.nodes[id] == nil else { continue }
             guard self.nodes.count < Self.nodesMax, let record = try await actors.record(of: id),
@@ -62,7 +63,9 @@ struct WaitGraph: Equatable {
 
     /// Every node that finds this cycle chooses the same run.
     private func cycle(behind run: String) -> (victim: String, error: AgentError)? {
-        var (path, seen, next) = ([(id: String, node: Node)](), Set<String>(), run)
+        var path = [(id: String, node: Node)]()
+        var seen = Set<String>()
+        var next = run
         while seen.insert(next).inserted {
             guard let node = self.nodes[next], let first = node.awaited.first else { return nil }
             path.append((next, node))

@@ -46,7 +46,8 @@ package struct UserTraces: PartitionQuery {
     package func merge(_ results: [[String]]) -> [String] { Array(results.joined().sorted().prefix(Self.countMax)) }
 
     package func all(in engine: Engine) async throws -> [ActorPath] {
-        var (query, paths) = (self, [ActorPath]())
+        var query = self
+        var paths = [ActorPath]()
         while true {
             let page = try await engine.gather(query)
             paths += try page.map { try ActorPath($0) }

@@ -55,7 +55,8 @@ package struct FileTable: Codable, Sendable {
         let loose = try Self.load(turn).files.keys.filter { WorkPath(inTable: $0) != nil }
         try Self.apply(loose.sorted().map { FileChange(path: $0) }, in: &turn)
         var table = try Self.load(turn)
-        let (snapshot, store) = (files.snapshot.root == nil ? nil : files.snapshot, files.snapshot.store)
+        let snapshot = files.snapshot.root == nil ? nil : files.snapshot
+        let store = files.snapshot.store
         if snapshot != table.snapshot { turn.hold(files.packs, in: store, as: Self.holders.files, replaces: true) }
         table.snapshot = snapshot
         if let origin {
@@ -170,13 +171,13 @@ extension Attempt {
             }
         }
         let table = try await FileTable.read(at: owner, using: self.actors)
-        var (writes, stored) = (writes, table.files)
+        var writes = writes
+        var stored = table.files
         if self.session != nil, table.snapshot != nil || self.hasUsedWorkspace {
             let inWorkspace = writes.filter { WorkPath(inTable: $0.key) != nil }
             self.state.withLock { $0.lastWrites = inWorkspace }
-            (writes, stored) = (
-                writes.filter { inWorkspace[$0.key] == nil }, stored.filter { WorkPath(inTable: $0.key) == nil }
-            )
+            writes = writes.filter { inWorkspace[$0.key] == nil }
+            stored = stored.filter { WorkPath(inTable: $0.key) == nil }
         }
         let written = writes.filter { $0.value.data != nil || stored[$0.key] != nil }
         let tooMany = AgentError(
@@ -184,7 +185,8 @@ extension Attempt {
             hint: "delete some, or use shared files or artifacts")
         let count = stored.keys.count { writes[$0] == nil } + writes.values.count { $0.data != nil }
         guard count <= FileTable.countMax else { throw tooMany }
-        var (changes, room) = ([FileChange](), Self.changesMax.inlineBytes)
+        var changes = [FileChange]()
+        var room = Self.changesMax.inlineBytes
         for (path, write) in written.sorted(by: { $0.key < $1.key }) {
             var content = write.data.map { StoredBytes(data: $0) }
             if let data = write.data, data.count > min(room, StoredBytes.inlineBytesMax) {

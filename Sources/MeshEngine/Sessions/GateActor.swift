@@ -330,9 +330,11 @@ package struct GateActor: CommandActor {
     private func next(of gate: inout Record, in turn: inout ActorTurn) -> String? {
         while gate.waiting.isEmpty, let pages = gate.pages {
             let (first, rest) = pages.removingFirst(in: &turn)
-            (gate.waiting, gate.pages) = (first.filter { !gate.running.contains($0) }, rest)
+            gate.waiting = first.filter { !gate.running.contains($0) }
+            gate.pages = rest
         }
-        let (returning, isOwnEmpty) = (gate.returning ?? 0, gate.waiting.isEmpty)
+        let returning = gate.returning ?? 0
+        let isOwnEmpty = gate.waiting.isEmpty
         if returning == 0, let run = gate.lanes?.next(isOwnEmpty: isOwnEmpty, in: &turn) { return run }
         gate.returning = returning > 1 ? returning - 1 : nil
         return isOwnEmpty ? nil : gate.waiting.removeFirst()

@@ -39,7 +39,8 @@ package struct QueuePages: Codable, Sendable {
         let runs = self.read(self.first, turn)
         turn.state[self.key(self.first)] = nil
         var rest = self
-        (rest.first, rest.count) = (self.first + 1, self.count - runs.count)
+        rest.first = self.first + 1
+        rest.count = self.count - runs.count
         return (runs, rest.first > rest.last ? nil : rest)
     }
 

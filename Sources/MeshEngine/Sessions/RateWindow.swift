@@ -12,7 +12,9 @@ package struct RunRate: RawRepresentable, Codable, Hashable, Sendable {
         guard parts.count == 2, let count = Int(parts[0]), let unit = parts[1].last.flatMap({ Self.units[$0] }),
             let length = parts[1].count == 1 ? 1 : UInt32(parts[1].dropLast())
         else { return nil }
-        (self.rawValue, self.count, self.period) = (rawValue, count, UInt64(length) * unit)
+        self.rawValue = rawValue
+        self.count = count
+        self.period = UInt64(length) * unit
         guard 1...1_000_000 ~= count, 1...RunStart.delayMax ~= self.period else { return nil }
     }
 }

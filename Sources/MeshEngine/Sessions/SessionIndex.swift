@@ -34,7 +34,10 @@ package struct SessionFilter: Codable, Sendable {
     var text: String?
 
     package init(agent: String?, owner: String?, user: String?, text: String?) {
-        (self.agent, self.owner, self.user, self.text) = (agent, owner, user, text?.lowercased())
+        self.agent = agent
+        self.owner = owner
+        self.user = user
+        self.text = text?.lowercased()
     }
 
     fileprivate func matches(_ entry: SessionEntry) -> Bool {

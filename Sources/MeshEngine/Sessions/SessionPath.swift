@@ -16,7 +16,10 @@ package struct SessionPath {
         guard parts.count >= 4, parts[1] == SystemPath.session.rawValue, let name = percentDecoded(parts[3]) else {
             return nil
         }
-        (self.path, self.agent, self.name, self.ownerDigest) = (path, parts[2], name, parts.dropFirst(4).first)
+        self.path = path
+        self.agent = parts[2]
+        self.name = name
+        self.ownerDigest = parts.dropFirst(4).first
     }
 
     /// The actor that keeps the session's copy in an external store.

@@ -8,7 +8,8 @@ package struct SessionQueue: CallerService {
 
     /// A session takes no message of another user, and none while its run needs input or its queue is full.
     func checkSessionTakes(_ start: RunStart, as id: String, at path: ActorPath) async throws {
-        let (gate, onBusy) = (try await self.gate(at: path), start.onBusy)
+        let gate = try await self.gate(at: path)
+        let onBusy = start.onBusy
         if let user = gate.user?.name {
             guard start.user ?? (self.caller.browser == nil ? user : nil) == user else {
                 throw MeshError.sessionOfAnotherUser

@@ -26,7 +26,8 @@ package struct SessionSweeper {
 
     /// Until the task is cancelled.
     package mutating func run() async {
-        var (lastEnd, lastLength) = (ContinuousClock.now, Duration.zero)
+        var lastEnd = ContinuousClock.now
+        var lastLength = Duration.zero
         while (try? await Task.sleep(for: Self.periods.lowerBound)) != nil {
             self.readDefinitions()
             guard self.engine.mesh.supports(.sessionExpiry), !self.engine.mesh.isPaused,

@@ -43,7 +43,8 @@ extension RunMachine {
         for key in (self.record.open?.waits.starts ?? [:]).keys.sorted() {
             self.reportWait(StepEnd(key: key, error: .canceled))
         }
-        let (record, now) = (self.record, self.turn.now)
+        let record = self.record
+        let now = self.turn.now
         self.report(.run(agent: record.agent, status: end.status, milliseconds: now - min(now, record.created)))
         let name = "invoke_agent " + record.agent
         guard var span = Span(run: self.turn.runID, record, name: name, start: record.created, end: now) else { return }
@@ -69,7 +70,8 @@ extension RunMachine {
     /// Before the question is settled.
     mutating func reportWait(_ step: StepEnd) {
         guard let start = self.record.open?.waits.starts?.removeValue(forKey: step.key) else { return }
-        let (run, now) = (self.turn.runID, self.turn.now)
+        let run = self.turn.runID
+        let now = self.turn.now
         let isQuestion = self.record.open?.questions?.contains(Self.question(at: step.key, of: run)) == true
         let kind = isQuestion ? "question" : "sleep"
         guard var span = Span(run: run, self.record, step: step.key, name: kind, start: start, end: now) else { return }

@@ -18,7 +18,9 @@ struct RunTrace: Codable, Hashable, Sendable {
         let fields = traceparent?.split(separator: "-").map(String.init) ?? []
         var isParentSampled: Bool?
         if fields.map(\.utf8.count) == [2, 32, 16, 2], let flags = UInt8(fields[3], radix: 16) {
-            (self.id, self.parent, isParentSampled) = (fields[1], fields[2], flags & 1 == 1)
+            self.id = fields[1]
+            self.parent = fields[2]
+            isParentSampled = flags & 1 == 1
         } else if sampler != nil {
             self.id = run.utf8.count == 32 && run.allSatisfy("0123456789abcdef".contains) ? run : digest(run)
         } else {
@@ -46,7 +48,8 @@ package struct TraceSampler: Hashable, Sendable {
     package var followsParent = true
 
     package init(ratio: Double = 1, followsParent: Bool = true) {
-        (self.ratio, self.followsParent) = (ratio, followsParent)
+        self.ratio = ratio
+        self.followsParent = followsParent
     }
 
     func samples(_ trace: String, parent: Bool?) -> Bool {

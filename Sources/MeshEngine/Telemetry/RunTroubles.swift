@@ -88,7 +88,8 @@ package final class RunTroubles: Sendable {
     /// - Parameter isActive: whether a schedule still has due times.
     package func report(of engine: Engine, isActive: (String) async -> Bool) async -> Report {
         var report = engine.dispatcher.troubles
-        let (now, state) = (wallClock(), self.state.withLock { $0 })
+        let now = wallClock()
+        let state = self.state.withLock { $0 }
         for (period, ends) in state.ends where period + 1 >= now / Self.periodMilliseconds {
             var recent = Report()
             recent.ends = ends

@@ -27,8 +27,12 @@ package struct Span: Codable, Sendable {
     /// The span of a run, or of one of its steps. Nil if the run is not traced.
     init?(run: String, _ record: RunRecord, step: String? = nil, name: String, start: UInt64, end: UInt64) {
         guard let trace = record.trace, trace.isSampled, let id = trace.span(of: step) else { return nil }
-        (self.trace, self.id, self.parent) = (trace.id, id, step == nil ? trace.parent : trace.span)
-        (self.name, self.start, self.end) = (name, min(start, end), end)
+        self.trace = trace.id
+        self.id = id
+        self.parent = step == nil ? trace.parent : trace.span
+        self.name = name
+        self.start = min(start, end)
+        self.end = end
         self.set("gen_ai.agent.name", record.agent)
         self.set("gen_ai.conversation.id", record.session)
         self.set("user.id", record.tags?.user)
@@ -105,7 +109,8 @@ package struct Span: Codable, Sendable {
             self.set("gen_ai.tool.call.arguments", notes.toolArguments ?? start.arguments?.json)
             self.set("gen_ai.tool.call.result", end.result?.value.text)
         } else if let model = notes.model, notes.provider != nil {
-            (self.name, self.isClient) = ("chat " + model.clipped(to: AgentLimits.modelNameLengthMax), true)
+            self.name = "chat " + model.clipped(to: AgentLimits.modelNameLengthMax)
+            self.isClient = true
             self.set("gen_ai.operation.name", "chat")
             self.set("server.address", notes.host)
             self.attributes["gen_ai.response.finish_reasons"] = notes.finishReason.map { .array([.string($0)]) }

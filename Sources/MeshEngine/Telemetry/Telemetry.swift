@@ -75,7 +75,8 @@ public final class Telemetry: Sendable {
     }
 
     func report(_ step: Step, of attempt: Attempt) {
-        let (record, start) = (attempt.record, step.start)
+        let record = attempt.record
+        let start = step.start
         self.metrics.countStep(
             of: record.agent, kind: start.kind, step.end, milliseconds: step.ended - min(step.began, step.ended))
         let name = start.name.map { "\(start.kind) \($0)" } ?? start.kind.rawValue

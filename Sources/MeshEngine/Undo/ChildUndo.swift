@@ -55,7 +55,8 @@ struct ChildUndo {
 
     /// They undo themselves, unless they have completed before the cancel reached them.
     private func awaitCanceledChildren() async throws {
-        let (history, waits) = (self.attempt.history, self.attempt.record.open?.waits.byKey ?? [:])
+        let history = self.attempt.history
+        let waits = self.attempt.record.open?.waits.byKey ?? [:]
         for step in history.orderedSteps where waits[step.start.key]?.child != nil && step.start.kind != .undo {
             _ = try await self.attempt.wait(step.start) { throw CancellationError() }
         }
@@ -84,7 +85,8 @@ struct ChildUndo {
         guard let history = try await actors.history(of: child) else {
             throw AgentError(.notFound, "run \(child) has expired or was deleted")
         }
-        let (record, copy) = (history.record, JournalCopy(of: history, to: id, takesOver: true, through: actors))
+        let record = history.record
+        let copy = JournalCopy(of: history, to: id, takesOver: true, through: actors)
         let start = RunStart(
             agent: record.agent, input: history.input, variables: history.variables, session: record.session)
         var request = try self.attempt.service.engine.service(forOwnerOf: record).request(
@@ -92,12 +94,20 @@ struct ChildUndo {
         request.inherit(record.tags)
         request.parent = try self.attempt.parent(of: request, step: key)
         request.attachments = try await copy.files(record.attachments)
-        var (lineage, fork) = (record.lineage ?? Lineage(), RunFork(code: record.writer))
-        (lineage.origin, lineage.continuedFrom) = (nil, nil)
-        (lineage.forkedFrom, lineage.identity) = (child, record.identity(of: child))
-        (fork.history, fork.isAside) = (record.history, true)
-        (request.undo, request.lineage, request.fork) = (.only, lineage, fork)
-        (request.code, request.timeout, request.ownTimeout) = (record.code, nil, nil)
+        var lineage = record.lineage ?? Lineage()
+        var fork = RunFork(code: record.writer)
+        lineage.origin = nil
+        lineage.continuedFrom = nil
+        lineage.forkedFrom = child
+        lineage.identity = record.identity(of: child)
+        fork.history = record.history
+        fork.isAside = true
+        request.undo = .only
+        request.lineage = lineage
+        request.fork = fork
+        request.code = record.code
+        request.timeout = nil
+        request.ownTimeout = nil
         request.gates.removeAll { $0.rate != nil }
         let _: (RunActor.Admission, _) = try await actors.call(run: id, .start(request))
         let steps = history.orderedSteps.filter { $0.end != nil && $0.start.key != WorkerFrame.body }

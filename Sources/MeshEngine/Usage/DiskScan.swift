@@ -121,7 +121,8 @@ package struct DiskScan: PartitionQuery {
         }
         let parts = entry.key.dropFirst().split(separator: 0, maxSplits: 1).map { String(decoding: $0, as: UTF8.self) }
         guard parts.count == 2, let path = try? ActorPath(parts[0]), path.segments.count >= 4 else { return }
-        let (set, value) = (String(path.segments[2]), try StateValue(decoding: entry.value).bytes)
+        let set = String(path.segments[2])
+        let value = try StateValue(decoding: entry.value).bytes
         if path.segments[1] == SystemPath.range.rawValue {
             guard parts[1].hasPrefix("k"), let stored = try? JSON.decode(StoreEntry.self, from: value) else { return }
             let namespace = set.split(separator: ".", maxSplits: 1).dropFirst().first.map(String.init)

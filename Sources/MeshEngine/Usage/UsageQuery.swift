@@ -55,7 +55,8 @@ public struct UsageQuery: Sendable {
             agent: self.dimensions.contains(.agent) ? row.agent ?? "" : nil,
             model: self.dimensions.contains(.model) ? row.model : nil,
             key: self.dimensions.contains(.key) ? row.key : nil)
-        (group.namespace, group.time) = (self.dimensions.contains(.namespace) ? row.namespace : nil, row.time)
+        group.namespace = self.dimensions.contains(.namespace) ? row.namespace : nil
+        group.time = row.time
         return group
     }
 }

@@ -17,15 +17,21 @@ public struct UsageRow: Codable, Hashable, Sendable {
     public var unpriced: Bool?
 
     init(agent: String? = nil, model: String? = nil, key: String? = nil, usage: Usage? = nil) {
-        (self.agent, self.model, self.key) = (agent, model, key)
+        self.agent = agent
+        self.model = model
+        self.key = key
         guard let usage = usage?.bounded else { return }
-        (self.steps, self.tokensIn, self.tokensOut, self.cost) = (1, usage.tokensIn, usage.tokensOut, usage.cost)
+        self.steps = 1
+        self.tokensIn = usage.tokensIn
+        self.tokensOut = usage.tokensOut
+        self.cost = usage.cost
     }
 
     /// The same row without its amounts.
     var group: UsageRow {
         var group = UsageRow(agent: self.agent, model: self.model, key: self.key)
-        (group.namespace, group.time) = (self.namespace, self.time)
+        group.namespace = self.namespace
+        group.time = self.time
         return group
     }
 

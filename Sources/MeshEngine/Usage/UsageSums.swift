@@ -14,7 +14,9 @@ package struct UsageSums: PartitionQuery {
     var slice = ""
 
     package init(hours: Range<Int>, interval: UsageQuery.Interval? = nil, slice: String = "") {
-        (self.hours, self.interval, self.slice) = (hours, interval, slice)
+        self.hours = hours
+        self.interval = interval
+        self.slice = slice
     }
 
     package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> [UsageRow] {

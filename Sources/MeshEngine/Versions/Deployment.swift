@@ -30,16 +30,19 @@ extension Engine {
     /// The workers that may execute a run now.
     package func route(of agent: String, _ need: RunWork.Need?) -> AgentRoute {
         var route = AgentRoute(agent)
-        let (attached, need) = (self.workers?.versions(of: agent) ?? [], need ?? RunWork.Need())
+        let attached = self.workers?.versions(of: agent) ?? []
+        let need = need ?? RunWork.Need()
         route.suspicion = need.suspicion ?? 0
         if let version = need.version,
             attached.contains(where: { $0.name == version }) || need.waits == true
                 || need.hasBegun == true && self.deployment(of: agent)?.waits == true
         {
-            (route.version, route.isShared) = (version, need.hasBegun != true && need.isInherited != true)
+            route.version = version
+            route.isShared = need.hasBegun != true && need.isInherited != true
             if attached.contains(WorkerVersion(version: version, source: need.source)) { route.source = need.source }
         } else if attached.contains(where: { $0.version != nil }) {
-            (route.version, route.isShared) = (self.deployment(of: agent)?.current(among: attached), true)
+            route.version = self.deployment(of: agent)?.current(among: attached)
+            route.isShared = true
         }
         return route
     }

@@ -17,18 +17,21 @@ struct InheritedVersion {
         if let pinned = deployment.pinned, pinned != code.version, attached.contains(where: { $0.version == pinned }) {
             return nil
         }
-        (self.code, self.hasOwnContract) = (code, code != deployment.code)
+        self.code = code
+        self.hasOwnContract = code != deployment.code
     }
 
     /// Only a worker's own node has its contract. The mesh's limits and namespace stay as they are stored.
     func apply(to request: inout RunRequest, in engine: Engine) throws {
-        (request.code, request.inheritsCode) = (self.code, true)
+        request.code = self.code
+        request.inheritsCode = true
         guard self.hasOwnContract, let json = engine.workers?.localContract(of: request.agent, at: self.code) else {
             return
         }
         let own = try JSON.decode(FunctionSpec.self, from: JSON.encode(json))
         var spec = try JSON.decode(FunctionSpec.self, from: request.definition.spec.utf8)
-        (spec.streaming, spec.chunkSchema) = (own.streaming, own.chunkSchema)
+        spec.streaming = own.streaming
+        spec.chunkSchema = own.chunkSchema
         if own.recordsSteps == false { spec.recordsSteps = false }
         request.definition.spec = String(decoding: JSON.encode(spec), as: UTF8.self)
         request.setOwnTimeout(own.timeout.map { UInt64($0) }, in: engine)

@@ -46,7 +46,9 @@ extension WorkerRegistry {
         }
         // The agent stays limited while a team's worker may execute it, even beside other workers.
         stored.team = (isNew ? own.team : nil) ?? stored.team
-        (own.seen, own.pinned, own.team) = (stored.seen, stored.pinned, stored.team)
+        own.seen = stored.seen
+        own.pinned = stored.pinned
+        own.team = stored.team
         let attached = self.hub.versions(of: own.name) + (isNew ? [code] : [])
         let current = stored.deployment.current(among: attached)
         let isServed = attached.contains(stored.deployment.code) && stored.deployment.code.version == current
@@ -65,11 +67,13 @@ extension WorkerRegistry {
                 return try? Self.definition(of: next)
             }
         }
-        var (version, known) = (self.hub.rosterChanges.version, [ActorDefinition?]())
+        var version = self.hub.rosterChanges.version
+        var known = [ActorDefinition?]()
         while (try? await self.hub.rosterChanges.wait(after: version)) != nil {
             let definitions = specs.map { self.mesh.definition(named: AgentCatalog.key(of: $0.name)) }
             let isQuiet = version == self.hub.rosterChanges.version && definitions == known
-            (version, known) = (self.hub.rosterChanges.version, definitions)
+            version = self.hub.rosterChanges.version
+            known = definitions
             guard !isQuiet, !outdated().isEmpty else { continue }
             try? await Task.sleep(for: Self.settleTime)
             if case let changed = outdated(), !changed.isEmpty, !Task.isCancelled { try? await self.apply(changed) }

@@ -17,8 +17,10 @@ struct DirectCall: Sendable {
     /// Nil unless the function has returned without a step, a chunk, usage or an error.
     fileprivate func output(of start: RunStart, in mesh: any MeshClient) async throws -> JSONValue? {
         var frame = NodeFrame.Run(start.agent, run: self.run, input: start.input, context: start.variables)
-        (frame.ephemeral, frame.owner) = (true, self.request.owner)
-        (frame.labels, frame.user) = (self.request.tags?.labels, self.request.tags?.user)
+        frame.ephemeral = true
+        frame.owner = self.request.owner
+        frame.labels = self.request.tags?.labels
+        frame.user = self.request.tags?.user
         frame.conversation = mesh.supports(.conversations) ? true : nil
         try? await self.lease.channel.send(JSON.encode(NodeFrame.run(frame)))
         guard let line = try await self.lease.channel.incoming.peek(),
@@ -57,8 +59,11 @@ extension AgentService {
     private func history(of call: DirectCall, output: JSONValue) -> RunHistory {
         let request = call.request
         var record = RunRecord(agent: request.agent, fingerprint: "", created: call.created, retention: 0)
-        (record.owner, record.status, record.attempts) = (request.owner, .completed, 1)
-        (record.tags, record.code) = (request.tags, call.lease.channel.versions[request.agent])
+        record.owner = request.owner
+        record.status = .completed
+        record.attempts = 1
+        record.tags = request.tags
+        record.code = call.lease.channel.versions[request.agent]
         var history = RunHistory(id: call.run, record: record)
         history.apply(.accepted(input: request.input, variables: request.variables))
         history.apply(.attempt(AttemptStart(number: 1, host: "", node: call.lease.channel.node)))

@@ -33,8 +33,11 @@ package struct LentTools: Codable, Sendable {
     package var workspace: Bool
 
     package init(tools: [JSONValue], instructions: String, guidance: String, skills: String?, workspace: Bool) {
-        (self.tools, self.instructions, self.guidance) = (tools, instructions, guidance)
-        (self.skills, self.workspace) = (skills, workspace)
+        self.tools = tools
+        self.instructions = instructions
+        self.guidance = guidance
+        self.skills = skills
+        self.workspace = workspace
     }
 
     private enum CodingKeys: String, CodingKey { case tools, instructions, guidance, skills, workspace }

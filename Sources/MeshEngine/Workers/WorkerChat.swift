@@ -64,7 +64,10 @@ struct WorkerChat: Sendable {
     private var sent: [JSONValue]
 
     private init(_ frame: WorkerFrame.Chat) {
-        (self.first, self.sent, self.model, self.history) = (frame.messages, frame.messages, frame.model, frame.history)
+        self.first = frame.messages
+        self.sent = frame.messages
+        self.model = frame.model
+        self.history = frame.history
     }
 
     var usesHistory: Bool { self.history ?? 0 > 0 }

@@ -37,7 +37,8 @@ extension WorkerExecution {
                 try await tools.get().list()
             }.value
         }
-        let (name, once) = (String(call.name.prefix(64)), (try? tools.get())?.isOnce(server: server) == true)
+        let name = String(call.name.prefix(64))
+        let once = (try? tools.get())?.isOnce(server: server) == true
         let input = (try? JSON.decode(JSONValue.self, from: call.embeddable.arguments.utf8)) ?? .string(call.arguments)
         return try await self.run.step("tool", name: name, key: key, input: input, once: once) {
             JSONValue.string(try await tools.get().call(call, server: server, of: frame.agent, in: $0))
@@ -89,7 +90,9 @@ extension WorkerExecution {
     {
         let model = try self.attempt.service.engine.service(forOwnerOf: self.attempt.record).permissions.model(
             named: frame.model)
-        let (request, turn, streams) = (try Self.request(for: frame), Turn(self.attempt), frame.stream == true)
+        let request = try Self.request(for: frame)
+        let turn = Turn(self.attempt)
+        let streams = frame.stream == true
         var transcript = try await self.transcript(of: &chat, like: frame, model: model)
         var manager = ContextManager(model, in: turn)
         manager.mayRecall = frame.recall == true
@@ -150,7 +153,8 @@ extension WorkerExecution {
     }
 
     private func withFiles(_ given: [JSONValue]) async throws -> [ChatMessage] {
-        var (messages, attached) = ([ChatMessage](), Set<JSONValue>())
+        var messages = [ChatMessage]()
+        var attached = Set<JSONValue>()
         for json in given {
             var message = try WorkerChat.message(json)
             for position in json["attach"]?.array ?? [] {

@@ -10,7 +10,8 @@ extension WorkerExecution {
 
     /// Returns the notes that follow the frame.
     func beginOrder(in frame: inout NodeFrame.Run) -> ArraySlice<ReplayNote> {
-        let (history, engine) = (self.attempt.history, self.attempt.service.engine)
+        let history = self.attempt.history
+        let engine = self.attempt.service.engine
         let executesSteps = !self.attempt.isDryRun && history.record.open?.undoing == nil
         // A node may learn the mesh's version later than the one that has written the journal.
         guard self.channel.isOrdered, !engine.settings.isEphemeral,

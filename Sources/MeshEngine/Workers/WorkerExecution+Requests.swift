@@ -121,8 +121,12 @@ extension NodeFrame.Answer {
 
 extension NodeFrame.Run {
     mutating func describe(_ record: RunRecord, isChanged: Bool) {
-        (self.session, self.owner, self.parent) = (record.session, record.owner, record.parent?.run)
-        (self.labels, self.user, self.changed) = (record.tags?.labels, record.tags?.user, isChanged ? true : nil)
+        self.session = record.session
+        self.owner = record.owner
+        self.parent = record.parent?.run
+        self.labels = record.tags?.labels
+        self.user = record.tags?.user
+        self.changed = isChanged ? true : nil
     }
 }
 

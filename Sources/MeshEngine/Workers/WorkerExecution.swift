@@ -160,7 +160,8 @@ package final class WorkerExecution: Sendable {
         self.attempt.state.withLock { state in
             var replay = ReplayCheck(state.history, for: self.channel.versions[self.run.agent])
             start.describe(state.history.record, isChanged: replay.isChanged)
-            (start.undo, start.traceparent) = (state.history.undoKeys, state.history.record.trace?.traceparent())
+            start.undo = state.history.undoKeys
+            start.traceparent = state.history.record.trace?.traceparent()
             start.run = state.history.record.undoneRun ?? start.run
             if self.channel.hasDiagnostics || self.channel.isOrdered {
                 start.earlier = state.history.record.lineage?.earlier
@@ -172,7 +173,8 @@ package final class WorkerExecution: Sendable {
         }
         start.conversation = Turn(self.attempt).isUpgraded ? true : nil
         start.diagnostics = self.channel.hasDiagnostics ? true : nil
-        (start.ephemeral, start.files) = (self.isEphemeral, self.attempt.frameFiles)
+        start.ephemeral = self.isEphemeral
+        start.files = self.attempt.frameFiles
         self.state.withLock { [undo = start.undo] in $0.undo = undo }
         start.grant = self.makeGrant()
         // Nobody would read of a step that began under a later term.
@@ -308,7 +310,8 @@ package final class WorkerExecution: Sendable {
 
     /// Code that does not fit the journal must not cancel a question or a child that fitting code waits for.
     private func cancel(_ key: String) async {
-        let (task, attempt) = (self.state.withLock { $0.open[key] }?.task, self.attempt)
+        let task = self.state.withLock { $0.open[key] }?.task
+        let attempt = self.attempt
         let (start, isSafe, isReceive) = attempt.state.withLock { state in
             let start = state.history.steps[key]?.start
             // A signal that was given back still has its position.
@@ -457,7 +460,8 @@ package final class WorkerExecution: Sendable {
         _ key: String, frames: AsyncStream<StepFrame>.Continuation?, hasPosition: Bool = true,
         _ answer: @escaping @Sendable () async throws -> NodeFrame.Answer?
     ) {
-        let (wasRecorded, order) = (self.attempt.recordedEnd(of: key) != nil, hasPosition ? self.order : nil)
+        let wasRecorded = self.attempt.recordedEnd(of: key) != nil
+        let order = hasPosition ? self.order : nil
         order?.note(key, mayEnd: true)
         self.state.withLock { $0.set(Open(frames: frames), at: key) }
         let task = Task.immediate {

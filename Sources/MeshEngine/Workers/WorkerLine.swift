@@ -20,7 +20,8 @@ enum WorkerLine {
     init(_ line: [UInt8]) throws {
         do { try AgentLimits.checkUnparsed(line, as: "the function's value", except: "files") } catch {
             let head = try JSON.decode(Head.self, from: line)
-            let (key, outcome) = (head.key ?? "", WorkerFrame.Outcome(error: error, usage: head.usage))
+            let key = head.key ?? ""
+            let outcome = WorkerFrame.Outcome(error: error, usage: head.usage)
             switch head.type {
             case .progress, .warn, .described: self = .dropped
             case .end: self = .frame(.end(key: key, outcome))

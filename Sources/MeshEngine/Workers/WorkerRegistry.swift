@@ -120,22 +120,30 @@ public struct WorkerRegistry: Sendable {
     private let preview: Apply
 
     public init(hub: WorkerHub, mesh: any MeshClient, preview: @escaping Apply, apply: @escaping Apply) {
-        (self.hub, self.mesh, self.preview, self.apply) = (hub, mesh, preview, apply)
+        self.hub = hub
+        self.mesh = mesh
+        self.preview = preview
+        self.apply = apply
     }
 
     /// The loader for `kind`.
     public static func agent(from compiled: [UInt8]) throws -> Agent {
         let spec = try JSON.decode(FunctionSpec.self, from: compiled)
         var contract = AgentContract(name: spec.name)
-        (contract.kind, contract.description) = (self.kind, spec.description ?? "")
-        (contract.namespace, contract.labels, contract.tags) = (spec.namespace, spec.labels ?? [:], spec.tags ?? [])
+        contract.kind = self.kind
+        contract.description = spec.description ?? ""
+        contract.namespace = spec.namespace
+        contract.labels = spec.labels ?? [:]
+        contract.tags = spec.tags ?? []
         contract.version = spec.version ?? spec.defaultVersion
         // The SDK widens the schema by what it converts, and keeps the one to show.
         contract.inputSchema = spec.inputSchema?["x-declared"] ?? spec.inputSchema ?? [:]
         contract.outputSchema = spec.outputSchema ?? [:]
-        (contract.streaming, contract.chunkSchema) = (spec.streaming ?? false, spec.chunkSchema)
+        contract.streaming = spec.streaming ?? false
+        contract.chunkSchema = spec.chunkSchema
         contract.invocable = spec.invocable ?? true
-        (contract.mcp, contract.recordsSteps) = (spec.mcp, spec.recordsSteps)
+        contract.mcp = spec.mcp
+        contract.recordsSteps = spec.recordsSteps
         // A schema that this node cannot check is left to the worker.
         var agent = Agent(
             contract, inputSchema: try? JSONSchema(spec.inputSchema ?? [:]),
@@ -144,7 +152,8 @@ public struct WorkerRegistry: Sendable {
         ) { _ in
             throw AgentError(.notAvailable, "\(spec.name) runs on workers, and this node cannot reach any")
         }
-        (agent.deployment, agent.undoesOnFailure) = (spec.deployment, spec.undoesOnFailure == true)
+        agent.deployment = spec.deployment
+        agent.undoesOnFailure = spec.undoesOnFailure == true
         (agent.flowControl, agent.retention) = try (spec.flowControl(), spec.retention())
         return agent
     }
@@ -219,7 +228,8 @@ public struct WorkerRegistry: Sendable {
         }
         let agents = specs(Self.kind, as: FunctionSpec.self).filter { $0.worker == name }
         let actors = specs(WorkerActorSpec.kind, as: WorkerActorSpec.self).filter { $0.worker == name }
-        let (waiting, workers) = (self.hub.waiting, self.hub.workers.filter { $0.worker == name })
+        let waiting = self.hub.waiting
+        let workers = self.hub.workers.filter { $0.worker == name }
         let runs = agents.reduce(workers.reduce(0) { $0 + $1.busy }) { $0 + (waiting[.agent($1.name)] ?? 0) }
         let hasActors = workers.contains { $0.activations > 0 } || actors.contains { waiting[.actor($0.name)] != nil }
         return Load(
@@ -237,7 +247,8 @@ public struct WorkerRegistry: Sendable {
                 .unauthenticated, "the namespace \(namespace) has no definition '\(worker.prefix(64))' of kind: Worker",
                 hint: "give that definition metadata.namespace, or unset MESHNODE_WORKER")
         }
-        let (agents, actors) = (hello.agents ?? [], hello.actors ?? [])
+        let agents = hello.agents ?? []
+        let actors = hello.actors ?? []
         guard agents.count + actors.count <= Self.contractsMax else {
             throw MeshError(
                 .tooLarge, "a worker has at most \(Self.contractsMax) agents and actors",
@@ -280,7 +291,9 @@ public struct WorkerRegistry: Sendable {
                 "a key of the namespace \(namespace) may not serve an agent of '\(stated.prefix(64))'",
                 hint: "leave out the namespace of '\(spec.name.prefix(64))'; it gets that of the key")
         }
-        (spec.seen, spec.pinned, spec.team) = (nil, nil, namespace)
+        spec.seen = nil
+        spec.pinned = nil
+        spec.team = namespace
         spec.appliedBy = spec.schedule == nil ? nil : Payer(caller)
         spec.worker = worker ?? self.owner(of: AgentCatalog.key(of: spec.name))
         return spec

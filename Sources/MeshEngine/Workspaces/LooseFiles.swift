@@ -30,7 +30,8 @@ struct LooseFiles: Sendable {
 
     /// A table with a snapshot has only the files whose paths a snapshot cannot have.
     init(_ table: FileTable, at gate: ActorPath?) {
-        (self.gate, self.stored) = (gate, table.files.filter { WorkPath(inTable: $0.key) != nil })
+        self.gate = gate
+        self.stored = table.files.filter { WorkPath(inTable: $0.key) != nil }
         self.files = self.stored.mapValues { .session(size: $0.size) }
     }
 
@@ -68,7 +69,8 @@ struct LooseFiles: Sendable {
     }
 
     func runsFiles(using actors: ActorClient) async throws -> [(path: String, bytes: [UInt8])] {
-        var (files, byBlob) = ([(path: String, bytes: [UInt8])](), [String: [(path: String, range: Range<Int>)]]())
+        var files = [(path: String, bytes: [UInt8])]()
+        var byBlob = [String: [(path: String, range: Range<Int>)]]()
         for (path, file) in self.files.compactMapValues(\.file) {
             if file.bytes == nil, let (blob, range) = file.location {
                 byBlob[blob, default: []].append((path, range))
@@ -78,7 +80,8 @@ struct LooseFiles: Sendable {
         }
         // The files of a step share a blob, which is read once.
         for (blob, parts) in byBlob {
-            let (start, end) = (parts.map(\.range.lowerBound).min() ?? 0, parts.map(\.range.upperBound).max() ?? 0)
+            let start = parts.map(\.range.lowerBound).min() ?? 0
+            let end = parts.map(\.range.upperBound).max() ?? 0
             let bytes = try await actors.read(start..<end, ofBlob: blob)
             files += parts.map { ($0, Array(bytes.dropFirst($1.lowerBound - start).prefix($1.count))) }
         }

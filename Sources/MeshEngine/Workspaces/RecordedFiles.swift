@@ -72,7 +72,8 @@ package struct RecordedFiles {
     /// What the parent's step gets of this run's files: the changes to a shared workspace, or for a flow or a function
     /// a copy of the files that this run's steps have returned. An agent's model gets only what its tools say.
     package func forParent(in engine: Engine) async throws -> Findings {
-        let (actors, files) = (engine.actors.persistent, self.listed.map(\.file))
+        let actors = engine.actors.persistent
+        let files = self.listed.map(\.file)
         guard let parent = self.history.record.parent else { return Findings() }
         if parent.sharesWorkspace == true {
             guard let start = self.history.record.workspace, let last = self.snapshot(), last != start else {
@@ -84,7 +85,8 @@ package struct RecordedFiles {
         guard !files.isEmpty, engine.mesh.supports(.workspaces), engine.agent(parent.agent)?.contract.kind != "Agent",
             try await actors.record(of: parent.run)?.rows == nil
         else { return Findings() }
-        var (room, copies) = (ListedFiles(), [ChatFile]())
+        var room = ListedFiles()
+        var copies = [ChatFile]()
         for var file in files where room.take(file.size) {
             file.bytes = try await actors.bytes(of: file)
             copies.append(file)

@@ -61,7 +61,8 @@ package struct Workspace: Sendable {
     /// Nil outside a node. An input that has its `bytes` is not read again, and its name must come from `name(of:)`.
     package init?(of run: RunContext, inputs: [ChatFile], mediaType: @escaping MediaTypes) async throws {
         guard let attempt = run.host.node as? Attempt else { return nil }
-        (self.attempt, self.mediaType) = (attempt, mediaType)
+        self.attempt = attempt
+        self.mediaType = mediaType
         if let shared = attempt.state.withLock({ $0.workspace }) {
             self.shared = shared
         } else {
@@ -90,7 +91,8 @@ package struct Workspace: Sendable {
     /// A caller's name for a file is any text, and may come twice.
     package static func name(of input: ChatFile, avoiding taken: inout Set<String>) -> String {
         let bytes = input.name.utf8.map { $0 < 0x20 || $0 == 0x7F || $0 == UInt8(ascii: "/") ? UInt8(ascii: "_") : $0 }
-        var (name, number) = (String(decoding: bytes, as: UTF8.self), 1)
+        var name = String(decoding: bytes, as: UTF8.self)
+        var number = 1
         while WorkPath(name) == nil || !taken.insert(name).inserted {
             number += 1
             name = "\(number)-" + String(decoding: bytes.suffix(WorkPath.nameBytesMax - 16), as: UTF8.self)
@@ -121,7 +123,8 @@ package struct Workspace: Sendable {
         -> Value?
     {
         guard self.attempt.actors.mesh.supports(.workspaces) else { return await wait() }
-        var (start, outcome) = (StepStart(key: key, kind: StepKind("queue"), name: reason), Value??.none)
+        var start = StepStart(key: key, kind: StepKind("queue"), name: reason)
+        var outcome = Value??.none
         start.isInner = true
         self.attempt.observer.mark(&start)
         _ = try await self.attempt.executeLazily(start) { _ in
@@ -137,9 +140,11 @@ package struct Workspace: Sendable {
     package func change<Value>(as step: RunStep, _ body: (SnapshotDraft) async throws -> Value) async throws
         -> (value: Value, written: [WorkPath])
     {
-        let (state, actors) = (self.shared.state.withLock { $0 }, self.attempt.actors)
+        let state = self.shared.state.withLock { $0 }
+        let actors = self.attempt.actors
         let (draft, start) = try await state.draft(using: actors)
-        var (end, before) = (StepEnd(key: step.key), draft.base)
+        var end = StepEnd(key: step.key)
+        var before = draft.base
         defer { if end.findings?.workspace == nil { draft.discard() } }
         let value = try await body(draft)
         let after = try await draft.save()
@@ -152,7 +157,8 @@ package struct Workspace: Sendable {
         } else if !changed.isEmpty || start != nil {
             if state.changes % Self.changesPerCheck == 0 { try await self.checkRoom(in: after.snapshot.store) }
             let files = try await self.listing(written, in: draft)
-            let (names, rewritten) = (Set(files.map(\.name)), Set(written))
+            let names = Set(files.map(\.name))
+            let rewritten = Set(written)
             let removed = changed.filter { path in
                 state.listed.contains(path.text) && !names.contains(path.text)
                     && (after[path]?.pieces == nil || rewritten.contains(path))
@@ -171,7 +177,9 @@ package struct Workspace: Sendable {
 
     /// They stay where they are, since the run holds their packs. Those nearest to the top come first if not all fit.
     private func listing(_ written: [WorkPath], in draft: SnapshotDraft) async throws -> [ChatFile] {
-        var (room, bytes, chosen) = (ListedFiles(), 0, [(path: WorkPath, entry: FileEntry)]())
+        var room = ListedFiles()
+        var bytes = 0
+        var chosen = [(path: WorkPath, entry: FileEntry)]()
         let candidates = written.filter { !$0.isOfGit }.map { (depth: $0.text.names.count, path: $0) }
         for (_, path) in candidates.sorted(by: { ($0.depth, $0.path) < ($1.depth, $1.path) }) {
             guard let entry = draft[path], entry.size > 0, bytes < Self.listBytesMax, room.take(entry.size) else {
@@ -203,7 +211,8 @@ package struct Workspace: Sendable {
 extension Workspace.State {
     /// From the attempt's history, as it was last read.
     init(of attempt: Attempt, inputs: [ChatFile]) async throws {
-        let (history, gate) = (attempt.history, Turn(attempt).path)
+        let history = attempt.history
+        let gate = Turn(attempt).path
         let changes = RecordedFiles(of: history).changes
         var table = FileTable()
         if let gate, history.record.workspace == nil, changes.isEmpty {

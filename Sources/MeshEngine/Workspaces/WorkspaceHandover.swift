@@ -13,7 +13,9 @@ struct WorkspaceHandover {
     private let retried: Exchange.Files?
 
     init(of attempt: Attempt, to gate: ActorPath, after retried: Exchange.Files? = nil) {
-        (self.attempt, self.gate, self.retried) = (attempt, gate, retried)
+        self.attempt = attempt
+        self.gate = gate
+        self.retried = retried
     }
 
     /// Nil if the session keeps its files. The attempt must have read its whole journal.
@@ -50,7 +52,8 @@ struct WorkspaceHandover {
     {
         let actors = self.attempt.actors
         let (draft, first) = try await state.draft(using: actors)
-        let (before, start) = (draft.base, first?.snapshot ?? state.start)
+        let before = draft.base
+        let start = first?.snapshot ?? state.start
         // The conversation has the result of a child that completed just before the run was stopped.
         for step in history.orderedSteps where step.start.kind == .agent {
             let merge = history.steps[step.start.key + Workspace.mergeSuffix]?.end
@@ -64,12 +67,14 @@ struct WorkspaceHandover {
         }
         try await draft.apply(writes)
         let own = try await draft.save()
-        var (files, head) = (Exchange.Files(before: start, after: own.snapshot), own)
+        var files = Exchange.Files(before: start, after: own.snapshot)
+        var head = own
         var packs = own.packs.union(first.map { $0.packs.union(before.packs) } ?? [])
         // A retry has the files of its time, and the session may have gone on since.
         if history.record.lineage?.forkedFrom != nil {
             let session = try await SnapshotDraft.ofSession(at: self.gate, using: actors).draft
-            (files.before, packs) = (session.base.snapshot, packs.union(session.base.packs))
+            files.before = session.base.snapshot
+            packs = packs.union(session.base.packs)
             var ancestor = try await Manifest(loading: start, using: actors)
             if let given = self.retried?.after { ancestor = try await actors.manifest(ifKept: given) ?? ancestor }
             for conflict in session.merge(own, since: ancestor, label: "retry") {

@@ -137,7 +137,8 @@ struct APIKey: Codable, Sendable {
     var caller: Caller {
         var caller = Caller(
             id: self.owner ?? self.name, role: self.role, agents: self.agents, tokensPerDay: self.tokensPerDay)
-        (caller.namespace, caller.userTokensPerDay) = (self.namespace, self.userTokensPerDay)
+        caller.namespace = self.namespace
+        caller.userTokensPerDay = self.userTokensPerDay
         return caller
     }
 

@@ -35,7 +35,8 @@ public struct AccessRoutes: RouteGroup {
     }
 
     private func whoami(_ request: RoutedRequest) async throws -> Response {
-        let (caller, credential) = (request.credential.caller, request.credential)
+        let caller = request.credential.caller
+        let credential = request.credential
         let added = credential.added.map { other -> JSONValue in
             ["role": .string(other.role.rawValue), "namespace": other.namespace.map(JSONValue.string) ?? .null]
         }

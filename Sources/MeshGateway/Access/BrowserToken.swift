@@ -50,7 +50,8 @@ struct BrowserToken: SealedClaims {
             throw MeshError(.invalidArgument, "'expires_in' is a whole number of seconds from 1 to \(Self.secondsMax)")
         }
         _ = (try service.agent(agent), try service.path(ofSession: session, agent: agent))
-        let (credential, caller) = (request.credential, request.caller)
+        let credential = request.credential
+        let caller = request.caller
         let limits = Limits(
             tokensPerDay: caller.tokensPerDay, userTokensPerDay: caller.userTokensPerDay,
             requestsPerMinute: credential.requestsPerMinute, meshRequestsPerMinute: credential.meshRequestsPerMinute)
@@ -79,13 +80,16 @@ struct BrowserToken: SealedClaims {
             credential = own
         case .other(let id, let namespace, let limits):
             var caller = Caller(id: id, role: .invoker, tokensPerDay: limits.tokensPerDay)
-            (caller.namespace, caller.userTokensPerDay) = (namespace, limits.userTokensPerDay)
+            caller.namespace = namespace
+            caller.userTokensPerDay = limits.userTokensPerDay
             credential = Credential(
                 caller: caller, requestsPerMinute: limits.requestsPerMinute,
                 meshRequestsPerMinute: limits.meshRequestsPerMinute)
         }
-        (credential.caller.role, credential.caller.agents) = (.invoker, [token.scope.agent])
-        (credential.caller.browser, credential.expires) = (token.scope, token.expires)
+        credential.caller.role = .invoker
+        credential.caller.agents = [token.scope.agent]
+        credential.caller.browser = token.scope
+        credential.expires = token.expires
         credential.isValid = { [parent = credential.isValid] in wallClock() < token.expires && parent?() != false }
         return credential
     }
@@ -94,7 +98,8 @@ struct BrowserToken: SealedClaims {
 extension Route {
     /// What is not listed is closed to browsers, so a new route is closed too.
     private static let browsersRoutes: Set<String> = {
-        let (session, run) = ("/v1/agents/{name}/sessions/{session}", "/v1/runs/{id}")
+        let session = "/v1/agents/{name}/sessions/{session}"
+        let run = "/v1/runs/{id}"
         let workspace = ["", "/file", "/archive", "/diff"].map { "/workspace" + $0 }
         let reads =
             ([""] + workspace).map { session + $0 }
@@ -135,7 +140,8 @@ extension RunCall {
                 .forbidden, "a browser's token cannot start a run with \(other.prefix(64))",
                 hint: "send only input, files and on_busy")
         }
-        (self.start.session, self.start.user) = (scope.session, scope.user)
+        self.start.session = scope.session
+        self.start.user = scope.user
         // No header has a tab, so a page cannot take the keys of its backend or of other pages.
         self.start.idempotencyKey = self.start.idempotencyKey.map {
             $0 + "\t" + digest(scope.session, scope.user ?? "")

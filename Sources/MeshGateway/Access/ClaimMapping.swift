@@ -62,10 +62,10 @@ package struct ClaimMapping: Equatable, Sendable {
         func needed(_ grants: Set<RoleGrant>) -> [RoleGrant] {
             grants.filter { grant in !grants.contains { $0 != grant && $0.includes(grant) } }.sorted()
         }
-        let (grants, place) = (
-            limited(try self.grants(in: claims), to: chosen), self.namespaceClaims.joined(separator: " or ")
-        )
-        let (all, candidates) = (needed(grants), needed(limited(grants, to: choice)))
+        let grants = limited(try self.grants(in: claims), to: chosen)
+        let place = self.namespaceClaims.joined(separator: " or ")
+        let all = needed(grants)
+        let candidates = needed(limited(grants, to: choice))
         let names = Set(all.compactMap(\.namespace)).sorted()
         guard let main = candidates.first, choice.map({ ActorDefinition.isDottedName($0) }) != false else {
             let name = (choice ?? chosen).map { " '\(printable(String($0.prefix(64))))'" } ?? ""

@@ -22,7 +22,9 @@ actor JWKSource {
     private var lastError: String?
 
     init(issuer: String, location: String?, logger: Logger) {
-        (self.issuer, self.location, self.logger) = (issuer, location, logger)
+        self.issuer = issuer
+        self.location = location
+        self.logger = logger
     }
 
     func run() async {
@@ -57,7 +59,8 @@ actor JWKSource {
                     }
                     self.lastError = "\(error)"
                 }
-                (self.reading, self.lastRead) = (nil, .now)
+                self.reading = nil
+                self.lastRead = .now
             }
         }
         await self.reading?.value

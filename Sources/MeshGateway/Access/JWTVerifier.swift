@@ -61,7 +61,8 @@ public struct JWTVerifier: Sendable {
         {
             throw Self.refusal("is an ID token without the verifier of its sign-in")
         }
-        let (subject, expires) = (try self.mapping.subject(in: claims), claims["exp"]?.double ?? 0)
+        let subject = try self.mapping.subject(in: claims)
+        let expires = claims["exp"]?.double ?? 0
         func limit(_ name: String) throws(MeshError) -> Int? {
             guard let value = claims[name] else { return nil }
             guard let number = value.integer, number >= 1 else {

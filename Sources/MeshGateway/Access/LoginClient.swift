@@ -64,7 +64,9 @@ package struct LoginClient: Equatable, Sendable {
             throw MeshError(.unavailable, "the node cannot read its client secret", hint: "check --oidc-secret-file")
         }
         let id = self.id ?? ""
-        var (status, body, isUnknown) = (UInt(0), JSONValue.null, false)
+        var status = UInt(0)
+        var body = JSONValue.null
+        var isUnknown = false
         for method in known.map({ [$0] }) ?? Method.allCases {
             (status, body) =
                 switch (method, secret) {

@@ -99,7 +99,9 @@ final class LoginRoutes: RouteGroup {
     }
 
     private static func start(_ step: Step) throws -> JSONValue {
-        let (client, state, verifier) = (step.jwt.login, Self.random(), Self.random())
+        let client = step.jwt.login
+        let state = Self.random()
+        let verifier = Self.random()
         var query: [String: String?] = [
             "response_type": "code", "client_id": client.id, "redirect_uri": step.callback,
             "scope": client.scope(at: step.issuer), "state": state, "nonce": Self.nonce(of: verifier),
@@ -113,7 +115,8 @@ final class LoginRoutes: RouteGroup {
     }
 
     private static func token(_ step: Step) async throws -> JSONValue {
-        let (client, body) = (step.jwt.login, step.body)
+        let client = step.jwt.login
+        let body = step.body
         let form =
             switch (body.code, body.verifier, body.refreshToken) {
             case (let code?, let verifier?, nil):

@@ -92,7 +92,8 @@ final class RouteAudit: Sendable {
         guard let rule = listed ?? (route.access == .admin && route.method != .get ? .always(.adminRequest) : nil)
         else { return nil }
         if case .changesNothing = rule { return nil }
-        (self.route, self.rule) = (route, rule)
+        self.route = route
+        self.rule = rule
     }
 
     func respond(to request: RoutedRequest) async throws -> Response {
@@ -120,7 +121,8 @@ final class RouteAudit: Sendable {
         case .store(let action):
             guard request.caller.role == .admin else { return nil }
             guard request.query["namespace"] ?? request.query["owner"] == nil else { return action }
-            let (credential, since) = (request.caller.credential, ContinuousClock.now - .seconds(60))
+            let credential = request.caller.credential
+            let since = ContinuousClock.now - .seconds(60)
             return self.recent.withLock { recent in
                 if let last = recent[credential], last > since { return nil }
                 recent = recent.filter { $0.value > since }
@@ -141,7 +143,8 @@ final class RouteAudit: Sendable {
         guard !self.route.query.contains("dry_run") || !Self.isDryRun(request, body) else { return nil }
         var (subject, definition) = self.subject(of: request)
         if action == .documentStored, definition == nil, let name = value("pipeline") {
-            (subject, definition) = (RAGSpec.key(of: name), RAGSpec.key(of: name))
+            subject = RAGSpec.key(of: name)
+            definition = RAGSpec.key(of: name)
         }
         var entry = AuditEntry(action, short(subject))
         entry.details["route"] = .string("\(self.route.method.rawValue) \(self.route.path)")

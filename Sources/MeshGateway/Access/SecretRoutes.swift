@@ -21,7 +21,9 @@ package struct SecretView: Codable, Sendable {
     package var warnings: [String]?
 
     fileprivate init(_ secret: StoredSecret) {
-        (self.name, self.namespace, self.hosts) = (secret.name, secret.namespace, secret.hosts)
+        self.name = secret.name
+        self.namespace = secret.namespace
+        self.hosts = secret.hosts
         self.updated = wallTime(secret.updated)
         self.status = secret.sealed == nil ? .deleted : SecretVault.isReadable(secret) ? .ok : .unreadable
         guard self.status == .unreadable else { return }
@@ -38,7 +40,8 @@ package struct SecretRoutes: RouteGroup {
     private let apply: @Sendable ([ActorDefinition]) async throws -> Void
 
     package init(mesh: any PartitionedMesh, apply: @escaping @Sendable ([ActorDefinition]) async throws -> Void) {
-        (self.mesh, self.apply) = (mesh, apply)
+        self.mesh = mesh
+        self.apply = apply
     }
 
     package func register(in routes: inout Routes) {
@@ -64,7 +67,8 @@ package struct SecretRoutes: RouteGroup {
                 hint: "use up to 63 letters, digits and '_.-', beginning with a letter or a digit")
         }
         let (value, hosts) = try Self.read(request.body)
-        let (name, namespace) = (request["name"], try await request.storeNamespace())
+        let name = request["name"]
+        let namespace = try await request.storeNamespace()
         var secret = StoredSecret(
             name: name, namespace: namespace, hosts: hosts ?? self.mesh.storedSecret(name, in: namespace)?.hosts ?? [])
         try await self.mesh.awaitSupport(of: .secrets)

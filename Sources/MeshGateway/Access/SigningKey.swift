@@ -32,27 +32,32 @@ internal import MeshAPI
     /// Nil unless the key is valid, is for signatures, and has a known type.
     init?(jwk: JSONValue) {
         func field(_ name: String) -> [UInt8] { jwk[name]?.string.flatMap(Self.bytes(base64URL:)) ?? [] }
-        let (type, curveName) = (jwk["kty"]?.string, jwk["crv"]?.string ?? "")
+        let type = jwk["kty"]?.string
+        let curveName = jwk["crv"]?.string ?? ""
         let curve = type == "EC" ? Self.curves[curveName] : nil
         let (possible, identifier, bits): ([String], [UInt8], [UInt8])
         if let curve {
             let point = [field("x"), field("y")].map {
                 [UInt8](repeating: 0, count: max(0, curve.coordinateBytes - $0.count)) + $0
             }
-            (possible, identifier) = ([curve.algorithm], DER.oid(Self.ellipticOID) + DER.oid(curve.oid))
+            possible = [curve.algorithm]
+            identifier = DER.oid(Self.ellipticOID) + DER.oid(curve.oid)
             bits = [4] + point.joined()
         } else if type == "RSA" {
             possible = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"]
             (identifier, bits) = (DER.oid(Self.rsaOID) + DER.null, DER.integers(field("n"), field("e")))
         } else if type == "OKP", curveName == "Ed25519" {
-            (possible, identifier, bits) = (["EdDSA"], DER.oid(Self.ed25519OID), field("x"))
+            possible = ["EdDSA"]
+            identifier = DER.oid(Self.ed25519OID)
+            bits = field("x")
         } else {
             return nil
         }
         guard jwk["use"]?.string ?? "sig" == "sig",
             let handle = unsafe Self.load(DER.publicKey(identifier, bits), bitsMin: type == "RSA" ? Self.rsaBitsMin : 0)
         else { return nil }
-        (self.id, self.curve) = (jwk["kid"]?.string, curve)
+        self.id = jwk["kid"]?.string
+        self.curve = curve
         self.algorithms = possible.filter { jwk["alg"]?.string ?? $0 == $0 }
         unsafe self.handle = handle
     }

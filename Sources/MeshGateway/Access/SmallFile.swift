@@ -11,7 +11,8 @@ func smallFile(at path: String, bytesMax: Int) throws(MeshError) -> [UInt8] {
     let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
     guard descriptor >= 0 else { throw failure() }
     defer { close(descriptor) }
-    var (bytes, chunk) = ([UInt8](), [UInt8](repeating: 0, count: 8 << 10))
+    var bytes = [UInt8]()
+    var chunk = [UInt8](repeating: 0, count: 8 << 10)
     while case let count = unsafe read(descriptor, &chunk, 8 << 10), count != 0 {
         guard count > 0 else { throw failure() }
         bytes += chunk[..<count]

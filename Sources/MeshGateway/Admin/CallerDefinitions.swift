@@ -11,7 +11,9 @@ struct CallerDefinitions {
     private let namespaces: Namespaces?
 
     init(_ control: any NodeControl, for request: RoutedRequest) {
-        (self.control, self.caller, self.namespaces) = (control, request.caller, request.policy.namespaces)
+        self.control = control
+        self.caller = request.caller
+        self.namespaces = request.policy.namespaces
     }
 
     func list(kind: String) async -> [DefinitionView] {

@@ -58,15 +58,22 @@ struct EventView: Encodable {
         self.type = event.kind.rawValue
         self.time = wallTime(event.wallClock)
         switch event.content {
-        case .member(let member, let cause): (self.member, self.cause) = (member, cause)
-        case .definition(let name, let change): (self.name, self.change) = (name, change)
+        case .member(let member, let cause):
+            self.member = member
+            self.cause = cause
+        case .definition(let name, let change):
+            self.name = name
+            self.change = change
         case .user(let name, let payload, let origin):
-            (self.name, self.origin) = (name, origin)
+            self.name = name
+            self.origin = origin
             // Text where the payload is text, base64 where it is not.
             self.payload = String(validating: payload, as: UTF8.self)
             self.payload_base64 = self.payload == nil ? Data(payload).base64EncodedString() : nil
         case .log(let record):
-            (self.level, self.part, self.message) = (record.level.rawValue, record.part, record.message)
+            self.level = record.level.rawValue
+            self.part = record.part
+            self.message = record.message
             self.fields = Dictionary(record.fields.map { ($0.key, $0.value) }, uniquingKeysWith: { $1 })
         }
     }

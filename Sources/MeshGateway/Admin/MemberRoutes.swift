@@ -71,7 +71,8 @@ extension RoutedRequest {
             }
             return number
         }
-        let (replicas, replaceAfter) = (try number("replicas"), try number("replace_after_ms"))
+        let replicas = try number("replicas")
+        let replaceAfter = try number("replace_after_ms")
         guard replicas != nil || replaceAfter != nil else {
             throw MeshError(
                 .invalidArgument, "no setting was given", hint: "add ?replicas=3 or ?replace_after_ms=300000")

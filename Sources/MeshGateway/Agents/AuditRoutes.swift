@@ -18,9 +18,9 @@ public struct AuditRoutes: RouteGroup {
             let query = RunQuery(listing: request)
             let limit = try pageLimit(query["limit"], default: 100, max: 1_000)
             var filter = AuditFilter()
-            (filter.action, filter.subject, filter.credential) = (
-                query["action"], query["subject"], query["credential"]
-            )
+            filter.action = query["action"]
+            filter.subject = query["subject"]
+            filter.credential = query["credential"]
             filter.since = try query["since"].map { try UsageQuery.time($0, named: "since", now: wallClock()) }
             filter.until = try query["until"].map { try UsageQuery.time($0, named: "until", now: wallClock()) }
             return .json(

@@ -45,11 +45,15 @@ public struct BatchRoutes: RouteGroup {
     private func start(_ request: RoutedRequest) async throws -> Response {
         let service = request.agents(self.engine)
         try self.engine.mesh.require(.batches)
-        var (splitter, rest, line, hasEnded) = (LineSplitter(), ArraySlice<UInt8>(), request, false)
+        var splitter = LineSplitter()
+        var rest = ArraySlice<UInt8>()
+        var line = request
+        var hasEnded = false
         func next(_ known: [String], example: String) async throws -> [String: JSONValue]? {
             while !hasEnded || !rest.isEmpty {
                 if rest.isEmpty, case let piece = try await request.upload() {
-                    (rest, hasEnded) = ((piece ?? [0x0A])[...], piece == nil)
+                    rest = (piece ?? [0x0A])[...]
+                    hasEnded = piece == nil
                 }
                 do { line.body = Array(try splitter.next(in: &rest, bytesMax: Self.lineBytesMax) ?? []) } catch {
                     throw MeshError(.tooLarge, "a line has at most \(Self.lineBytesMax >> 20) MiB")
@@ -92,7 +96,8 @@ public struct BatchRoutes: RouteGroup {
             }
         }
         guard count > 0 else { throw MeshError(.invalidArgument, "the batch has no rows") }
-        (call.start.input, call.answer) = (["rows": .integer(count), "concurrency": concurrency], .accepted)
+        call.start.input = ["rows": .integer(count), "concurrency": concurrency]
+        call.answer = .accepted
         call.start.prepared = try BatchRun.request(for: call.start, rows: rows, in: service)
         return try await AgentRoutes.run(call, service)
     }

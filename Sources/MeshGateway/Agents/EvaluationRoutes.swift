@@ -20,7 +20,10 @@ public struct EvaluationRoutes: RouteGroup {
     private let decode: DefinitionDecoder
 
     public init(_ engine: Engine, _ control: any NodeControl, audit: AuditLog, decode: @escaping DefinitionDecoder) {
-        (self.engine, self.control, self.audit, self.decode) = (engine, control, audit, decode)
+        self.engine = engine
+        self.control = control
+        self.audit = audit
+        self.decode = decode
     }
 
     public func register(in routes: inout Routes) {
@@ -59,9 +62,9 @@ public struct EvaluationRoutes: RouteGroup {
     }
 
     private func save(_ request: RoutedRequest) async throws -> Response {
-        let (service, query, ids) = (
-            request.agents(self.engine), RunQuery(listing: request), request.repeated["run"] ?? []
-        )
+        let service = request.agents(self.engine)
+        let query = RunQuery(listing: request)
+        let ids = request.repeated["run"] ?? []
         let filter = try query.filter()
         guard ids.isEmpty != (filter == RunFilter()), ids.count <= Self.runsMax else {
             throw MeshError(

@@ -33,7 +33,8 @@ public struct MemoryRoutes: RouteGroup {
                 if label == "memory" { try service.permissions.checkMayUse($0["name"]) }
                 if embeds { try await $0.agents(self.engine).budgets.checkBudget(of: nil) }
                 do {
-                    let (request, memory) = ($0, try self.tools.memory().owned(by: service.caller.id))
+                    let request = $0
+                    let memory = try self.tools.memory().owned(by: service.caller.id)
                     return try await ModelCaller.$current.withValue(ModelCaller(request.caller)) {
                         try await handler(request, memory.limited(to: service.caller.namespace))
                     }
@@ -44,9 +45,9 @@ public struct MemoryRoutes: RouteGroup {
                 }
             }
         }
-        let (history, semantic, episodic) = (
-            "/v1/memory/{name}/history/{session}", "/v1/memory/{name}/semantic", "/v1/memory/{name}/episodic"
-        )
+        let history = "/v1/memory/{name}/history/{session}"
+        let semantic = "/v1/memory/{name}/semantic"
+        let episodic = "/v1/memory/{name}/episodic"
         add(.get, history, .read, query: ["limit", "owner"]) { request, _ in try await self.history(request) }
         add(.delete, history, .invoke, query: ["owner"]) { request, _ in try await self.clearHistory(request) }
         add(.get, semantic, .read, query: ["query", "top_k", "session", "user", "owner"], embeds: true) {
@@ -93,7 +94,8 @@ public struct MemoryRoutes: RouteGroup {
     }
 
     private func history(_ request: RoutedRequest) async throws -> Response {
-        let (agent, session) = (request["name"], request["session"])
+        let agent = request["name"]
+        let session = request["session"]
         let limit = try request.number("limit", in: 1...10_000) ?? 50
         var (turns, next): ([ChatMessage], String?) = ([], "0")
         while let cursor = next {
@@ -102,7 +104,8 @@ public struct MemoryRoutes: RouteGroup {
                 let said = page.messages.map(\.chat).filter {
                     [.user, .assistant].contains($0.role) && $0.toolCalls == nil
                 }
-                (turns, next) = ((turns + said).suffix(limit), page.next)
+                turns = (turns + said).suffix(limit)
+                next = page.next
             } catch let error as MeshError where error.code == .notFound {
                 _ = try request.agents(self.engine).agent(agent)
                 break
@@ -117,7 +120,8 @@ public struct MemoryRoutes: RouteGroup {
     }
 
     private func clearHistory(_ request: RoutedRequest) async throws -> Response {
-        let (agent, session) = (request["name"], request["session"])
+        let agent = request["name"]
+        let session = request["session"]
         do { try await request.owned(self.engine).sessions.deleteSession(session, of: agent) } catch let error
             as MeshError
             where error.code == .notFound
@@ -128,8 +132,10 @@ public struct MemoryRoutes: RouteGroup {
     }
 
     private func search(_ request: RoutedRequest, _ memory: MemoryService) async throws -> Response {
-        let (query, limit) = (request.value("query") ?? "", try request.number("top_k", in: 1...100) ?? 10)
-        var (session, user) = (request.value("session"), request.value("user"))
+        let query = request.value("query") ?? ""
+        let limit = try request.number("top_k", in: 1...100) ?? 10
+        var session = request.value("session")
+        var user = request.value("user")
         if session == "" { session = nil }
         if let session, user == nil {
             user = try await request.owned(self.engine).sessions.user(ofSession: session, of: request["name"])
@@ -141,9 +147,9 @@ public struct MemoryRoutes: RouteGroup {
 
     @Sendable private static func episodes(_ request: RoutedRequest, _ memory: MemoryService) async throws -> Response {
         var query = EpisodeQuery(limit: try request.number("limit", in: 1...1_000) ?? 20)
-        (query.session, query.type, query.text) = (
-            request.value("session"), request.value("type"), request.value("text")
-        )
+        query.session = request.value("session")
+        query.type = request.value("type")
+        query.text = request.value("text")
         query.user = request.value("user")
         (query.since, query.before) = (request.value("since"), try request.number("before", in: 0...Int.max))
         guard query.since?.allSatisfy({ "0123456789-T:.Z".contains($0) }) ?? true else {

@@ -20,7 +20,8 @@ public struct QueueRoutes: RouteGroup {
                 options: [.body, .uninterrupted],
                 on: self.engine
             ) {
-                let (service, name) = ($0.agents(self.engine), $0["name"])
+                let service = $0.agents(self.engine)
+                let name = $0["name"]
                 _ = try $0.fields([], example: "{}")
                 _ = try service.agent(name)
                 try await self.engine.mesh.awaitSupport(of: .queuePauses)

@@ -51,9 +51,9 @@ struct RunCall: Sendable {
         guard let input = body[inputField] else {
             throw MeshError(.invalidArgument, "the body lacks 'input'", hint: Self.example)
         }
-        let (session, context, user) = (
-            try request.session(in: .object(body)), body["context"] ?? .null, body["user"] ?? .null
-        )
+        let session = try request.session(in: .object(body))
+        let context = body["context"] ?? .null
+        let user = body["user"] ?? .null
         guard user == .null || user.string != nil || self.isAstromesh else {
             throw MeshError(.invalidArgument, "'user' must be a string")
         }
@@ -94,14 +94,16 @@ struct RunCall: Sendable {
     }
 
     private mutating func readOptions(_ body: JSONObject) throws(MeshError) {
-        let (priority, onBusy) = (body["priority"] ?? .null, body["on_busy"] ?? .null)
+        let priority = body["priority"] ?? .null
+        let onBusy = body["on_busy"] ?? .null
         guard priority == .null || priority.integer != nil else {
             throw MeshError(.invalidArgument, "'priority' is a whole number from -1000 to 1000")
         }
         guard let choice = onBusy == .null ? .queue : onBusy.string.flatMap(RunStart.OnBusy.init) else {
             throw MeshError(.invalidArgument, "'on_busy' is queue, steer, interrupt or reject")
         }
-        (self.start.priority, self.start.onBusy) = (priority.integer ?? 0, choice)
+        self.start.priority = priority.integer ?? 0
+        self.start.onBusy = choice
         self.start.labels = try Self.labels(body["labels"] ?? .null)
         let json = body["delay_ms"] ?? .null
         guard let delay = json == .null ? 0 : json.integer, 0...Int(RunStart.delayMax) ~= delay else {
@@ -151,7 +153,8 @@ struct RunCall: Sendable {
             guard let data = file["data"]?.string, let fields = file.object?.dictionary,
                 fields.allSatisfy({ ["name", "data", "media_type"].contains($0) && ($1.string != nil || $1 == .null) })
             else { throw MeshError(.invalidArgument, "files[\(index)] is invalid", hint: example) }
-            let (name, type) = (file["name"]?.string, file["media_type"]?.string)
+            let name = file["name"]?.string
+            let type = file["media_type"]?.string
             do { files.append(try ChatFile(data: data, name: name, mediaType: type, stem: "file-\(index + 1)")) } catch
             {
                 throw MeshError(error.code, "files[\(index)]: \(error.message)", hint: error.hint)

@@ -47,12 +47,15 @@ struct RunQuery {
                 hint: self["status"] == "stalled" ? "a stalled run is running; use stalled=true" : "")
         }
         var filter = RunFilter(agent: self["agent"], session: self["session"], status: status)
-        (filter.owner, filter.version, filter.user) = (self["owner"], self["version"], self["user"])
+        filter.owner = self["owner"]
+        filter.version = self["version"]
+        filter.user = self["user"]
         filter.since = try self["since"].map { try UsageQuery.time($0, named: "since", now: wallClock()) }
         filter.until = try self["until"].map { try UsageQuery.time($0, named: "until", now: wallClock()) }
         (filter.isStalled, filter.isTrial) = (try self.flag("stalled"), try self.flag("trial"))
         filter.isOpen = try self.flag("open")
-        (filter.parent, filter.namespace) = (self["parent"], self["namespace"])
+        filter.parent = self["parent"]
+        filter.namespace = self["namespace"]
         if let namespace = filter.namespace { try Namespaces.check(name: namespace) }
         if let parent = filter.parent, parent != RunFilter.noParent,
             parent.count < 8 || !parent.allSatisfy(\.isHexDigit)

@@ -37,7 +37,8 @@ extension RunRoutes {
 
     private func retry(_ request: RoutedRequest) async throws -> Response {
         let body = try request.fields(["from", "accept_changes"], example: #"{"from": "pay#0"}"#)
-        let (step, accepts) = (body["from"] ?? .null, body["accept_changes"] ?? .null)
+        let step = body["from"] ?? .null
+        let accepts = body["accept_changes"] ?? .null
         guard step == .null || step.string != nil, [.null, true, false].contains(accepts) else {
             throw MeshError(.invalidArgument, "'from' is the key of a step, and 'accept_changes' is true or false")
         }

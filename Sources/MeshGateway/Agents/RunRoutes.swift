@@ -37,7 +37,8 @@ public struct RunRoutes: RouteGroup {
             options: .uninterrupted,
             on: self.engine
         ) {
-            let (service, id) = ($0.agents(self.engine), try await $0.runID(self.engine))
+            let service = $0.agents(self.engine)
+            let id = try await $0.runID(self.engine)
             try await $0.flag("follow") ? service.continuations.delete(id) : service.delete(id)
             return Response(status: .noContent)
         }
@@ -69,7 +70,9 @@ public struct RunRoutes: RouteGroup {
             .get, "/v1/runs/{id}/events", label: "run_events", teams: .scoped, access: .read, query: ["follow"],
             on: self.engine
         ) {
-            let (service, id, cursor) = ($0.agents(self.engine), try await $0.runID(self.engine), $0.lastEventID)
+            let service = $0.agents(self.engine)
+            let id = try await $0.runID(self.engine)
+            let cursor = $0.lastEventID
             let events =
                 try await $0.flag("follow")
                 ? service.continuations.events(of: id, after: cursor) : service.events(of: id, after: cursor)
@@ -93,7 +96,8 @@ public struct RunRoutes: RouteGroup {
     }
 
     func followedRun(_ request: RoutedRequest) async throws -> String {
-        let (id, service) = (try await request.runID(self.engine), request.agents(self.engine))
+        let id = try await request.runID(self.engine)
+        let service = request.agents(self.engine)
         guard try request.flag("follow"), try await service.record(of: id) != nil else { return id }
         return try await service.continuations.currentID(of: id)
     }
@@ -129,7 +133,8 @@ public struct RunRoutes: RouteGroup {
         let query = RunQuery(listing: request)
         let filter = try query.filter()
         let limit = try pageLimit(query["limit"], default: 50, max: 500)
-        let (steps, isBrief) = (try Self.stepLimit(of: request), try query.flag("brief") == true)
+        let steps = try Self.stepLimit(of: request)
+        let isBrief = try query.flag("brief") == true
         guard steps == nil || !isBrief else {
             throw MeshError(.invalidArgument, "a brief list has no steps", hint: "leave out 'steps' or 'brief'")
         }

@@ -14,7 +14,8 @@ package struct ScheduleRoutes: RouteGroup {
     package init(_ schedules: ScheduleService) { self.schedules = schedules }
 
     package func register(in routes: inout Routes) {
-        let (path, engine) = ("/v1/schedules/{name}", self.schedules.engine)
+        let path = "/v1/schedules/{name}"
+        let engine = self.schedules.engine
         routes.add(.get, "/v1/schedules", label: "schedules", teams: .scoped, access: .admin, on: engine) { request in
             let namespaces = request.agents(engine).namespaces
             let views = try await self.schedules.views().filter { view in

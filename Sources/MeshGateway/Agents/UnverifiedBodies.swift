@@ -18,7 +18,8 @@ final class UnverifiedBodies: Sendable {
             throw MeshError.bodyTooLarge(Self.bytesMax)
         }
         let deadline = ContinuousClock.now + Self.timeout
-        var (body, isLarge) = ([UInt8](), false)
+        var body = [UInt8]()
+        var isLarge = false
         defer { if isLarge { self.largeCount.withLock { $0 -= 1 } } }
         while let piece = try await request.upload() {
             body += piece

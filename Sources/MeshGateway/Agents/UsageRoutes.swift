@@ -30,7 +30,9 @@ public struct UsageRoutes: RouteGroup {
         let until = try parameter("until").map { try UsageQuery.time($0, named: "until", now: now) } ?? now
         let since = try parameter("since").map { try UsageQuery.time($0, named: "since", now: now) }
         var query = UsageQuery(since: since ?? until - min(until, self.periodDefault), until: until)
-        (query.agent, query.model, query.key) = (parameter("agent"), parameter("model"), parameter("key"))
+        query.agent = parameter("agent")
+        query.model = parameter("model")
+        query.key = parameter("key")
         query.namespace = parameter("namespace")
         query.interval = parameter("interval").flatMap(UsageQuery.Interval.init)
         guard query.interval != nil || parameter("interval") == nil else {

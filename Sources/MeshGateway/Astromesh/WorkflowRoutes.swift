@@ -22,7 +22,9 @@ public struct WorkflowRoutes: RouteGroup {
     }
 
     public func register(in routes: inout Routes) {
-        let (label, engine, writes) = ("workflows", self.engine, Route.Options([.body, .uninterrupted]))
+        let label = "workflows"
+        let engine = self.engine
+        let writes = Route.Options([.body, .uninterrupted])
         routes.add(.get, "/v1/agents/{name}/chain", label: label, teams: .scoped, access: .read, on: engine) {
             .json(try Workflows(service: $0.agents(engine)).chain(of: $0["name"]))
         }
@@ -85,7 +87,8 @@ public struct WorkflowRoutes: RouteGroup {
             throw HTTPFailure(
                 .unprocessableContent, "invalid_argument", "'workflow' must be a document of kind Workflow")
         }
-        let (agents, pipelines) = (body["agents"]?.array ?? [], body["rag_pipelines"]?.array ?? [])
+        let agents = body["agents"]?.array ?? []
+        let pipelines = body["rag_pipelines"]?.array ?? []
         func name(_ document: JSONValue) -> JSONValue { document["metadata"]?["name"] ?? .null }
         let files = (pipelines + agents + [workflow]).map { document in
             let members = (document.object ?? [:]).merging(["apiVersion": "astromesh/v1"]) { own, _ in own }
@@ -119,7 +122,8 @@ public struct WorkflowRoutes: RouteGroup {
     }
 
     private func approvals(for approver: String?, _ service: AgentService) async throws -> Response {
-        var (approvals, cursor) = ([JSONValue](), String?.none)
+        var approvals = [JSONValue]()
+        var cursor = String?.none
         for _ in 0..<Self.approvalPagesMax {
             let page = try await service.search.runs(RunFilter(status: .inputRequired), after: cursor, limit: 500)
             for run in page.runs where run.parent == nil {
@@ -143,7 +147,8 @@ public struct WorkflowRoutes: RouteGroup {
 
     /// The fields of Astromesh's answers to `run`, `resume` and `GET runs/{id}` together.
     private static func view(_ history: RunHistory) -> JSONValue {
-        let (run, summary) = (history.view, history.workflowSummary)
+        let run = history.view
+        let summary = history.workflowSummary
         let status =
             switch run.status {
             case .pending, .running: "running"

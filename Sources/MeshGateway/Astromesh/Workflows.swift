@@ -50,10 +50,12 @@ struct Workflows: CallerService {
         guard let root = chain(of: name) else {
             throw MeshError(.notFound, "there is no agent '\(name.prefix(64))' with a chain")
         }
-        var (links, visited) = ([JSONValue](), Set([name]))
+        var links = [JSONValue]()
+        var visited = Set([name])
         func add(_ parent: Chain, via: JSONValue, depth: Int) {
             for link in parent.links {
-                let (agent, when) = (link.step.name, link.when.map(JSONValue.string))
+                let agent = link.step.name
+                let when = link.when.map(JSONValue.string)
                 links.append([
                     "agent": .string(agent), "depth": .integer(depth), "via": via, "when": when ?? .null,
                     "default": .bool(link.isDefault),

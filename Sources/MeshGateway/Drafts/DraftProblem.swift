@@ -12,16 +12,19 @@ struct DraftProblem: Encodable {
     var path: String?
 
     init(_ text: String, hint: String = "", among values: [Document.Descendant]) {
-        (self.message, self.hint) = (text, hint)
+        self.message = text
+        self.hint = hint
         if let match = text.prefixMatch(of: #/line (\d+), column (\d+): /#) {
-            (self.line, self.column) = (Int(match.1), Int(match.2))
+            self.line = Int(match.1)
+            self.column = Int(match.2)
             self.message = String(text[match.range.upperBound...])
         }
         self.path = self.namedPath(among: values) ?? self.value(among: values)?.name
         guard self.line == nil, let path = self.path,
             let nearest = values.last(where: { Self.leads($0.name, to: path) })
         else { return }
-        (self.line, self.column) = (nearest.place.line, nearest.place.column)
+        self.line = nearest.place.line
+        self.column = nearest.place.column
     }
 
     private static func leads(_ name: String, to path: String) -> Bool {

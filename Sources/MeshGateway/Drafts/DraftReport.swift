@@ -37,11 +37,14 @@ struct DraftReport: Encodable {
         self.lines = Dictionary(values.map { ($0.name, $0.place.line) }) { first, _ in first }
         (self.name, self.kind) = (self.document["metadata"]?["name"]?.string, self.document["kind"]?.string)
         if let name = self.name, let applied = await drafts.applied(name) {
-            (self.version, self.readOnly) = (applied.view.version, Drafts.readOnly(applied.definition))
+            self.version = applied.view.version
+            self.readOnly = Drafts.readOnly(applied.definition)
         }
         do {
             let checked = try await drafts.check(text)
-            (self.valid, self.name, self.kind) = (true, checked.view.name, checked.view.kind)
+            self.valid = true
+            self.name = checked.view.name
+            self.kind = checked.view.kind
             self.warnings = ((checked.view.warnings ?? []) + values.compactMap(Self.numberWarning)).map {
                 DraftProblem($0, among: values)
             }

@@ -23,7 +23,10 @@ public struct DraftRoutes: RouteGroup {
     private let applying = Applying()
 
     public init(_ engine: Engine, _ control: any NodeControl, audit: AuditLog, decode: @escaping DefinitionDecoder) {
-        (self.engine, self.control, self.audit, self.decode) = (engine, control, audit, decode)
+        self.engine = engine
+        self.control = control
+        self.audit = audit
+        self.decode = decode
     }
 
     public func register(in routes: inout Routes) {
@@ -74,7 +77,8 @@ public struct DraftRoutes: RouteGroup {
     private func check(_ request: RoutedRequest) async throws -> Response {
         let (given, body) = try Self.body(of: request, with: ["edits"])
         var text = given
-        let (drafts, edits) = (self.drafts(request), try Self.edits(body["edits"] ?? .null))
+        let drafts = self.drafts(request)
+        let edits = try Self.edits(body["edits"] ?? .null)
         do throws(DocumentError) {
             if !edits.isEmpty {
                 var editor = try YAMLEditor(text)
@@ -90,11 +94,14 @@ public struct DraftRoutes: RouteGroup {
 
     private func apply(_ request: RoutedRequest) async throws -> Response {
         let (text, body) = try Self.body(of: request, with: ["version"])
-        let (name, drafts, stated) = (request["name"], self.drafts(request), body["version"] ?? .null)
+        let name = request["name"]
+        let drafts = self.drafts(request)
+        let stated = body["version"] ?? .null
         guard stated == .null || stated.integer ?? 0 > 0 else {
             throw MeshError(.invalidArgument, "'version' is the one that the draft began with, or null for a new name")
         }
-        let (expected, checked) = (stated.integer.map { UInt64($0) }, try await drafts.check(text, named: name))
+        let expected = stated.integer.map { UInt64($0) }
+        let checked = try await drafts.check(text, named: name)
         guard self.applying.names.withLock({ $0.insert(name).inserted }) else {
             throw MeshError(.conflict, "someone else is applying \(name) at this moment", hint: "read it again")
         }

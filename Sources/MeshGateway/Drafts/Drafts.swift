@@ -29,9 +29,9 @@ struct Drafts {
     private let caller: Caller
 
     init(_ control: any NodeControl, _ decode: @escaping DefinitionDecoder, _ request: RoutedRequest) {
-        (self.definitions, self.decode, self.caller) = (
-            CallerDefinitions(control, for: request), decode, request.caller
-        )
+        self.definitions = CallerDefinitions(control, for: request)
+        self.decode = decode
+        self.caller = request.caller
     }
 
     /// For `RunStart.draft`.

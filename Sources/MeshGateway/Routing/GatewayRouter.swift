@@ -74,7 +74,8 @@ private struct RouteResponder: HTTPResponder {
         var routed = try RoutedRequest(
             parameters: parameters, headers: request.headers, query: query, accepted: self.route.query)
         routed.connection = exchange.connection
-        (routed.credential, routed.policy) = (credential, self.authenticator.policy)
+        routed.credential = credential
+        routed.policy = self.authenticator.policy
         callers = try self.reaching(callers, targetOf: routed)
         try await self.route.checkSession(of: routed)
         routed.makeBaseURL = { self.authenticator.baseURL(of: request) }
@@ -98,7 +99,9 @@ private struct RouteResponder: HTTPResponder {
 
     /// The callers whose namespace has what the path names. Throws if there is none.
     private func reaching(_ callers: [Caller], targetOf request: RoutedRequest) throws -> [Caller] {
-        var (request, reaching, refusal) = (request, [Caller](), (any Error)?.none)
+        var request = request
+        var reaching = [Caller]()
+        var refusal = (any Error)?.none
         for caller in callers {
             request.acting = caller
             do {

@@ -25,7 +25,8 @@ final class Alarm: Sendable {
     func set(after delay: Duration, action: @escaping @Sendable (any Channel) -> Void) {
         let deadline = NIODeadline.now() + TimeAmount(delay)
         self.state.withLock { state in
-            (state.due, state.hasFired) = ((deadline, action), false)
+            state.due = (deadline, action)
+            state.hasFired = false
             self.schedule(&state)
         }
     }

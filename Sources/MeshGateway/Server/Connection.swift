@@ -22,7 +22,8 @@ final class Connection: Sendable {
 
     init(_ channel: any Channel, of listener: Connections) {
         self.channel = channel
-        (self.bodyAlarm, self.validityAlarm) = (Alarm(on: channel), Alarm(on: channel))
+        self.bodyAlarm = Alarm(on: channel)
+        self.validityAlarm = Alarm(on: channel)
         self.listener = listener
         channel.closeFuture.whenComplete { _ in self.update { $0.isClosed = true } }
     }

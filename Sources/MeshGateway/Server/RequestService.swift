@@ -34,7 +34,8 @@ struct RequestService: Sendable {
             : self.router.respond(to: request, exchange)
         if let takeover = exchange.connection?.takeover {
             // The last messages may arrive together with the end of the connection.
-            (connection.takeover, connection.cancelsOnHangUp) = (nil, false)
+            connection.takeover = nil
+            connection.cancelsOnHangUp = false
             await takeover()
             throw ConnectionDone()
         }

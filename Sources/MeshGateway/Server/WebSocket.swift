@@ -60,7 +60,8 @@ struct WebSocket: WorkerSocket {
     private let inbox = MessageQueue(bytesMax: .max)
 
     fileprivate init(on channel: any Channel, greeting: String) async throws {
-        let (inbox, traffic) = (self.inbox, self.traffic)
+        let inbox = self.inbox
+        let traffic = self.traffic
         self.channel = channel
         self.handler = try await channel.eventLoop.submit {
             let encoder = WebSocketFrameEncoder()
@@ -158,7 +159,8 @@ private final class WebSocketHandler: ChannelDuplexHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let frame = self.unwrapInboundIn(data)
         self.traffic.pulse.withLock { pulse in
-            (pulse.unanswered, pulse.silentSince) = (0, nil)
+            pulse.unanswered = 0
+            pulse.silentSince = nil
             if frame.opcode == .pong { pulse.hasEverAnswered = true }
         }
         switch frame.opcode {

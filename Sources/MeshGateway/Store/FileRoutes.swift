@@ -13,7 +13,8 @@ public struct FileRoutes: RouteGroup {
     public init(_ engine: Engine) { (self.engine, self.storage) = (engine, FileService.Storage(engine)) }
 
     public func register(in routes: inout Routes) {
-        let (root, scope) = ("/v1/agents/{name}/files", ["session", "owner", "run", "shared"])
+        let root = "/v1/agents/{name}/files"
+        let scope = ["session", "owner", "run", "shared"]
         routes.add(
             .get, root, label: "files", teams: .files, access: .read,
             query: scope + ["prefix", "from", "limit", "step"],

@@ -16,7 +16,8 @@ public struct StoreRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         for space in Store.Space.allCases {
-            let (label, root) = (space.rawValue, "/v1/\(space.rawValue)")
+            let label = space.rawValue
+            let root = "/v1/\(space.rawValue)"
             let query = ["prefix", "match", "from", "limit", "namespace"] + (space == .kv ? ["watch"] : [])
             routes.add(.get, root, label: label, teams: .scoped, access: .work, query: query) {
                 try await self.store.checkAvailable()

@@ -31,7 +31,8 @@ public struct SubjectRoutes: RouteGroup {
         ) {
             request in
             let namespace = try await request.storeNamespace()
-            let (pattern, group) = (try NamePattern(request.name()), request.query["group"].map(String.init))
+            let pattern = try NamePattern(request.name())
+            let group = request.query["group"].map(String.init)
             return .eventStream { stream in
                 try await self.subjects.subscribe(
                     to: pattern, group: group?.isEmpty == true ? nil : group, in: namespace
@@ -49,7 +50,9 @@ public struct SubjectRoutes: RouteGroup {
 
     /// An agent's errors reach its namespace and the subscribers without one, if either of the two has published them.
     private static func audiences(of request: RoutedRequest) async throws -> [String?] {
-        let (subject, namespace, errors) = (try request.name(), try await request.storeNamespace(), "mesh.errors.")
+        let subject = try request.name()
+        let namespace = try await request.storeNamespace()
+        let errors = "mesh.errors."
         guard subject.hasPrefix(errors), let namespaces = request.policy.namespaces,
             let home = namespaces.namespace(of: AgentCatalog.key(of: String(subject.dropFirst(errors.count)))),
             namespace ?? home == home, namespaces.mesh.supports(.namespaces)

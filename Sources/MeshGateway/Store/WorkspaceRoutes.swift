@@ -52,7 +52,8 @@ public struct WorkspaceRoutes: RouteGroup {
             .json(try await find($0, true).diff(within: Self.path(in: $0), from: $0.value("from") ?? ""))
         }
         add("/archive", ["path"]) { request in
-            let (view, top) = (try await find(request, false), try Self.path(in: request))
+            let view = try await find(request, false)
+            let top = try Self.path(in: request)
             try view.checkExists(top)
             return Self.stream("application/x-tar") { view.archive(of: top) }
         }

@@ -17,13 +17,15 @@ internal import MeshServices
         let connect: @convention(c) (UnsafePointer<Text?>, UnsafePointer<Text?>, Int32) -> OpaquePointer? =
             try unsafe library.function("PQconnectdbParams")
         unsafe self.finish = try library.function("PQfinish")
-        let (keywords, values) = (CStrings(settings.map(\.keyword)), CStrings(settings.map(\.value)))
+        let keywords = CStrings(settings.map(\.keyword))
+        let values = CStrings(settings.map(\.value))
         defer { withExtendedLifetime((keywords, values)) {} }
         guard let handle = unsafe connect(keywords.pointers, values.pointers, 1) else {
             throw AgentError(.databaseFailed, "libpq has no memory for a connection")
         }
         unsafe self.handle = handle
-        (self.library, self.work) = (library, work)
+        self.library = library
+        self.work = work
         guard try self.call("PQstatus") == 0 else { throw try self.failure() }
         let setNonblocking: @convention(c) (OpaquePointer, Int32) -> Int32 = try unsafe library.function(
             "PQsetnonblocking")

@@ -27,7 +27,8 @@ package struct PostgresDatabase: Sendable {
                 self.settings[keyword] = try connection.optional(field)
             }
             self.secrets["password"] = try connection.optional("password_env", as: SecretVariable.self)?.source
-            let (host, port) = (self.settings["host"] ?? "", self.settings["port"] ?? "5432")
+            let host = self.settings["host"] ?? ""
+            let port = self.settings["port"] ?? "5432"
             guard let stored = try connection.secret("password", sentTo: ["postgres://\(host):\(port)"]) else {
                 self.settings["password"] = try connection.optional("password", as: StoredPassword.self)?.text
                 return

@@ -57,7 +57,8 @@ struct RedisServer: Sendable {
             var buffers = inbound.makeAsyncIterator()
             for (commands, expected) in rounds {
                 try await outbound.write(ByteBuffer(string: commands.map(Self.encoded).joined()))
-                var (bytes, lines) = ([UInt8](), [ArraySlice<UInt8>]())
+                var bytes = [UInt8]()
+                var lines = [ArraySlice<UInt8>]()
                 while lines.count < expected {
                     guard bytes.count < Self.replyBytesMax, let buffer = try await buffers.next() else {
                         throw self.failure("its answer is not that of Redis")

@@ -30,7 +30,8 @@ package struct CSVReader {
         self.bytes = Array(text.utf8)
         // Excel's way to name the delimiter.
         guard self.bytes.starts(with: "sep=".utf8), self.bytes.count > 5, self.bytes[5] == 0x0A else { return }
-        (self.delimiters, self.firstLine) = ([self.bytes[4]], 2)
+        self.delimiters = [self.bytes[4]]
+        self.firstLine = 2
         self.bytes.removeFirst(6)
     }
 
@@ -53,8 +54,13 @@ package struct CSVReader {
     package func rows(delimiter: UInt8?, countMax: Int = .max, bytesMax: Int = .max, cellsOf: Int = .max) -> (
         rows: [Row], openQuote: Int?
     ) {
-        let (bytes, quote) = (self.bytes.prefix(bytesMax), UInt8(ascii: "\""))
-        var (rows, row, cell, line, index) = ([Row](), Row(line: self.firstLine), [UInt8](), self.firstLine, 0)
+        let bytes = self.bytes.prefix(bytesMax)
+        let quote = UInt8(ascii: "\"")
+        var rows = [Row]()
+        var row = Row(line: self.firstLine)
+        var cell = [UInt8]()
+        var line = self.firstLine
+        var index = 0
         var (opened, closed): (Int?, Int?)
         while index <= bytes.count, rows.count < countMax {
             let byte = index < bytes.count ? bytes[index] : 0x0A
@@ -67,11 +73,13 @@ package struct CSVReader {
                     cell.append(quote)
                     index += 1
                 } else {
-                    (opened, closed) = (nil, cell.count)
+                    opened = nil
+                    closed = cell.count
                 }
             } else if byte == delimiter || byte == 0x0A {
                 row.cells.append(Self.trimmed(String(decoding: cell, as: UTF8.self)))
-                (cell, closed) = ([], nil)
+                cell = []
+                closed = nil
                 guard byte == 0x0A else { continue }
                 row.written = bytes[row.written.startIndex..<index - 1]
                 let isFilled = row.cells.contains { !$0.isEmpty }
@@ -83,7 +91,8 @@ package struct CSVReader {
             } else {
                 // Text after the closing quote shows that a person has typed the quotes as part of the cell.
                 if let end = closed, end >= 0, byte != 0x20 {
-                    (cell, closed) = ([quote] + cell[..<end] + [quote] + cell[end...], -1)
+                    cell = [quote] + cell[..<end] + [quote] + cell[end...]
+                    closed = -1
                 }
                 cell.append(byte)
             }

@@ -17,7 +17,9 @@ package struct CSVTable {
             self.preamble = texts
             return
         }
-        (self.preamble, self.header, self.rows) = (Array(texts[..<index]), texts[index], Array(texts[(index + 1)...]))
+        self.preamble = Array(texts[..<index])
+        self.header = texts[index]
+        self.rows = Array(texts[(index + 1)...])
     }
 
     /// The delimiter, and the index of the header among the rows.

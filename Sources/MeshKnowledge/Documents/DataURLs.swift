@@ -8,7 +8,8 @@ enum DataURLs {
     /// Nil if the text has none.
     static func removed(from text: String) -> String? {
         let bytes = Array(text.utf8)
-        var (kept, next) = ([UInt8](), 0)
+        var kept = [UInt8]()
+        var next = 0
         for colon in bytes.indices where bytes[colon] == UInt8(ascii: ":") && colon - 4 >= next {
             let start = colon - 4
             guard bytes[start...].starts(with: "data".utf8),
@@ -23,7 +24,8 @@ enum DataURLs {
     private static func end(of url: ArraySlice<UInt8>, closer: UInt8?) -> Int? {
         let start = url.prefix(self.headerBytesMax).prefix { $0 > 0x20 }
         guard let comma = start.firstIndex(of: UInt8(ascii: ",")) else { return nil }
-        let (header, rest) = (String(decoding: url[..<comma], as: UTF8.self), url[(comma + 1)...])
+        let header = String(decoding: url[..<comma], as: UTF8.self)
+        let rest = url[(comma + 1)...]
         var data = rest.prefix(0)
         if header.hasSuffix(";base64") {
             // Only a closing bracket or quote tells wrapped data from the next line of prose.

@@ -49,9 +49,8 @@ enum HTMLEntity {
     static func read(_ bytes: ArraySlice<UInt8>) -> (scalar: Unicode.Scalar, length: Int)? {
         let isNumber = bytes.first == UInt8(ascii: "#")
         let word = bytes.dropFirst(isNumber ? 1 : 0).prefix(16).prefix(while: self.isAlphanumeric)
-        let (name, isClosed) = (
-            String(decoding: word, as: UTF8.self), bytes[word.endIndex...].first == UInt8(ascii: ";")
-        )
+        let name = String(decoding: word, as: UTF8.self)
+        let isClosed = bytes[word.endIndex...].first == UInt8(ascii: ";")
         let code =
             if !isNumber {
                 self.codes[name]

@@ -61,7 +61,8 @@ package struct HTMLText {
         if self.gap != .none, !self.text.isEmpty {
             self.text += self.gap == .space ? [0x20] : self.gap == .line ? [0x0A] : [0x0A, 0x0A]
         }
-        (self.gap, self.isAtStart) = (.none, false)
+        self.gap = .none
+        self.isAtStart = false
         self.text.append(byte)
     }
 
@@ -132,12 +133,14 @@ package struct HTMLText {
     /// To the end of the tag. A quoted value may contain `>`.
     private mutating func readAttributes(keeps: Bool) -> [String: String] {
         var (quote, previous): (UInt8?, UInt8) = (nil, 0)
-        var (words, isAfterGap) = ([[UInt8]](), true)
+        var words = [[UInt8]]()
+        var isAfterGap = true
         while self.index < self.html.count {
             let byte = self.html[self.index]
             self.index += 1
             if byte == quote {
-                (quote, isAfterGap) = (nil, true)
+                quote = nil
+                isAfterGap = true
             } else if quote == nil, byte == UInt8(ascii: ">") {
                 break
             } else if quote == nil, previous == UInt8(ascii: "="),

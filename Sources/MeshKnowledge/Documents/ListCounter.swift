@@ -16,7 +16,8 @@ struct ListCounter {
     /// Nil for a list that counts down from its length, which is not known yet.
     init?(_ attributes: [String: String]) {
         let start = attributes["start"].flatMap { Int32($0) }
-        (self.number, self.step) = (Int(start ?? 1), attributes["reversed"] == nil ? 1 : -1)
+        self.number = Int(start ?? 1)
+        self.step = attributes["reversed"] == nil ? 1 : -1
         guard start != nil || self.step == 1 else { return nil }
         let style = attributes["style"]?.split(whereSeparator: ":; ".contains).compactMap { Self.styles[String($0)] }
         self.type = style?.last ?? attributes["type"] ?? "1"
@@ -24,7 +25,8 @@ struct ListCounter {
 
     /// The marker of an item with these attributes.
     mutating func next(_ attributes: [String: String]) -> String {
-        var (rest, text) = (attributes["value"].flatMap { Int32($0) }.map(Int.init) ?? self.number, "")
+        var rest = attributes["value"].flatMap { Int32($0) }.map(Int.init) ?? self.number
+        var text = ""
         self.number = rest + self.step
         let type = attributes["type"] ?? self.type
         guard 1..<4_000 ~= rest, ["a", "i"].contains(type.lowercased()) else { return "\(rest)." }

@@ -52,7 +52,8 @@ extension ChatFile {
     ///
     /// - Parameter stem: with the extension of its type, the name of a file that has none.
     public init(data: String, name: String?, mediaType: String?, stem: String) throws(MeshError) {
-        var (encoded, stated) = (Data(data.utf8), mediaType)
+        var encoded = Data(data.utf8)
+        var stated = mediaType
         if encoded.starts(with: "data:".utf8), let comma = encoded.prefix(256).firstIndex(of: UInt8(ascii: ",")) {
             stated = stated ?? String(decoding: encoded[5..<comma], as: UTF8.self)
             encoded = Data(encoded[(comma + 1)...])

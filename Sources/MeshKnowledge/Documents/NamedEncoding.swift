@@ -25,13 +25,14 @@ package struct NamedEncoding: Sendable {
             return nil
         }
         defer { unsafe iconv_close(converter) }
-        var (input, output) = (
-            bytes.map(CChar.init(bitPattern:)), [CChar](repeating: 0, count: Self.growthMax * bytes.count + 16)
-        )
-        var (unread, room) = (input.count, output.count)
+        var input = bytes.map(CChar.init(bitPattern:))
+        var output = [CChar](repeating: 0, count: Self.growthMax * bytes.count + 16)
+        var unread = input.count
+        var room = output.count
         let succeeded = unsafe input.withUnsafeMutableBufferPointer { source in
             unsafe output.withUnsafeMutableBufferPointer { target in
-                var (from, to) = (source.baseAddress, target.baseAddress)
+                var from = source.baseAddress
+                var to = target.baseAddress
                 // The second call writes a letter that has waited for a possible accent.
                 return unsafe iconv(converter, &from, &unread, &to, &room) != -1
                     && iconv(converter, nil, nil, &to, &room) != -1

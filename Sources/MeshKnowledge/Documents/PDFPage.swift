@@ -30,7 +30,9 @@ struct PDFPage {
 
     /// Reads the output of `pdftotext -bbox-layout`, which has one element on each line.
     static func pages(in boxes: [UInt8]) -> [PDFPage] {
-        var (pages, block, words) = ([PDFPage](), 0, [Piece]())
+        var pages = [PDFPage]()
+        var block = 0
+        var words = [Piece]()
         for line in boxes.split(separator: 0x0A).lazy.map({ $0.drop { $0 == 0x20 } }) {
             if line.starts(with: "<word ".utf8) {
                 let fields = line.split(separator: 0x22, maxSplits: 8)
@@ -45,7 +47,9 @@ struct PDFPage {
                 let previous = pages[pages.count - 1].pieces.last
                 piece.isLong = piece.right - piece.left > (words.count > 3 ? 10 : 16) * piece.size
                 piece.followsLong = previous.map { $0.isLong && $0.isAbove(piece, within: 0.7) } ?? false
-                (piece.order, piece.block, words) = ((previous?.order ?? 0) + 1, block, [])
+                piece.order = (previous?.order ?? 0) + 1
+                piece.block = block
+                words = []
                 pages[pages.count - 1].pieces.append(piece)
             } else if line.starts(with: "<page ".utf8) {
                 pages.append(PDFPage())
@@ -68,7 +72,9 @@ struct PDFPage {
 
     /// Nil if nothing had to be joined.
     var text: String? {
-        var (lines, tables, columns) = ([Piece](), [Piece](), [Piece]())
+        var lines = [Piece]()
+        var tables = [Piece]()
+        var columns = [Piece]()
         let rows = self.rows()
         guard rows.count < self.pieces.count else { return nil }
         for row in rows {
@@ -77,7 +83,8 @@ struct PDFPage {
             if let table = tables.suffix(Self.rowsNear).last(where: { $0.isAbove(line, within: 2) }),
                 row.count > 1 || line.left > table.left + table.size || !line.isLong
             {
-                (line.order, line.block) = (table.order, table.block)
+                line.order = table.order
+                line.block = table.block
                 // An empty cell keeps its place, or a credit would read as a debit.
                 let places = row.compactMap { cell in columns.firstIndex { $0.isAbove(cell, within: .infinity) } }
                 if row.count > 1, columns.count < 100, Set(places).count == row.count {
@@ -91,7 +98,8 @@ struct PDFPage {
             if row.count > 1 { tables.append(line) }
             lines.append(line)
         }
-        var (text, block) = ("", Int?.none)
+        var text = ""
+        var block = Int?.none
         for line in lines.sorted(by: { $0.order < $1.order }) {
             if line.followsLong, line.text.first?.isLowercase == true, text.last == "-" {
                 text.removeLast()

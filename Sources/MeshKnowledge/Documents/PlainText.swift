@@ -40,7 +40,8 @@ package enum PlainText {
             return (text, false)
         }
         // Line by line, since one pasted or cut line must not garble a file that is UTF-8 otherwise.
-        var (letters, accented) = (0, 0)
+        var letters = 0
+        var accented = 0
         let lines = body.split(separator: 0x0A, omittingEmptySubsequences: false).map { line -> String in
             if let text = String(validating: line, as: UTF8.self) { return text }
             letters += line.count { $0 > 0x40 }
@@ -63,7 +64,8 @@ package enum PlainText {
     /// With a line feed in place of each CR LF and CR.
     package static func withLineFeeds(_ text: String) -> String {
         guard text.utf8.contains(0x0D) else { return text }
-        var (bytes, previous) = ([UInt8](), UInt8(0))
+        var bytes = [UInt8]()
+        var previous = UInt8(0)
         for byte in text.utf8 {
             if byte != 0x0A || previous != 0x0D { bytes.append(byte == 0x0D ? 0x0A : byte) }
             previous = byte

@@ -22,8 +22,14 @@ public struct Episode: Codable, Sendable {
         run: String, session: String?, user: String?, time: String, type: String, input: String, output: String,
         tools: [String]
     ) {
-        (self.run, self.session, self.user, self.time) = (run, session, user, time)
-        (self.type, self.input, self.output, self.tools) = (type, input, output, tools)
+        self.run = run
+        self.session = session
+        self.user = user
+        self.time = time
+        self.type = type
+        self.input = input
+        self.output = output
+        self.tools = tools
     }
 }
 
@@ -70,9 +76,11 @@ extension MemoryService {
             log = self.log(of: EndUser(user, owner: self.owner), at: agent)
         }
         let record = try await log.record()
-        var (page, seen) = (EpisodePage(), Set<String>())
+        var page = EpisodePage()
+        var seen = Set<String>()
         var end = min(max(0, query.before ?? .max), record.log.count)
-        let (floor, last) = (max(0, end - Self.scannedMax), end)
+        let floor = max(0, end - Self.scannedMax)
+        let last = end
         while end > floor, page.episodes.count < query.limit {
             let start = max(floor, end - (end == last ? query.limit : 256))
             var entries: [[UInt8]] = []
@@ -93,7 +101,8 @@ extension MemoryService {
 
     /// Deletes the episodes of the agent, or those of one session. Sessions keep their copies of the former.
     public func clearEpisodes(of agent: String, session: String?) async throws {
-        var (query, users) = (EpisodeQuery(limit: Self.scannedMax), Set<String>())
+        var query = EpisodeQuery(limit: Self.scannedMax)
+        var users = Set<String>()
         query.session = session
         repeat {
             let page = try await self.episodes(of: agent, query)
@@ -124,7 +133,8 @@ extension MemoryService {
 
     /// The newest first.
     func allEpisodes(of agent: String, session: String) async throws -> [Episode] {
-        var (query, episodes) = (EpisodeQuery(limit: Self.scannedMax), [Episode]())
+        var query = EpisodeQuery(limit: Self.scannedMax)
+        var episodes = [Episode]()
         query.session = session
         repeat {
             let page = try await self.episodes(of: agent, query)

@@ -11,7 +11,8 @@ package struct PassageFilter: Sendable {
     package var metadata: [String: JSONValue] = [:]
 
     package init(scope: String? = nil, metadata: [String: JSONValue] = [:]) {
-        (self.scope, self.metadata) = (scope, metadata)
+        self.scope = scope
+        self.metadata = metadata
     }
 
     /// As the metadata of a point in an external store.
@@ -33,7 +34,8 @@ package struct MemoryScope: Sendable {
     private let base: String
 
     package init(_ agent: String, isPerSession: Bool, session: String?, owner: String?, user: EndUser? = nil) {
-        (self.session, self.user) = (session, user)
+        self.session = session
+        self.user = user
         // No agent's name has a colon or an at sign.
         self.base = (owner.map { digest($0) + ":" } ?? "") + (isPerSession ? "\(agent)/\(session ?? "")" : agent)
     }

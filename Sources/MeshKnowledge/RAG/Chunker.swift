@@ -29,7 +29,8 @@ package struct Chunker: Sendable {
     package func chunks(of text: String) -> [String] {
         let scalars = Array(text.unicodeScalars)
         let levels = self.separators.map { $0.map { Array($0.unicodeScalars) } }
-        var (chunks, start) = ([String](), 0)
+        var chunks = [String]()
+        var start = 0
         while start < scalars.count {
             let limit = start + self.size
             // Ending after the overlap guarantees progress.

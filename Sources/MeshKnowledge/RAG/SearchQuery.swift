@@ -20,11 +20,13 @@ package struct SearchQuery: Equatable, Sendable {
     ///
     /// A follow-up question needs the conversation, and a new topic must not be drowned by it, so both are searched.
     package static func all(for message: String, after conversation: [ChatMessage]) -> [SearchQuery] {
-        let (start, earlier) = (message.clipped(to: self.lengthMax), self.context(of: conversation))
+        let start = message.clipped(to: self.lengthMax)
+        let earlier = self.context(of: conversation)
         var queries = [SearchQuery(text: start, context: earlier), SearchQuery(text: start)]
         if message.utf8.count > self.shortLength {
             let sentences = self.sentences(of: message)
-            var (rest, ending) = (sentences[...], "")
+            var rest = sentences[...]
+            var ending = ""
             while ending.utf8.count < self.endingLength, let last = rest.popLast() {
                 ending = ending.isEmpty ? last : last + " " + ending
             }
@@ -70,7 +72,8 @@ package struct SearchQuery: Equatable, Sendable {
 
     /// Those of a message's last part.
     private static func sentences(of message: String) -> [String] {
-        var (sentences, previous) = ([""], Character(" "))
+        var sentences = [""]
+        var previous = Character(" ")
         for character in message.suffix(4 * self.lengthMax) {
             let hasEnded = "。？！".contains(previous) || ".?!؟".contains(previous) && character.isWhitespace
             if hasEnded || character.isNewline { sentences.append("") }

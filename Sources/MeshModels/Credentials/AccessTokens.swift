@@ -30,7 +30,8 @@ package actor AccessTokens {
 
     init(_ command: TokenCommand, run: @escaping ToolProgram.Runner) {
         self.fetch = { _ in try await command.fetch(using: run) }
-        (self.takesScopes, self.stored) = (false, nil)
+        self.takesScopes = false
+        self.stored = nil
     }
 
     package var latest: APIKey? { self.token?.key }
@@ -47,7 +48,8 @@ package actor AccessTokens {
             ?? Task {
                 defer { self.fetching = nil }
                 let token = try await self.fetch(self.demanded)
-                (self.token, self.hasWorked) = (token, true)
+                self.token = token
+                self.hasWorked = true
                 return token
             }
         self.fetching = task

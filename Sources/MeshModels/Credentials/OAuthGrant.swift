@@ -21,7 +21,8 @@ struct OAuthGrant: Sendable {
 
     func fetch(demanded: [String]) async throws -> AccessTokens.Token {
         _ = try await Self.secret(self.client.secret)
-        let (url, resource) = (try await self.tokenURL(), await self.resource())
+        let url = try await self.tokenURL()
+        let resource = await self.resource()
         var secret = try await Self.secret(self.client.secret.sent(to: url.location))
         // Basic authentication encodes the secret twice.
         secret = secret.hiding(stored: secret.stored.map(percentEncoded))

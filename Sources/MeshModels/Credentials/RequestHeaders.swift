@@ -26,7 +26,8 @@ package struct RequestHeaders: Sendable {
         guard let section = try fields.section("headers") else { return }
         let hasKey = ["api_key", "api_key_env", "api_key_file", "oauth", "token"].contains { fields.states($0) }
         for (name, value) in self.values.sorted(by: <) {
-            let (header, named) = (name.lowercased(), VariableExpansion(value).secretNames)
+            let header = name.lowercased()
+            let named = VariableExpansion(value).secretNames
             self.secrets += named.map { section.secret(named: $0, in: name, sentTo: [url.location]) }
             guard !(Self.secretHeaders + [self.keyHeader?.lowercased()]).contains(header) || !named.isEmpty else {
                 throw section.error(name, "would put a secret into the definition", hint: APIKey.Source.hint)
@@ -61,7 +62,8 @@ package struct RequestHeaders: Sendable {
     package func add(to request: inout HTTPClientRequest, of subject: String) async throws(AgentError) -> (
         others: [String], stored: [String]
     ) {
-        var (secrets, stored) = ([String](), [String: String]())
+        var secrets = [String]()
+        var stored = [String: String]()
         await SecretVault.fetchKeys(for: self.secrets)
         for reference in self.secrets { stored[reference.name] = try reference.value() }
         for (name, value) in self.values {

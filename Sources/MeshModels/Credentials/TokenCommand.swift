@@ -23,7 +23,8 @@ struct TokenCommand: Sendable {
     var identity: [String] { [self.program.identity, "\(self.lifetime) \(self.timeout)"] }
 
     func fetch(using run: @escaping ToolProgram.Runner) async throws -> AccessTokens.Token {
-        let (subject, began) = ("got no token: the program '\(self.program.exec.command[0])'", ContinuousClock.now)
+        let subject = "got no token: the program '\(self.program.exec.command[0])'"
+        let began = ContinuousClock.now
         let output: [UInt8]
         do { output = try await withTimeout(self.timeout) { try await run(self.program, subject) } } catch is TimedOut {
             throw AgentError(

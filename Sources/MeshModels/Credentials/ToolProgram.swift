@@ -75,7 +75,8 @@ package struct ToolProgram: Sendable {
         -> AgentError
     {
         let output = Secrets.freshRedactor.redact(lastOutput)
-        let (detail, inheritance) = (excerpt(of: output.suffix(400), hiding: nil), self.inheritance)
+        let detail = excerpt(of: output.suffix(400), hiding: nil)
+        let inheritance = self.inheritance
         let withheld = detail.split { !$0.isLetter && !$0.isNumber && $0 != "_" }.map(String.init).first {
             Secrets.environment[$0] != nil && !inheritance.includes($0) && !Secrets.meshVariables.contains($0)
         }

@@ -21,7 +21,8 @@ package struct VariableExpansion {
         self.secrets = secrets
         var rest = written[...]
         while let start = rest.firstRange(of: "${"), let end = rest[start.upperBound...].firstIndex(of: "}") {
-            let (before, inner) = (rest[..<start.lowerBound], rest[start.upperBound..<end])
+            let before = rest[..<start.lowerBound]
+            let inner = rest[start.upperBound..<end]
             let value = before.hasSuffix("$") ? "{\(inner)}" : self.value(of: inner) ?? "${\(inner)}"
             self.text += before + value
             rest = rest[end...].dropFirst()

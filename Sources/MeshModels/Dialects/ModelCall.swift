@@ -53,7 +53,8 @@ struct ModelCall: Sendable {
 
     /// Throws if the model cannot take a file of the last user's message.
     func request() throws(AgentError) -> Request {
-        var (provider, endpoint) = (self.candidate.provider, self.candidate.endpoint)
+        var provider = self.candidate.provider
+        var endpoint = self.candidate.endpoint
         var warnings: [String] = []
         var parameters = self.parameters(warnings: &warnings)
         let quirks = self.dialect.quirks
@@ -62,7 +63,8 @@ struct ModelCall: Sendable {
                 "\(self.candidate.label) is Ollama, whose chat completions drop what exceeds the context without "
                     + "an error; let the node reach its /api/chat")
         } else if quirks.contains(.ollamaAPI) {
-            (provider, parameters) = (OllamaProvider(), OllamaProvider.parameters(fromOpenAI: parameters))
+            provider = OllamaProvider()
+            parameters = OllamaProvider.parameters(fromOpenAI: parameters)
             endpoint = endpoint.map {
                 $0.replacingPath(provider.chatPath(below: String($0.directory.dropLast("/chat/completions".count))))
             }
@@ -100,7 +102,8 @@ struct ModelCall: Sendable {
     private func parameters(warnings: inout [String]) -> [String: JSONValue] {
         var parameters = self.candidate.parameters
         if self.dialect.quirks.contains(.otherLimitName), case .chatCompletions = self.candidate.provider.api {
-            let (old, new) = (parameters["max_tokens"], parameters["max_completion_tokens"])
+            let old = parameters["max_tokens"]
+            let new = parameters["max_completion_tokens"]
             (parameters["max_tokens"], parameters["max_completion_tokens"]) =
                 old == nil ? (new, nil) : (nil, new ?? old)
         }

@@ -53,7 +53,8 @@ public struct EmbeddingSpec: Sendable, Decodable {
             return input
         }
         guard !Providers.served.contains(name) else {
-            (self.endpoint, self.access) = (nil, ModelAccess())
+            self.endpoint = nil
+            self.access = ModelAccess()
             return
         }
         let base: Endpoint =

@@ -20,7 +20,8 @@ extension ModelClient {
     {
         var vectors: [[Float]] = []
         var demand = spec.policy.request(for: spec.model, at: spec.endpoint, spec.access, label: spec.label)
-        (demand.code, demand.outputTokens) = (.embeddingFailed, 0)
+        demand.code = .embeddingFailed
+        demand.outputTokens = 0
         let longest = texts.map { ($0.utf8.count + input.prefix.utf8.count) / RetryPolicy.bytesPerToken + 1 }.max() ?? 1
         let fitting = (demand.limits?.tokens ?? .max) / longest / Self.batchesPerMinuteMin
         var count = min(self.batchSizes[demand.budget], max(1, fitting))
@@ -38,7 +39,8 @@ extension ModelClient {
                 let bytes = try await self.postWithRetries(.object(body), spec, demand, mayShrink: batch.count > 1)
                 vectors += try self.vectors(in: bytes, count: batch.count, spec, estimate: demand.tokens)
             } catch let refusal as BatchRefusal {
-                (count, hasShrunk) = (refusal.size(below: batch.count), true)
+                count = refusal.size(below: batch.count)
+                hasShrunk = true
             }
         }
         // Only now, since one text that is too long also makes the batches shrink.
@@ -56,7 +58,8 @@ extension ModelClient {
         async throws
         -> [UInt8]
     {
-        var (retries, mayRenew) = (Retries(spec.policy, demand, of: self.capacity, first: .milliseconds(500)), true)
+        var retries = Retries(spec.policy, demand, of: self.capacity, first: .milliseconds(500))
+        var mayRenew = true
         defer { retries.call?.end() }
         while true {
             try await retries.admit()
@@ -88,19 +91,27 @@ extension ModelClient {
                 isTransient = failure?.isTransient == true
             } catch is TimedOut {
                 failure = .timeout(spec.timeout)
-                (cause, hint, isTransient) = ("no answer within \(spec.timeout)", "raise embeddings.timeout", false)
+                cause = "no answer within \(spec.timeout)"
+                hint = "raise embeddings.timeout"
+                isTransient = false
             } catch let error as AgentError {
                 if error.has(.apiKeyMissing) || error.has(.secretUnavailable) { throw error }
-                (cause, hint, isTransient) = (error.message, error.hint, false)
+                cause = error.message
+                hint = error.hint
+                isTransient = false
             } catch let error as MeshError {
-                (cause, hint, isTransient) = (error.message, error.hint, error.code == .overloaded)
+                cause = error.message
+                hint = error.hint
+                isTransient = error.code == .overloaded
                 failure = .mesh(error)
             } catch {
                 try Task.checkCancellation()
                 let network = NetworkFailure(error, hiding: key)
                 failure = .network(network)
                 let lacksToken = spec.endpoint != nil && request == nil
-                (cause, hint, isTransient) = (network.message, network.hint, network.kind == .closed || lacksToken)
+                cause = network.message
+                hint = network.hint
+                isTransient = network.kind == .closed || lacksToken
             }
             if mayShrink, let refusal = failure.flatMap(BatchRefusal.init) { throw refusal }
             let error = AgentError(.embeddingFailed, "\(spec.label): \(cause)", hint: hint)
@@ -140,9 +151,11 @@ extension ModelClient {
             )
         }
         guard let served = self.served else { throw MeshError(.notFound, "this node serves no models") }
-        var (status, bytes) = (0, [UInt8]())
+        var status = 0
+        var bytes = [UInt8]()
         try await served.post("/v1/embeddings", body: JSON.encode(body), to: spec.model) { response in
-            (status, bytes) = (response.status, [])
+            status = response.status
+            bytes = []
             while bytes.count < Self.responseBytesMax, let next = try await response.next() { bytes += next }
         }
         return (UInt(clamping: status), bytes, nil)

@@ -20,7 +20,8 @@ public struct APIKey: Hashable, Sendable, CustomStringConvertible {
 
         /// Reads `api_key`, `api_key_env` and `api_key_file`, or the same fields of another secret. Nil if there is none.
         public init?(in fields: FieldReader, named secret: String = "api_key", sentTo urls: [Endpoint]) throws {
-            let (variable, file) = (secret + "_env", secret + "_file")
+            let variable = secret + "_env"
+            let file = secret + "_file"
             if let reference = try fields.secret(secret, sentTo: urls.map(\.location)) {
                 for other in [variable, file] where try fields.has(other) {
                     throw fields.error(other, "cannot be combined with \(secret)", hint: "keep one of them")

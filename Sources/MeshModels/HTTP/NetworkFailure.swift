@@ -14,7 +14,11 @@ public struct NetworkFailure: Error, CustomStringConvertible {
 
     public var description: String { "\(self.message); \(self.hint)" }
 
-    init(_ kind: Kind, _ message: String, hint: String) { (self.kind, self.message, self.hint) = (kind, message, hint) }
+    init(_ kind: Kind, _ message: String, hint: String) {
+        self.kind = kind
+        self.message = message
+        self.hint = hint
+    }
 
     public init(_ error: any Error, hiding key: APIKey?) {
         if let explained = error as? NetworkFailure {

@@ -21,7 +21,8 @@ package struct NetworkSettings: Sendable {
                 parts.scheme?.lowercased() == "http", let host = parts.encodedHost, !host.isEmpty,
                 (1...65_535).contains(parts.port ?? 80)
             else {
-                (self.server, self.credentials) = (nil, nil)
+                self.server = nil
+                self.credentials = nil
                 return
             }
             self.server = (NetworkSettings.bare(host), parts.port ?? 80)
@@ -41,7 +42,8 @@ package struct NetworkSettings: Sendable {
             if let colon = text.lastIndex(of: ":"), IPNetwork(String(text)) == nil,
                 let port = Int(text[colon...].dropFirst())
             {
-                (host, self.port) = (text[..<colon], port)
+                host = text[..<colon]
+                self.port = port
             } else {
                 self.port = nil
             }
@@ -98,7 +100,8 @@ package struct NetworkSettings: Sendable {
         guard let proxy = url.prefix(6).lowercased() == "https:" ? self.https : self.http,
             let parts = URLComponents(string: url), let host = parts.encodedHost.map(Self.bare)
         else { return nil }
-        let (address, port) = (IPNetwork(host)?.bytes, parts.port ?? (parts.scheme?.lowercased() == "https" ? 443 : 80))
+        let address = IPNetwork(host)?.bytes
+        let port = parts.port ?? (parts.scheme?.lowercased() == "https" ? 443 : 80)
         return self.exceptions.contains { $0.covers(host, address: address, port: port) } ? nil : proxy
     }
 

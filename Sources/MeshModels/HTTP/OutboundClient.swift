@@ -75,7 +75,8 @@ public final class OutboundClient: Sendable {
 
     /// Nil unless the proxy is the cause.
     private static func failure(_ error: any Error, of proxy: NetworkSettings.Proxy) -> NetworkFailure? {
-        let (client, bypass) = (error as? HTTPClientError, "or add the host to NO_PROXY")
+        let client = error as? HTTPClientError
+        let bypass = "or add the host to NO_PROXY"
         if client == .proxyAuthenticationRequired {
             return NetworkFailure(
                 .other, "\(proxy) needs a valid user and password",

@@ -158,10 +158,12 @@ struct AnthropicProvider: Provider {
             let iterations = usage["iterations"]?.array ?? []
             let counts = iterations.contains { $0["type"] == "compaction" } ? iterations : [usage]
             func sum(_ name: String) -> Int { counts.reduce(0) { $0 &+ ($1[name]?.integer ?? 0) } }
-            let (read, written) = (sum("cache_read_input_tokens"), sum("cache_creation_input_tokens"))
+            let read = sum("cache_read_input_tokens")
+            let written = sum("cache_creation_input_tokens")
             delta.usage.tokensIn = sum("input_tokens") &+ read &+ written
             delta.usage.tokensOut = sum("output_tokens")
-            (delta.usage.tokensCached, delta.usage.tokensCacheWrite) = (read, written)
+            delta.usage.tokensCached = read
+            delta.usage.tokensCacheWrite = written
             delta.usage.tokensReasoning = usage["output_tokens_details"]?["thinking_tokens"]?.integer
         }
         delta.ending = .init(reason: (event["delta"] ?? event)["stop_reason"]?.string)

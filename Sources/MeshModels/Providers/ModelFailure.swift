@@ -177,22 +177,27 @@ enum ModelFailure: Error {
         let lasts = KnownRefusal.verdict(status: status, error, wait: nil) == .lasts
         let (code, hint): (AgentError.Code, String)
         switch status {
-        case 300..<400: (code, hint) = (.modelRedirected, "redirects are not followed; set endpoint to the final URL")
+        case 300..<400:
+            code = .modelRedirected
+            hint = "redirects are not followed; set endpoint to the final URL"
         case 401, 403:
             code = .modelAuthenticationFailed
             hint = candidate.access.hint ?? "name a key with api_key_env or api_key_file"
         case 404: return candidate.provider.notFound(message, model: candidate.model)
-        case 429 where lasts: (code, hint) = (.modelRateLimited, "check the account's quota and billing")
+        case 429 where lasts:
+            code = .modelRateLimited
+            hint = "check the account's quota and billing"
         case 500 where lasts:
-            (code, hint) = (.modelProviderUnavailable, "use a model that the server can load, or free its memory")
+            code = .modelProviderUnavailable
+            hint = "use a model that the server can load, or free its memory"
         case 429, 498:
             (code, hint) = (.modelRateLimited, "try again later, lower max_concurrency, or add a fallback model")
         case 408, 500...:
-            (code, hint) = (.modelProviderUnavailable, "check the model server's log, or add a fallback model")
+            code = .modelProviderUnavailable
+            hint = "check the model server's log, or add a fallback model"
         default:
-            (code, hint) = (
-                .modelRequestRejected, "check the model's name and parameters, and that it supports tools"
-            )
+            code = .modelRequestRejected
+            hint = "check the model's name and parameters, and that it supports tools"
         }
         return AgentError(code, message, hint: hint)
     }

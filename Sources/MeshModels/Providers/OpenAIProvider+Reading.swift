@@ -35,7 +35,8 @@ extension OpenAIProvider {
         delta.isFromOllama = chunk.fingerprint == "fp_ollama"
         if let usage = chunk.usage ?? chunk.groq?["usage"] { delta.usage = Self.usage(usage) }
         guard let choice = chunk.choices?.first else { return delta }
-        let (message, isWhole) = (choice.delta ?? choice.message ?? [:], choice.delta == nil && choice.message != nil)
+        let message = choice.delta ?? choice.message ?? [:]
+        let isWhole = choice.delta == nil && choice.message != nil
         guard message.object != nil else { return nil }
         let parts = message["content"]?.array?.compactMap { $0["text"]?.string }
         delta.text = (message["content"]?.string ?? parts?.joined() ?? "") + (message["refusal"]?.string ?? "")

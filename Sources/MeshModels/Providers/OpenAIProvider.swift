@@ -43,7 +43,8 @@ struct OpenAIProvider: Provider, Equatable {
 
     /// A tool's result can hold only text, so the files of a round of calls follow it in a user's message.
     private static func messages(of request: ChatRequest, _ quirks: Set<Quirk>) -> [JSONValue] {
-        var (messages, files) = ([ChatMessage](), [ChatFile]())
+        var messages = [ChatMessage]()
+        var files = [ChatFile]()
         let alternates = quirks.contains(.alternatingRoles)
         let hasCallsAsText = quirks.contains(.callsAsText) && request.tools.isEmpty
         func add(_ message: ChatMessage) {
@@ -76,7 +77,8 @@ struct OpenAIProvider: Provider, Equatable {
             guard quirks.contains(.shortCallIDs), !isShort else { return .string(id) }
             return .string(String(String(sipHash24(id.utf8, key: (0, 0)) | 1 << 63, radix: 36).suffix(9)))
         }
-        let (parts, calls) = (message.reasoning?.parts ?? [], message.toolCalls ?? [])
+        let parts = message.reasoning?.parts ?? []
+        let calls = message.toolCalls ?? []
         // Mistral and others refuse an empty answer, and many templates refuse two user's messages in a row.
         let isEmpty = message.role == .assistant && calls.isEmpty && message.content.allSatisfy(\.isWhitespace)
         let text = JSONValue.string(isEmpty ? "(no answer)" : message.content)

@@ -106,7 +106,8 @@ extension ChatMessage {
     /// The closures get the part that marks the place, if there is one.
     func blocks(text: (String, JSONValue?) -> JSONValue, call: (ToolCall, JSONValue?) -> JSONValue) -> [JSONValue] {
         let parts = self.reasoning?.parts ?? []
-        var (rest, calls) = (Array(self.content.utf8)[...], (self.toolCalls ?? [])[...])
+        var rest = Array(self.content.utf8)[...]
+        var calls = (self.toolCalls ?? [])[...]
         // A guardrail may have changed the text.
         let isOriginal = parts.reduce(0) { $0 &+ ($1["bytes"]?.integer ?? 0) } == rest.count
         var blocks: [JSONValue] = []

@@ -33,8 +33,12 @@ final class RemoteModel: ChatModel {
         candidate: ModelCandidate, pools: ConnectionPools, served: (any ServedModels)?, credentials: ModelCredentials,
         capacity: (any ProviderCapacity)?, windows: ContextWindows
     ) {
-        (self.candidate, self.pools, self.served) = (candidate, pools, served)
-        (self.credentials, self.capacity, self.windows) = (credentials, capacity, windows)
+        self.candidate = candidate
+        self.pools = pools
+        self.served = served
+        self.credentials = credentials
+        self.capacity = capacity
+        self.windows = windows
     }
 
     func room(for request: ChatRequest) -> Int? {
@@ -297,7 +301,8 @@ final class RemoteModel: ChatModel {
         var reply = ChatReply(
             text: redactor.redact(reader.reply.text), toolCalls: calls, usage: reader.reply.usage,
             provider: self.candidate.providerName, model: self.candidate.model, isTruncated: reader.reply.isTruncated)
-        (reply.reasoning, reply.warnings) = (reader.reply.reasoning(from: sent.origin), sent.warnings + reader.warnings)
+        reply.reasoning = reader.reply.reasoning(from: sent.origin)
+        reply.warnings = sent.warnings + reader.warnings
         if let parts = reply.reasoning?.parts { reply.reasoning?.parts = parts.map { redactor.redact($0) } }
         return reply
     }

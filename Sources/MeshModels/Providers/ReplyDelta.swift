@@ -40,7 +40,10 @@ struct ReplyDelta {
 
         init(slot: String? = nil, place: Place? = nil, fields: [String: JSONValue] = [:], texts: [String: String] = [:])
         {
-            (self.slot, self.fields, self.texts, self.isWanted) = (slot, fields, texts, place == nil)
+            self.slot = slot
+            self.fields = fields
+            self.texts = texts
+            self.isWanted = place == nil
             self.fields["place"] = place.map { .string($0.rawValue) }
         }
 

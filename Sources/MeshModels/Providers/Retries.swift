@@ -21,7 +21,8 @@ struct RetryPolicy: Sendable {
 
     init(_ fields: FieldReader) throws {
         let retries = try fields.integer("max_retries", in: 0...20)
-        (self.retriesMax, self.handlesFailures) = (retries ?? Self.retriesDefault, retries != nil)
+        self.retriesMax = retries ?? Self.retriesDefault
+        self.handlesFailures = retries != nil
         self.wait = try fields.newer("wait") { try fields.duration("wait", in: .zero ... .seconds(30 * 86_400)) }
         self.limits = try fields.newer("limits") {
             guard let section = try fields.section("limits") else { return nil }
@@ -40,7 +41,8 @@ struct RetryPolicy: Sendable {
         var request = ProviderRequest(
             label: label, address: endpoint?.location ?? model, identity: [model] + access.identity)
         request.wait = self.wait ?? (self.handlesFailures ? .zero : Self.waitDefault)
-        (request.limits, request.hasFallback) = (self.limits, self.hasFallback)
+        request.limits = self.limits
+        request.hasFallback = self.hasFallback
         return request
     }
 }
@@ -71,7 +73,9 @@ struct Retries {
     private var brokenAnswers = 0
 
     init(_ policy: RetryPolicy, _ request: ProviderRequest, of capacity: (any ProviderCapacity)?, first: Duration) {
-        (self.retriesMax, self.first, self.longest) = (policy.retriesMax, first, max(first, request.wait / 4))
+        self.retriesMax = policy.retriesMax
+        self.first = first
+        self.longest = max(first, request.wait / 4)
         self.call = capacity?.call(request)
     }
 

@@ -48,7 +48,8 @@ struct ThinkTags {
         let start = self.held.drop(while: Self.isSpace)
         if let tag = Self.tags.first(where: { start.starts(with: $0.opening) }) {
             self.held = Array(start.dropFirst(tag.opening.count))
-            (self.state, self.wasOpened) = (.thought(closing: tag.closing), true)
+            self.state = .thought(closing: tag.closing)
+            self.wasOpened = true
         } else if isLast || self.held.count > Self.heldBytesMax
             || !Self.tags.contains(where: { $0.opening.starts(with: start) })
         {
@@ -61,9 +62,11 @@ struct ThinkTags {
     /// Such templates close the thought with a line of its own. A tag in a sentence or in a block of code is text, and
     /// so is any tag in a conversation that mentions it.
     static func splitUnopened(_ text: String, after messages: [ChatMessage]) -> (reasoning: String, text: String)? {
-        let (bytes, tags) = (Array(text.utf8), Self.tags[0])
+        let bytes = Array(text.utf8)
+        let tags = Self.tags[0]
         guard bytes.contains(UInt8(ascii: "<")), let tag = bytes.firstRange(of: tags.closing) else { return nil }
-        let (before, after) = (bytes[..<tag.lowerBound], bytes[tag.upperBound...])
+        let before = bytes[..<tag.lowerBound]
+        let after = bytes[tag.upperBound...]
         guard before.last ?? 0x0A == 0x0A, after.first ?? 0x0A == 0x0A, before.firstRange(of: tags.opening) == nil,
             before.ranges(of: "```".utf8).count.isMultiple(of: 2),
             messages.allSatisfy({ $0.content.utf8.firstRange(of: tags.closing) == nil })

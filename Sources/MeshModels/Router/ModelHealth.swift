@@ -88,7 +88,9 @@ struct ModelHealth: Sendable {
         if admission == .trial { self.isOnTrial = false }
         switch outcome {
         case .answered(let latency):
-            (self.failures, self.refusals, self.nextTrial) = (0, 0, nil)
+            self.failures = 0
+            self.refusals = 0
+            self.nextTrial = nil
             let weights = Self.latencyWeights
             self.latency = self.latency.map { $0 * weights.old + latency * weights.new } ?? latency
         case .failed(let code):

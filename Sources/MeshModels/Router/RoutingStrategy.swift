@@ -83,7 +83,8 @@ struct ModelPrice: Sendable {
     var total: Double { self.input + self.output }
 
     func cost(of usage: Usage) -> Double {
-        let (cached, written) = (Double(usage.tokensCached ?? 0), Double(usage.tokensCacheWrite ?? 0))
+        let cached = Double(usage.tokensCached ?? 0)
+        let written = Double(usage.tokensCacheWrite ?? 0)
         let fresh = max(0, Double(usage.tokensIn) - cached - written)
         let input = fresh * self.input + cached * self.cachedInput + written * self.cacheWrite
         return (input + Double(usage.tokensOut) * self.output) / 1_000_000

@@ -29,7 +29,9 @@ extension A2AAgent {
             isPossible
             ? try await self.service.search.changes(of: filter, since: since, before: before, limit: limit) : nil
 
-        var (tasks, rest, next) = ([JSONValue](), (list?.changes ?? [])[...], "")
+        var tasks = [JSONValue]()
+        var rest = (list?.changes ?? [])[...]
+        var next = ""
         while tasks.count < size, let change = rest.popFirst() {
             next = rest.isEmpty && list?.changes.count != limit ? "" : "\(change.at)-\(change.run)"
             guard let run = try await self.service.lookUp(change.run, isWhole: false),

@@ -21,7 +21,8 @@ extension A2AAgent {
         let options = try params.optionalObject("configuration") ?? [:]
         let message = try A2AMessage(in: params)
         let length = try Self.historyLength(in: options)
-        let (returns, blocks) = (try options.optionalBool("returnImmediately"), try options.optionalBool("blocking"))
+        let returns = try options.optionalBool("returnImmediately")
+        let blocks = try options.optionalBool("blocking")
         let push = try options.optionalObject("taskPushNotificationConfig") ?? options.member("pushNotificationConfig")
         let webhook = try push.map { try self.webhook($0) }
         if let webhook { try await self.service.push.check(webhook) }
@@ -57,7 +58,8 @@ extension A2AAgent {
         // A message that is sent again gets the same task, and the same new context.
         let content = start.input.canonical + message.files.map(\.fingerprint).joined()
         let key = digest("a2a", self.service.caller.id ?? "", message.id, message.context ?? "", content)
-        (start.session, start.idempotencyKey) = (message.context ?? key, key)
+        start.session = message.context ?? key
+        start.idempotencyKey = key
         let waiting: RunView
         do {
             return (try await self.begin(start, with: message), true)
@@ -153,7 +155,8 @@ extension A2AAgent {
     /// Whether the run waits for the signal, or has done so before.
     private func receivesMessages(_ start: RunView) async throws -> Bool {
         let isCode = !["Agent", "Workflow"].contains(try self.service.agent(self.name).kind)
-        var (run, backoff) = (start, PollBackoff(for: Self.receiveWait))
+        var run = start
+        var backoff = PollBackoff(for: Self.receiveWait)
         while !run.steps.contains(where: { $0.kind == "signal" && $0.name == Self.signalName }) {
             guard isCode, try await backoff.wait(),
                 let latest = try await self.service.lookUp(run.id, isWhole: false)?.view, !latest.status.isFinal
@@ -176,7 +179,9 @@ extension A2AAgent {
                 "a task takes \(A2ATask.turnsMax) messages; send this one with only its contextId")
         }
         var start = try self.start(of: message)
-        (start.id, start.session, start.labels) = (task.nextRunID, first.session, [A2ATask.label: task.id])
+        start.id = task.nextRunID
+        start.session = first.session
+        start.labels = [A2ATask.label: task.id]
         start.user = start.user ?? first.user
         let webhooks = try await self.service.push.webhooks(of: task.id)
         let id: String

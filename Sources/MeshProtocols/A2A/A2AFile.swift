@@ -61,7 +61,8 @@ struct A2AFile: Sendable {
         }
         // Nothing is fetched for an agent that takes no files.
         if Self.types(for: agent).isEmpty { try files.first?.check(files.first?.mediaType ?? "a file", for: agent) }
-        var (loaded, room) = ([ChatFile](), RunFile.bytesMax)
+        var loaded = [ChatFile]()
+        var room = RunFile.bytesMax
         for part in files {
             let file: ChatFile
             do { file = try await part.load(bytesMax: max(0, room), using: service) } catch var error as MeshError {

@@ -29,7 +29,8 @@ struct A2AMessage: Sendable {
         }
         self.id = try json.requiredString("messageId")
         (self.task, self.context) = (try json.optionalString("taskId"), try json.optionalString("contextId"))
-        let (outer, own) = (try params.optionalObject("metadata"), try json.optionalObject("metadata"))
+        let outer = try params.optionalObject("metadata")
+        let own = try json.optionalObject("metadata")
         self.metadata = .object((outer?.object ?? [:]).merging(own?.object ?? [:]) { $1 })
         self.question = try own?.optionalString("question")
         guard let role = json["role"], ["ROLE_USER", "user", 1].contains(role) else {
@@ -55,7 +56,10 @@ struct A2AMessage: Sendable {
                 throw RPCError(.invalidParams, "parts[\(index)] must have a string as 'text', 'data', or a file")
             }
         }
-        (self.parts, self.texts, self.data, self.files) = (contents, texts, data, files)
+        self.parts = contents
+        self.texts = texts
+        self.data = data
+        self.files = files
         let ofParts = parts.map { $0["metadata"] ?? .null }
         self.details = JSONValue(present: [
             "message_id": .string(self.id), "metadata": self.metadata == [:] ? nil : self.metadata,

@@ -184,7 +184,8 @@ package struct A2ARoutes: RouteGroup {
 
     /// Without credentials a caller learns how to connect, but not whether the agent exists or what it does.
     private func card(_ request: RoutedRequest) throws -> Response {
-        let (agent, version) = (self.agent(of: request, .current), try Self.version(of: request))
+        let agent = self.agent(of: request, .current)
+        let version = try Self.version(of: request)
         let isAnonymous = request.caller.id == nil && request.caller.role != .admin
         let card =
             try isAnonymous && AgentSpec.isName(agent.name) ? agent.publicCard(for: version) : agent.card(for: version)

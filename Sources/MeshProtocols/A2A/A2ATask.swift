@@ -62,7 +62,9 @@ struct A2ATask: Sendable {
                     changed: wallTime((last ?? first).changed)))
         }
         guard !turns.isEmpty else { return nil }
-        (self.turns, self.origin, self.hasSnakeCase) = (turns, origin, hasSnakeCase)
+        self.turns = turns
+        self.origin = origin
+        self.hasSnakeCase = hasSnakeCase
         var run = Self.current(of: turns).run
         if run.status == .pending, run.id != id { run.status = .running }
         self.run = run
@@ -71,7 +73,8 @@ struct A2ATask: Sendable {
     init(_ run: RunView, hasSnakeCase: Bool) {
         let changed = run.ended ?? run.steps.map { $0.ended ?? $0.started }.max() ?? run.created
         self.turns = [Turn(start: run, message: [:], run: run, cursor: nil, changed: changed)]
-        (self.origin, self.hasSnakeCase) = ("", hasSnakeCase)
+        self.origin = ""
+        self.hasSnakeCase = hasSnakeCase
         self.run = run
     }
 

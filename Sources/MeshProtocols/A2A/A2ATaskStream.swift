@@ -23,10 +23,13 @@ struct A2ATaskStream: Sendable {
                 return (data, true)
             case .chunk where self.isOpen || self.skipped.contains(key): self.skipped.insert(key)
             case .chunk:
-                (self.step, self.isOpen, self.text) = (key, true, data.string)
+                self.step = key
+                self.isOpen = true
+                self.text = data.string
                 return (data, false)
             case .reset where key == self.step:
-                (self.isOpen, self.text) = (false, "")
+                self.isOpen = false
+                self.text = ""
                 return ("", false)
             case .reset: self.skipped.remove(key)
             case .step where key == self.step && data.member("ended") != nil: self.isOpen = false
@@ -53,7 +56,8 @@ struct A2ATaskStream: Sendable {
     private var version: A2AVersion { self.agent.version }
 
     func write(_ send: (JSONValue) async throws -> Void) async throws {
-        var (task, draft) = (self.snapshot, Draft())
+        var task = self.snapshot
+        var draft = Draft()
         if self.purpose == .directReply {
             let reply: JSONValue?
             (task, reply) = try await self.directReply()
@@ -109,7 +113,8 @@ struct A2ATaskStream: Sendable {
         var task = start
         let (run, cursor) = start.position
         try await self.agent.service.follow(run, after: cursor) { event in
-            let (data, isOwn) = (event.body.data, event.body.run == run)
+            let data = event.body.data
+            let isOwn = event.body.run == run
             if event.kind == .step, data.member("ended") != nil, let answered = data["question"]?["id"]?.string {
                 task.run.questions.removeAll { $0.id == answered }
             }

@@ -94,7 +94,8 @@ enum A2AVersion: String, Sendable {
     }
 
     private static func usage(of task: A2ATask) -> JSONValue {
-        let (input, output) = (JSONValue.integer(task.usage.tokensIn), JSONValue.integer(task.usage.tokensOut))
+        let input = JSONValue.integer(task.usage.tokensIn)
+        let output = JSONValue.integer(task.usage.tokensOut)
         return JSONValue(present: [
             "tokensIn": input, "tokensOut": output, "cost": .number(task.usage.cost),
             "tokens_in": task.hasSnakeCase ? input : nil, "tokens_out": task.hasSnakeCase ? output : nil,
@@ -115,7 +116,8 @@ enum A2AVersion: String, Sendable {
     private func history(of task: A2ATask) -> [JSONValue] {
         var messages: [JSONValue] = []
         for turn in task.turns {
-            let (start, run) = (turn.start, turn.run)
+            let start = turn.start
+            let run = turn.run
             let files = (start.files ?? []).enumerated().filter { $1.step == nil }.map {
                 OutputPart.file($1.link(at: $0, of: start.id, origin: task.origin))
             }

@@ -36,14 +36,19 @@ struct AGUIEvents: Sendable {
     private var pending = ""
 
     init(_ part: RunPart, of call: ChatCall, names: JSONObject, stem: String, messages: [JSONValue]) {
-        (self.part, self.call, self.names, self.stem, self.messages) = (part, call, names, stem, messages)
+        self.part = part
+        self.call = call
+        self.names = names
+        self.stem = stem
+        self.messages = messages
     }
 
     /// - Parameter isRepeat: the client may have had some of the events.
     mutating func write(to stream: inout EventStream, isRepeat: Bool) async throws {
         self.emit("RUN_STARTED", self.names.merging(["protocolVersion": "1.0"]) { $1 })
         if isRepeat { self.emit("MESSAGES_SNAPSHOT", ["messages": .array(self.messages)]) }
-        let (part, service) = (self.part, self.call.service)
+        let part = self.part
+        let service = self.call.service
         do {
             try await self.flush(to: &stream)
             try await part.read(from: service, skipsAnswered: true) { event, isNew in
@@ -75,11 +80,15 @@ struct AGUIEvents: Sendable {
     }
 
     private mutating func add(_ event: RunEvent) async throws {
-        let (key, data) = (event.body.step ?? "", event.body.data)
+        let key = event.body.step ?? ""
+        let data = event.body.data
         switch event.kind {
         case .started where event.isOfSuccessor:
             self.successor = event.body.run
-            (self.announced, self.unanswered, self.shown, self.counts) = ([], [], [], [:])
+            self.announced = []
+            self.unanswered = []
+            self.shown = []
+            self.counts = [:]
         case .chunk where self.call.hasTextOutput && !self.isMuted: self.add(text: data.text, of: key)
         case .reset:
             guard let withdrawn = self.open.removeValue(forKey: key) else { return }
@@ -121,7 +130,8 @@ struct AGUIEvents: Sendable {
     }
 
     private mutating func add(step: JSONValue, key: String) async throws {
-        let (kind, hasEnded) = (step["kind"]?.string, step["ended"]?.string != nil)
+        let kind = step["kind"]?.string
+        let hasEnded = step["ended"]?.string != nil
         if let mark = key.lastIndex(of: "#"), let number = Int(key[mark...].dropFirst()), number < .max {
             self.counts[String(key[..<mark])] = max(self.counts[String(key[..<mark])] ?? 0, number + 1)
         }
@@ -137,9 +147,8 @@ struct AGUIEvents: Sendable {
         }
         if kind == "model" {
             let run = try await self.call.service.run(self.successor ?? self.part.run)
-            let (reply, tools) = (
-                run.outcome(of: key).result, ClientRequest(in: run.variables)?.tools.map(\.name) ?? []
-            )
+            let reply = run.outcome(of: key).result
+            let tools = ClientRequest(in: run.variables)?.tools.map(\.name) ?? []
             for (index, call) in (reply?["calls"]?.array ?? []).enumerated() {
                 guard let name = call["name"]?.string, !tools.contains(name) else { continue }
                 let isNodes =
@@ -150,9 +159,8 @@ struct AGUIEvents: Sendable {
                 self.announce(name, isShown ? call["arguments"]?.text ?? "{}" : "{}", at: step)
             }
         } else if self.unanswered.contains(key) {
-            let (run, isShown) = (
-                try await self.call.service.run(self.successor ?? self.part.run), self.shown.contains(key)
-            )
+            let run = try await self.call.service.run(self.successor ?? self.part.run)
+            let isShown = self.shown.contains(key)
             let error = step["error"]?[isShown ? "message" : "code"]?.string.map { "Error: \($0)" }
             // The Python package records a tool's result as JSON text in `typed`.
             let result = isShown ? run.outcome(of: key).result : nil
@@ -187,7 +195,8 @@ struct AGUIEvents: Sendable {
 
     private mutating func announce(_ call: ToolCall) {
         guard !self.isMuted else { return }
-        let (id, message) = (JSONValue.string(call.id), JSONValue.string(self.newID()))
+        let id = JSONValue.string(call.id)
+        let message = JSONValue.string(self.newID())
         self.messages.append(["id": message, "role": "assistant", "toolCalls": [call.functionCall]])
         self.emit(
             "TOOL_CALL_START", ["toolCallId": id, "toolCallName": .string(call.name), "parentMessageId": message])

@@ -131,7 +131,8 @@ package struct AGUIRoutes: RouteGroup {
 
     /// Nil if the run must be canceled. A canceled approval is a no.
     private static func answer(in entry: JSONValue, to question: Question) throws -> JSONValue? {
-        let (payload, isApproval) = (entry["payload"] ?? .null, question.schema["type"] == "boolean")
+        let payload = entry["payload"] ?? .null
+        let isApproval = question.schema["type"] == "boolean"
         switch entry["status"]?.string {
         case "cancelled"?: return isApproval ? false : nil
         case "resolved"? where isApproval && payload["approved"] == false: return false

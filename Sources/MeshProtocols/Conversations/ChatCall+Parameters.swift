@@ -12,7 +12,8 @@ extension ChatCall {
     mutating func readTools(_ parameters: inout Parameters) throws(MeshError) {
         var tools: [ClientRequest.Tool] = []
         for (index, entry) in (try parameters.take("tools", as: "a list", \.array) ?? []).enumerated() {
-            let (place, tool) = ("tools[\(index)]", entry["function"] ?? entry)
+            let place = "tools[\(index)]"
+            let tool = entry["function"] ?? entry
             let schema = tool["parameters"].flatMap { $0 == .null ? nil : $0 } ?? [:]
             if entry["type"] ?? "function" != "function" {
                 parameters.passOver(place)
@@ -62,7 +63,9 @@ extension ChatCall {
         switch mode {
         case "none"?: self.client.tools = []
         case "auto"?: self.client.tools = tools
-        case "required"? where !tools.isEmpty: (self.client.tools, self.client.requiresCall) = (tools, true)
+        case "required"? where !tools.isEmpty:
+            self.client.tools = tools
+            self.client.requiresCall = true
         case "required"?:
             try parameters.refuse(
                 "tool_choice", self.clientObstacle.map { "requires a call, but \($0)" } ?? "needs a function of 'tools'"

@@ -22,7 +22,8 @@ struct ChatCall: Sendable {
     private var followsAssistant = false
 
     init(_ request: RoutedRequest, agent: AgentContract, service: AgentService) throws {
-        (self.service, self.agent) = (service, agent)
+        self.service = service
+        self.agent = agent
         self.start = RunStart(agent: agent.name, input: .null)
         self.start.providerKey = try request.providerKey()
         self.client.agent = agent.name
@@ -79,7 +80,8 @@ struct ChatCall: Sendable {
                 "the conversation must end with a message of the role user, or with the results of tools after one",
                 hint: dialog.last?.role == .tool ? "send the earlier messages too, or previous_response_id" : "")
         }
-        let (question, turn) = (dialog[position], Array(dialog[(position + 1)...]))
+        let question = dialog[position]
+        let turn = Array(dialog[(position + 1)...])
         try self.check(turn)
         var earlier = self.start.session == nil || self.client.hasHistory == true ? Array(dialog[..<position]) : []
         if self.clientObstacle != nil {
@@ -95,7 +97,8 @@ struct ChatCall: Sendable {
             Self.isText(self.agent.inputSchema) ? nil : try? JSON.decode(JSONValue.self, from: question.content.utf8)
         self.start.input = parsed ?? .string(question.content)
         self.start.variables.merge(supplied.variables.merging(self.client.variables) { $1 }) { $1 }
-        (self.start.files, self.start.earlierFiles) = (question.files ?? [], supplied.files)
+        self.start.files = question.files ?? []
+        self.start.earlierFiles = supplied.files
     }
 
     private func check(_ turn: [ChatMessage]) throws(MeshError) {
@@ -106,8 +109,10 @@ struct ChatCall: Sendable {
                 "the conversation ends with \(turn.last?.role == .tool ? "the result of a tool" : "an answer"), but \(obstacle)"
             )
         }
-        let (calls, results) = (turn.flatMap { $0.toolCalls ?? [] }.map(\.id), turn.filter { $0.role == .tool })
-        let (made, answered) = (Set(calls), Set(results.map { $0.toolCallID ?? "" }))
+        let calls = turn.flatMap { $0.toolCalls ?? [] }.map(\.id)
+        let results = turn.filter { $0.role == .tool }
+        let made = Set(calls)
+        let answered = Set(results.map { $0.toolCallID ?? "" })
         if let id = answered.subtracting(made).min() {
             throw MeshError(
                 .invalidArgument,
@@ -140,7 +145,8 @@ struct ChatCall: Sendable {
     /// would call the agent's own tools again.
     private func restored(_ messages: [ChatMessage]) async throws -> [ChatMessage] {
         let first = messages.lastIndex { $0.role == .user } ?? 0
-        var (restored, seen) = (Array(messages[..<first]), Set<String>())
+        var restored = Array(messages[..<first])
+        var seen = Set<String>()
         for message in messages[first...] {
             guard let id = message.toolCalls?.first.flatMap({ ClientRequest.runWithHistory(ofCall: $0.id) }),
                 seen.count < 1_000, seen.insert(id).inserted,
@@ -213,9 +219,11 @@ struct ChatCall: Sendable {
     }
 
     private func answer(_ id: String, of run: RunHistory, isSeen: Bool) async throws -> RunPart? {
-        let (view, questions) = (run.view, try await self.service.questions.questionsAsked(by: run))
+        let view = run.view
+        let questions = try await self.service.questions.questionsAsked(by: run)
         guard let reply = self.reply, let index = questions.firstIndex(where: { $0.id == id }) else { return nil }
-        let (question, next) = (questions[index], RunPart(run: view.id, after: id))
+        let question = questions[index]
+        let next = RunPart(run: view.id, after: id)
         let again = RunPart(run: view.id, after: index == 0 ? nil : questions[index - 1].id, isRepeated: true)
         guard isSeen else { return again }
         let decision = question.schema["type"] == "boolean" ? QuestionName.yesOrNo(reply) : nil

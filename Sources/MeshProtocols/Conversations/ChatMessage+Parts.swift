@@ -29,7 +29,8 @@ extension ChatMessage {
         guard let parts = content.array else {
             throw MeshError(.invalidArgument, "\(place) must be a string or a list of parts")
         }
-        var (texts, files) = ([String](), [ChatFile]())
+        var texts = [String]()
+        var files = [ChatFile]()
         for (position, part) in parts.enumerated() {
             if let text = (part["text"] ?? part["refusal"])?.string {
                 texts.append(text)

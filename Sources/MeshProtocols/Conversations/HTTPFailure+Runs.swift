@@ -16,7 +16,9 @@ extension HTTPFailure {
         let message = "run \(id) failed: \(error["message"]?.string ?? code)"
         self = .final(.badGateway, code, message, hint: error["hint"]?.string ?? "")
         switch AgentError.Code(rawValue: code) {
-        case .modelContextLength?: (self.status, self.code) = (.badRequest, "context_length_exceeded")
+        case .modelContextLength?:
+            self.status = .badRequest
+            self.code = "context_length_exceeded"
         case .modelProviderOverrideFailed?, .modelUnsupportedInput?, .modelContentFiltered?, .guardrailBlocked?,
             .invalidInput?:
             self.status = .badRequest

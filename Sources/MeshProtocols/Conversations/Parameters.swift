@@ -18,7 +18,8 @@ struct Parameters {
         guard let body = try? JSON.decode(JSONValue.self, from: bytes), let members = body.object else {
             throw MeshError(.invalidArgument, "the body is not a JSON object")
         }
-        (self.body, self.isLenient) = (body, isLenient)
+        self.body = body
+        self.isLenient = isLenient
         self.unused = Set(members.filter { ![.null, [], [:]].contains($0.value) }.keys)
     }
 

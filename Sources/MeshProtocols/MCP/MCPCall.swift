@@ -18,7 +18,8 @@ struct MCPCall: Sendable {
         /// Steps and progress of all runs in the tree count, and the text of the called run.
         mutating func notification(of event: RunEvent, in run: String) -> JSONValue? {
             guard let token = self.token else { return nil }
-            let (data, isOwn) = (event.body.data, event.isOwn(of: run))
+            let data = event.body.data
+            let isOwn = event.isOwn(of: run)
             let message: String
             switch event.kind {
             case .step where data.member("ended") == nil && data["kind"] != "body":

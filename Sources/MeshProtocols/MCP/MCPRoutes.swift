@@ -83,7 +83,9 @@ package struct MCPRoutes: RouteGroup {
         guard original.method == "tools/call" else { return original }
         let given = try original.params.optionalObject("_meta") ?? [:]
         let session = try request.session(in: given, besides: given.optionalString("meshnode/session"))
-        var (message, params, meta) = (original, original.params.object ?? [:], given.object ?? [:])
+        var message = original
+        var params = original.params.object ?? [:]
+        var meta = given.object ?? [:]
         meta["meshnode/session"] = session.map(JSONValue.string)
         params["_meta"] = .object(meta)
         message.params = .object(params)

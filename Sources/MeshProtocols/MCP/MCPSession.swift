@@ -37,7 +37,9 @@ struct MCPSession: Sendable {
     init(version: String, canElicit: Bool, service: AgentService, nonce: String = randomID()) {
         let fields = "\(version).\(canElicit ? "e" : "n").\(nonce)"
         self.id = "\(fields).\(digest(fields, service.caller.id ?? ""))"
-        (self.version, self.canElicit, self.service) = (version, canElicit, service)
+        self.version = version
+        self.canElicit = canElicit
+        self.service = service
     }
 
     /// Another caller's session is not found.
@@ -159,7 +161,8 @@ struct MCPSession: Sendable {
         guard goesOn || catchesUp else { return try await self.result(of: run, tool) }
         let earlier =
             catchesUp ? try await inOwnTask { try await service.questions.questionsAsked(by: snapshot).map(\.id) } : []
-        var (position, lastProblem) = (start, String?.none)
+        var position = start
+        var lastProblem = String?.none
         let sent = run.questions.firstIndex { $0.id == start.question }.map { $0 + 1 } ?? 0
         // The questions that were sent, and how often each was sent again.
         var open = Dictionary(run.questions.prefix(sent).map { ($0.id, 0) }) { $1 }

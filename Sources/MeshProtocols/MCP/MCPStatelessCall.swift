@@ -25,7 +25,10 @@ struct MCPStatelessCall: Sendable {
     ) throws {
         self.call = try MCPCall(params, service: service)
         _ = try params.optionalObject("inputResponses")
-        (self.id, self.params, self.canElicit, self.complete) = (id, params, canElicit, completing)
+        self.id = id
+        self.params = params
+        self.canElicit = canElicit
+        self.complete = completing
     }
 
     func response(streams: Bool) async throws -> Response {
@@ -57,7 +60,8 @@ struct MCPStatelessCall: Sendable {
     ///
     /// - Parameter round: makes the state differ for each question; empty in that of an earlier release.
     private func state(of run: String, round: String) -> String {
-        let (caller, start) = (self.service.caller.id ?? "", self.call.start)
+        let caller = self.service.caller.id ?? ""
+        let start = self.call.start
         return "\(run).\(digest(run + round, caller, start.agent, start.input.canonical))\(round)"
     }
 

@@ -90,7 +90,8 @@ struct MCPTool: Sendable {
         switch part {
         case .value(let value): return ["type": "text", "text": .string(value.text)]
         case .file(let file):
-            let (type, kind) = (JSONValue.string(file.mediaType), String(file.mediaType.prefix { $0 != "/" }))
+            let type = JSONValue.string(file.mediaType)
+            let kind = String(file.mediaType.prefix { $0 != "/" })
             switch file.content {
             case .base64(let data) where kind == "image" || kind == "audio" && version >= "2025-03-26":
                 return ["type": .string(kind), "data": .string(data), "mimeType": type]

@@ -44,7 +44,10 @@ struct AgentCompletion: Sendable {
         call.mayEndWithAnswer = true
         try await call.read(
             list.enumerated().map { try ChatMessage($1, at: "messages[\($0)]", isLast: $0 == list.count - 1) })
-        (self.call, self.model, self.isStreamed, self.headers) = (call, model, isStreamed, parameters.headers)
+        self.call = call
+        self.model = model
+        self.isStreamed = isStreamed
+        self.headers = parameters.headers
     }
 
     func response() async throws -> Response {
@@ -103,7 +106,8 @@ struct AgentCompletion: Sendable {
         _ part: RunPart, streams: Bool, send: (String) async throws -> Void
     ) async throws -> (end: RunAnswer.End, usage: JSONValue) {
         var answer = RunAnswer(run: part.run, streams: streams)
-        (answer.asksInProse, answer.isShaped) = (!self.call.needsStructure, self.call.shapesModelRequest)
+        answer.asksInProse = !self.call.needsStructure
+        answer.isShaped = self.call.shapesModelRequest
         do {
             try await send("")
             let end = try await answer.read(part, from: self.call.service, skipsAnswered: true, send: send)

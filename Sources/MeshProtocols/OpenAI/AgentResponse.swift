@@ -81,8 +81,10 @@ struct AgentResponse: Sendable {
     ///
     /// - Parameter owns: the run is canceled if this call ends first.
     func outcome(owns: Bool = false, send: (String) async throws -> Void = { _ in }) async throws -> Outcome {
-        var (answer, outcome) = (RunAnswer(run: self.part.run, streams: self.settings.streams), Outcome())
-        (answer.isShaped, answer.asksInProse) = (self.settings.isShaped, self.asksInProse)
+        var answer = RunAnswer(run: self.part.run, streams: self.settings.streams)
+        var outcome = Outcome()
+        answer.isShaped = self.settings.isShaped
+        answer.asksInProse = self.asksInProse
         do {
             try await send("")
             let end = try await answer.read(self.part, from: self.service, skipsAnswered: false) { text in
@@ -116,7 +118,8 @@ struct AgentResponse: Sendable {
     }
 
     func json(_ outcome: Outcome) -> JSONValue {
-        var (json, usage) = (self.json(status: outcome.status), outcome.usage)
+        var json = self.json(status: outcome.status)
+        var usage = outcome.usage
         json["output"] = .array(self.items(of: outcome))
         json["usage"] = [
             "input_tokens": .integer(usage.tokensIn), "output_tokens": .integer(usage.tokensOut),

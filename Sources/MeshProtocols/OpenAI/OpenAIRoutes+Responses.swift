@@ -9,11 +9,13 @@ internal import MeshRuns
 // The Responses API.
 extension OpenAIRoutes {
     func registerResponses(in routes: inout Routes) {
-        let (label, path) = ("openai_responses", "/v1/responses/{id}")
+        let label = "openai_responses"
+        let path = "/v1/responses/{id}"
         routes.add(
             .post, "/v1/responses", label: label, teams: .scoped, access: .invoke, options: .largeBody, on: self.engine
         ) {
-            let (name, service) = (try Self.model(of: $0), $0.agents(self.engine))
+            let name = try Self.model(of: $0)
+            let service = $0.agents(self.engine)
             var agent: AgentContract?
             if case .agent(let contract) = try self.target(named: name, service) { agent = contract }
             return try await ResponseRequest($0, model: name, agent: agent, service: service).response()

@@ -38,7 +38,8 @@ struct ResponseRequest: Sendable {
 
         let instructions = self.settings.echo["instructions"]?.string ?? ""
         var input = try await self.messages(in: parameters.take("input") ?? .null, &parameters)
-        var (stored, output) = ([ChatMessage](), [ChatMessage]())
+        var stored = [ChatMessage]()
+        var output = [ChatMessage]()
         var previous = self.settings.echo["previous_response_id"]?.string
         if previous == nil { previous = try await self.responseOfSession(answeredBy: input) }
         if let previous { (stored, output) = try await self.previous(previous) }
@@ -53,9 +54,8 @@ struct ResponseRequest: Sendable {
     }
 
     private mutating func readEcho(_ parameters: inout Parameters) throws(MeshError) {
-        let (isBackground, isStored) = (
-            try parameters.flag("background") ?? false, try parameters.flag("store") ?? true
-        )
+        let isBackground = try parameters.flag("background") ?? false
+        let isStored = try parameters.flag("store") ?? true
         self.call.start.failsFast = !isBackground
         if isBackground, !isStored { try parameters.refuse("store", "must be true for a background response") }
         let metadata = try parameters.take("metadata", as: "an object of strings") {
@@ -136,7 +136,8 @@ struct ResponseRequest: Sendable {
         {
             throw HTTPFailure(.badRequest, "previous_response_not_found", error.message, hint: error.hint)
         }
-        let (response, run) = (found.response, found.run.view)
+        let response = found.response
+        let run = found.run.view
         guard found.hasEnded else {
             throw MeshError(.invalidArgument, "the response \(id) has not ended", hint: "wait for it, or cancel it")
         }
@@ -159,9 +160,11 @@ struct ResponseRequest: Sendable {
         guard let items = input.array else {
             throw MeshError(.invalidArgument, "'input' must be a string or a list of items")
         }
-        var (messages, references) = ([ChatMessage](), 0)
+        var messages = [ChatMessage]()
+        var references = 0
         for (index, var item) in items.enumerated() {
-            let (place, isLast) = ("input[\(index)]", index == items.count - 1)
+            let place = "input[\(index)]"
+            let isLast = index == items.count - 1
             if item["role"] == nil, item["type"] ?? "item_reference" == "item_reference", let id = item["id"]?.string,
                 references < Self.referencesMax
             {

@@ -56,7 +56,8 @@ struct RunAnswer {
 
     /// Returns the text to send now. Throws if the request cannot get an answer.
     mutating func add(_ event: RunEvent) throws(HTTPFailure) -> String? {
-        let (step, data) = (event.body.step ?? "", event.body.data)
+        let step = event.body.step ?? ""
+        let data = event.body.data
         guard event.isOwn(of: self.run) else { return nil }
         switch event.kind {
         case .started: self.skipped = []
@@ -93,7 +94,8 @@ struct RunAnswer {
                 return nil
             }
             separator = self.separator
-            (self.current, self.lastText) = (step, "")
+            self.current = step
+            self.lastText = ""
             self.forwarded.insert(step)
         }
         self.lastText += text

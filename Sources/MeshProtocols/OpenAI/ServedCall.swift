@@ -59,7 +59,8 @@ struct ServedCall: Sendable {
     let service: AgentService
 
     func response(to request: RoutedRequest, at path: String) async throws -> Response {
-        let (caller, json) = (self.service.caller, request.isForm ? [] : request.body)
+        let caller = self.service.caller
+        let json = request.isForm ? [] : request.body
         let user = caller.userTokensPerDay == nil ? nil : self.service.user(Self.user(in: json))
         try await self.service.budgets.checkBudget(of: user)
         let payer = ModelCaller(caller, priority: try Self.priority(of: request))
@@ -71,7 +72,8 @@ struct ServedCall: Sendable {
         let isSuccess = (200..<300).contains(response.status)
         if isSuccess, response.contentType.hasPrefix(EventStream.contentType) {
             return .eventStream { stream in
-                var (meter, failure) = (TokenMeter(request: json), (any Error)?.none)
+                var meter = TokenMeter(request: json)
+                var failure = (any Error)?.none
                 do { try await loan.reading { try await self.forward(response, to: &stream, &meter) } } catch {
                     failure = error
                 }
@@ -125,7 +127,8 @@ struct ServedCall: Sendable {
     private func forward(_ response: ServedResponse, to stream: inout EventStream, _ meter: inout TokenMeter)
         async throws
     {
-        let (lineFeed, carriageReturn) = (UInt8(ascii: "\n"), UInt8(ascii: "\r"))
+        let lineFeed = UInt8(ascii: "\n")
+        let carriageReturn = UInt8(ascii: "\r")
         var pending: [UInt8] = []
         while let bytes = try await response.next() {
             let fresh = pending.count

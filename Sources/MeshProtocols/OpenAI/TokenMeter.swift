@@ -64,7 +64,9 @@ struct TokenMeter {
     }
 
     private static func textBytes(in json: [UInt8]) -> Int {
-        var (count, run, last) = (0, 0, UInt8(0))
+        var count = 0
+        var run = 0
+        var last = UInt8(0)
         for byte in json {
             // Many clients escape all that is not ASCII, and Chinese has no spaces.
             let isEscape = exchange(&last, with: byte) == UInt8(ascii: "\\") && byte == UInt8(ascii: "u")

@@ -22,7 +22,9 @@ struct OutputFile: Sendable {
     var content: Content
 
     init(name: String, mediaType: String, content: Content) {
-        (self.name, self.mediaType, self.content) = (name, mediaType, content)
+        self.name = name
+        self.mediaType = mediaType
+        self.content = content
     }
 
     /// Nil unless the value has a `media_type` with either `data` in base64 or a `url`, and at most a `name` besides.
@@ -89,7 +91,8 @@ extension RunFiles {
         async throws -> [OutputFile]
     {
         guard run.status == .completed else { return [] }
-        var (files, room) = ([OutputFile](), bytesMax)
+        var files = [OutputFile]()
+        var room = bytesMax
         for (index, file) in (run.files ?? []).enumerated() where file.step != nil && isWanted(file) {
             var output = file.link(at: index, of: run.id, origin: origin)
             if file.size <= room, files.count < RunFile.countMax {

@@ -13,7 +13,8 @@ struct RPCDialect: Dialect {
     func response(to failure: HTTPFailure, for request: Request, at path: String, body: () async -> [UInt8]?) async
         -> Response
     {
-        let (depth, isMCP) = (path.split(separator: "/").count, self.root == "mcp")
+        let depth = path.split(separator: "/").count
+        let isMCP = self.root == "mcp"
         var id = JSONValue.null
         if depth == (isMCP ? 1 : 2), [400, 401, 403, 429].contains(failure.status.code), let body = await body(),
             let json = try? RPCMessage.object(in: body)

@@ -28,7 +28,9 @@ struct RPCMessage: Sendable {
             return error
         }
         guard json["jsonrpc"] == "2.0" else { throw invalid(.invalidRequest, #"'jsonrpc' must be "2.0""#) }
-        (self.id, self.method, self.result) = (json["id"], json["method"]?.string, json["result"])
+        self.id = json["id"]
+        self.method = json["method"]?.string
+        self.result = json["result"]
         guard self.id.map({ Self.isID($0) || allowsNullID && $0 == .null }) ?? true else {
             throw invalid(.invalidRequest, "'id' must be an integer, or a string of at most 256 bytes")
         }
@@ -63,7 +65,10 @@ struct RPCMessage: Sendable {
 
     /// Checked before decoding, which is recursive.
     private static func checkStructure(of body: [UInt8]) throws(RPCError) {
-        var (depth, size, isInString, isEscaped) = (0, 0, false, false)
+        var depth = 0
+        var size = 0
+        var isInString = false
+        var isEscaped = false
         for byte in body {
             if !isInString { size += 1 }
             switch byte {

@@ -78,7 +78,9 @@ package struct ProviderTrouble: Codable, Sendable {
     package var audience: String?
 
     package init(_ kind: Kind, code: String, cause: String, pause: Duration?) {
-        (self.kind, self.code, self.cause) = (kind, code, cause)
+        self.kind = kind
+        self.code = code
+        self.cause = cause
         self.pause = pause.map { Double($0.wholeMilliseconds) }
     }
 }

@@ -128,7 +128,9 @@ public final class StepActivity: Sendable {
     package func note(_ request: ChatRequest, to model: String, at provider: String, host: String?) {
         self.beginTry(of: model, at: provider)
         self.state.withLock { notes in
-            (notes.model, notes.provider, notes.host) = (model, provider, host)
+            notes.model = model
+            notes.provider = provider
+            notes.host = host
             if self.keepsContent { notes.messages = request.messages }
         }
     }

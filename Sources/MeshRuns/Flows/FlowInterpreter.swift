@@ -164,14 +164,16 @@ public struct FlowInterpreter: Sendable {
         async throws
         -> JSONValue
     {
-        var (value, state) = (input, state)
+        var value = input
+        var state = state
         for _ in 0..<max(0, limit) {
             var control = try await self.run(body, state.map { JSONValue.array([value, $0]) } ?? value, in: run)
             if state != nil {
                 guard let pair = control.array, pair.count == 2 else {
                     throw AgentError.flow("the body of loop_with_state must return [control, state]", got: control)
                 }
-                (control, state) = (pair[0], pair[1])
+                control = pair[0]
+                state = pair[1]
             }
             guard control.object?.count == 1, let next = control["done"] ?? control["continue"] else {
                 throw AgentError.flow("the body of a loop must return {continue: VALUE} or {done: VALUE}", got: control)
@@ -186,7 +188,9 @@ public struct FlowInterpreter: Sendable {
     private func quorum(_ count: Int, _ flows: [FlowNode], _ input: JSONValue, in run: RunContext) async throws
         -> (members: [String: JSONValue], references: String)
     {
-        var (succeeded, failed, lines) = ([JSONValue](), [AgentError](), [String]())
+        var succeeded = [JSONValue]()
+        var failed = [AgentError]()
+        var lines = [String]()
         let outcomes = try await run.all(flows) { try await self.outcome(of: $0, input, in: $1) }
         for (index, outcome) in outcomes.enumerated() {
             switch outcome {
@@ -205,7 +209,8 @@ public struct FlowInterpreter: Sendable {
     }
 
     private func mixture(_ layers: [FlowNode.Layer], _ input: JSONValue, in run: RunContext) async throws -> JSONValue {
-        var (value, directive) = (input, JSONValue.null)
+        var value = input
+        var directive = JSONValue.null
         for layer in layers {
             var proposing = self
             proposing.timeout = layer.timeout

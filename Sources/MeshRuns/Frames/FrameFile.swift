@@ -5,7 +5,9 @@ package struct FrameFile: Codable, Sendable {
     package var size: Int
 
     package init(name: String, mediaType: String, size: Int) {
-        (self.name, self.mediaType, self.size) = (name, mediaType, size)
+        self.name = name
+        self.mediaType = mediaType
+        self.size = size
     }
 
     private enum CodingKeys: String, CodingKey {

@@ -21,7 +21,10 @@ package struct FrameFailure: Codable, Sendable {
     package var details: JSONValue?
 
     package init(_ error: AgentError) {
-        (self.code, self.message, self.hint, self.details) = (error.code, error.message, error.hint, error.details)
+        self.code = error.code
+        self.message = error.message
+        self.hint = error.hint
+        self.details = error.details
     }
 
     package var error: AgentError { AgentError(self.code, self.message, hint: self.hint ?? "", details: self.details) }
@@ -35,7 +38,8 @@ package struct FrameUsage: Codable, Sendable {
     package var model: String?
 
     package init(_ usage: Usage) {
-        (self.tokensIn, self.tokensOut) = (UInt32(clamping: usage.tokensIn), UInt32(clamping: usage.tokensOut))
+        self.tokensIn = UInt32(clamping: usage.tokensIn)
+        self.tokensOut = UInt32(clamping: usage.tokensOut)
         self.cost = usage.cost.isFinite ? usage.cost : 0
     }
 

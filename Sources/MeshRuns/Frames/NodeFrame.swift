@@ -43,13 +43,17 @@ package enum NodeFrame: Sendable {
         package var grant: StepGrant?
 
         package init(_ agent: String, run: String, input: JSONValue, context: [String: JSONValue]) {
-            (self.agent, self.run, self.attempt) = (agent, run, 1)
-            (self.input, self.context) = (input, context)
+            self.agent = agent
+            self.run = run
+            self.attempt = 1
+            self.input = input
+            self.context = context
         }
 
         package init(_ run: RunContext, attempt: Int) {
             self.init(run.agent, run: run.id, input: run.input, context: run.variables)
-            (self.attempt, self.session) = (attempt, run.session)
+            self.attempt = attempt
+            self.session = run.session
         }
     }
 
@@ -98,11 +102,13 @@ package enum NodeFrame: Sendable {
         package var replayed: Bool?
 
         package init(_ value: JSONValue, files: [String: FileWrite]? = nil) {
-            (self.value, self.files) = (value, files)
+            self.value = value
+            self.files = files
         }
 
         package init(error: AgentError, files: [String: FileWrite]? = nil) {
-            (self.error, self.files) = (FrameFailure(error), files)
+            self.error = FrameFailure(error)
+            self.files = files
         }
     }
 

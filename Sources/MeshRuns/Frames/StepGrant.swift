@@ -29,7 +29,9 @@ package struct StepGrant: Codable, Sendable {
     package var wantsInput: Bool?
 
     package init(seed: String, ask: [StepKind], openMax: Int) {
-        (self.seed, self.ask, self.openMax) = (seed, ask.map(\.rawValue), openMax)
+        self.seed = seed
+        self.ask = ask.map(\.rawValue)
+        self.openMax = openMax
     }
 
     /// False for a step that the node must decide about.

@@ -50,7 +50,10 @@ package enum WorkerFrame: Sendable {
         package var clock: Int64?
 
         package init(_ step: StepIdentity, once: Bool) {
-            (self.kind, self.name, self.digest, self.once) = (step.kind.rawValue, step.name, step.inputDigest, once)
+            self.kind = step.kind.rawValue
+            self.name = step.name
+            self.digest = step.inputDigest
+            self.once = once
         }
     }
 
@@ -77,7 +80,8 @@ package enum WorkerFrame: Sendable {
         package var clock: Int64?
 
         package init(error: AgentError? = nil, usage: FrameUsage? = nil) {
-            (self.error, self.usage) = (error.map(FrameFailure.init), usage)
+            self.error = error.map(FrameFailure.init)
+            self.usage = usage
         }
 
         private enum CodingKeys: String, CodingKey {
@@ -146,7 +150,9 @@ package enum WorkerFrame: Sendable {
         package var stream: Bool?
 
         package init(_ agent: String, input: JSONValue, timeout: Duration?) {
-            (self.agent, self.input, self.timeout) = (agent, input, timeout?.timerMilliseconds)
+            self.agent = agent
+            self.input = input
+            self.timeout = timeout?.timerMilliseconds
         }
 
         private enum CodingKeys: String, CodingKey {
@@ -166,7 +172,9 @@ package enum WorkerFrame: Sendable {
         package var isForEndUser: Bool?
 
         package init(_ prompt: String, schema: JSONValue, timeout: Duration?) {
-            (self.prompt, self.schema, self.timeout) = (prompt, schema, timeout?.timerMilliseconds)
+            self.prompt = prompt
+            self.schema = schema
+            self.timeout = timeout?.timerMilliseconds
         }
 
         private enum CodingKeys: String, CodingKey {
@@ -194,7 +202,8 @@ package enum WorkerFrame: Sendable {
         package var timeout: UInt64?
 
         package init(_ name: String, timeout: Duration?) {
-            (self.name, self.timeout) = (name, timeout?.timerMilliseconds)
+            self.name = name
+            self.timeout = timeout?.timerMilliseconds
         }
 
         private enum CodingKeys: String, CodingKey {

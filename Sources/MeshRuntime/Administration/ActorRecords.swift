@@ -31,7 +31,8 @@ struct ActorRecords {
 
     func json(of lists: [[StorageEntry]]) throws -> [UInt8] {
         var records: [[UInt8]] = []
-        var (stored, written) = (0, 0)
+        var stored = 0
+        var written = 0
         var next = JSONValue.null
         for entry in lists.joined() {
             let record = try self.record(entry)

@@ -19,7 +19,8 @@ func registerTurn(_ body: [UInt8], _ state: inout ActorState) throws(MeshError) 
         guard let elements = jsonElements(of: command.argument), elements.count == 2 else {
             throw refusal("register", hint: hint)
         }
-        let (old, new) = (trimmed(command.argument[elements[0]]), trimmed(command.argument[elements[1]]))
+        let old = trimmed(command.argument[elements[0]])
+        let new = trimmed(command.argument[elements[1]])
         try checkSize(old)
         try checkSize(new)
         _ = try comparable(new)

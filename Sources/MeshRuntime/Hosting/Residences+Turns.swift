@@ -66,7 +66,8 @@ extension Residences {
         guard let residence = self.residences[key] else { return false }
         let isFirst = order.state != nil
         if var running = residence.order, running.isSame(as: order) || isFirst && running.isSameTurn(as: order) {
-            (running.activation, running.number) = (order.activation, order.number)
+            running.activation = order.activation
+            running.number = order.number
             self.residences[key]?.order = running
             self.residences[key]?.stateOf = order.activation
             self.residences[key]?.next = nil
@@ -76,7 +77,8 @@ extension Residences {
         if var (last, report) = residence.reported, residence.phase == .idle,
             last.isSame(as: order) || isFirst && last.isSameTurn(as: order) && report.isFinished
         {
-            (last.activation, last.number) = (order.activation, order.number)
+            last.activation = order.activation
+            last.number = order.number
             report = TurnReport(order.activation, number: order.number, report.end)
             self.residences[key]?.reported = (last, report)
             self.residences[key]?.stateOf = order.activation

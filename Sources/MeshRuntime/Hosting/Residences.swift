@@ -302,7 +302,8 @@ public struct Residences: Sendable {
         let id = question.query.id
         let isSuccessor = id.term > residence.placedFor.term
         residence.lead = question.lead
-        (residence.placedFor, residence.lastOrder) = (id, 0)
+        residence.placedFor = id
+        residence.lastOrder = 0
         // The same leader asks again because it has ended the activation; only a successor can want it to go on.
         let isFree = residence.activation == nil || isSuccessor
         if residence.isUp, isFree, residence.revision == question.revision {

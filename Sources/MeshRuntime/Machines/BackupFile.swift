@@ -111,7 +111,8 @@ public struct BackupFile {
             let incarnation = GroupIncarnation(
                 counter: GroupIncarnation.counter(after: previous.counter, withLoss: false),
                 id: UInt64.random(in: 1 ... .max))
-            let (group, position) = (snapshot.group, snapshot.position)
+            let group = snapshot.group
+            let position = snapshot.position
             var fresh = RecoveredReplica.fresh(
                 group: group, incarnation: incarnation, id: id, replicas: replicas, settings: RaftSettings())
             fresh.state = HardState(term: position.term)

@@ -117,7 +117,8 @@ private actor BackupReader: BackupSource {
         self.offset += UInt64(chunk.count)
         if answer.first == 1 {
             writer.write(UInt32(0))
-            (self.place, self.offset) = (place + 1, 0)
+            self.place = place + 1
+            self.offset = 0
         }
         return writer.bytes
     }

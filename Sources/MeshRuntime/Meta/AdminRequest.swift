@@ -86,7 +86,8 @@ enum MetaAnswer: Hashable, Sendable {
         case 5:
             var versions: [DefinedVersion] = []
             for _ in 0..<(try reader.read(UInt16.self)) {
-                let (version, origin) = (try reader.read(UInt64.self), try reader.nodeID())
+                let version = try reader.read(UInt64.self)
+                let origin = try reader.nodeID()
                 guard let change = DefinitionTable.Change(rawValue: try reader.shortText()) else {
                     throw WireError(.invalidValue, at: reader.offset)
                 }
@@ -129,7 +130,8 @@ extension AdminRequest {
         switch try reader.read(UInt8.self) {
         case 1: return .drain(try reader.nodeID(), try DrainRequest.read(from: &reader))
         case 2:
-            let (replicas, replaceAfter) = (try reader.read(UInt8.self), try reader.milliseconds())
+            let replicas = try reader.read(UInt8.self)
+            let replaceAfter = try reader.milliseconds()
             return .settings(
                 SettingsRequest(
                     replicas: replicas == 0 ? nil : Int(replicas),

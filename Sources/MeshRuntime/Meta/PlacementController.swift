@@ -138,7 +138,8 @@ public struct PlacementController: Sendable {
             effects.append(.send(.orders(orders, replicas: meta.settings.replicas), to: node))
         case .orders(let orders, let replicas) where !self.isLeading:
             // Whoever gives them leads, or did until just now: what two leaders want in turns, Raft does one after the other.
-            (self.leader, self.replicasWanted) = (node, replicas)
+            self.leader = node
+            self.replicasWanted = replicas
             self.obey(orders, into: &effects)
         case .elsewhere(let leader) where !self.isLeading: self.reportSoon(to: leader == self.local ? nil : leader)
         case .stopping(let boot):

@@ -23,12 +23,14 @@ extension PartitionNode {
             reading.mailboxBytes += bytes
         }
         let health = self.health
-        (reading.leaderlessPartitions, reading.shortPartitions) = (health.leaderless + health.stranded, health.short)
+        reading.leaderlessPartitions = health.leaderless + health.stranded
+        reading.shortPartitions = health.short
         return reading
     }
 
     private var health: PartitionHealth {
-        let (wanted, now) = (self.meta.replicasWanted, self.configuration.clock().now)
+        let wanted = self.meta.replicasWanted
+        let now = self.configuration.clock().now
         let leaderless = self.surroundings.leaderless
         return self.surroundings.lanes.reduce(into: PartitionHealth()) { sum, lane in
             sum.add(lane.driver.inspect { $0.health(wanted: wanted, leaderless: leaderless, at: now) })

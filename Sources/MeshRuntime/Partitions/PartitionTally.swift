@@ -22,7 +22,8 @@ final class PartitionTally: Sendable {
             return tally.accepted < before.accepted || tally.processed < before.processed ? LeadTally() : before
         }
         func count(_ counter: Counter, _ field: KeyPath<LeadTally, UInt64>) {
-            let (now, then) = (tally[keyPath: field], before[keyPath: field])
+            let now = tally[keyPath: field]
+            let then = before[keyPath: field]
             if now > then { counter.increment(by: Int64(clamping: now - then)) }
         }
         count(self.metrics.accepted, \.accepted)

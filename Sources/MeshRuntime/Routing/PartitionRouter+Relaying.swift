@@ -27,9 +27,12 @@ extension PartitionRouter {
         var wantsOutcome = false
         switch frame {
         case .message(let ask, let destination):
-            (partition, waitLimit) = (destination, ask.waitLimit)
+            partition = destination
+            waitLimit = ask.waitLimit
             wantsOutcome = ask.letter.envelope.kind == .ask
-        case .openSession(let destination): (partition, waitLimit) = (destination, Self.sessionTime)
+        case .openSession(let destination):
+            partition = destination
+            waitLimit = Self.sessionTime
         case .answer, .delivery, .deliveryAnswer, .relay: return
         }
         guard let leader = self.leader(of: partition), leader != requester, leader != self.local,

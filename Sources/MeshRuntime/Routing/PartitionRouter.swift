@@ -340,7 +340,8 @@ public struct PartitionRouter {
     mutating func target(of partition: Partition, after asked: NodeID?, at now: Instant) -> NodeID {
         if let leader = self.leader(of: partition) { return leader }
         guard asked == self.local, self.hasOthers else { return self.local }
-        let (local, avoidedUntil) = (self.local, self.avoidedUntil)
+        let local = self.local
+        let avoidedUntil = self.avoidedUntil
         var able = self.members
         able.removeAll { $0 == local || avoidedUntil[$0].map { now < $0 } ?? false }
         if able.isEmpty { able = self.members.filter { $0 != local } }

@@ -32,7 +32,8 @@ struct ScheduleActor: InlineActor {
         _ envelope: Envelope, name: String, at wall: UInt64, state: inout ActorState
     ) throws(MeshError) -> TurnAnswer {
         var record = try ScheduleRecord(name, in: state, at: wall)
-        let (body, reference) = (envelope.message.body, envelope.reference)
+        let body = envelope.message.body
+        let reference = envelope.reference
         switch envelope.kind {
         case .timer where envelope.message.sender == ScheduleRecord.retryTimer: record.advance()
         case .timer: record.due(body, zones: self.zones)

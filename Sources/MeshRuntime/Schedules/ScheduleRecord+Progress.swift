@@ -20,7 +20,8 @@ extension ScheduleRecord {
         var progress = ScheduleProgress(created: max(self.wall, (earlier?.created ?? 0) + 1), isDefined: isDefined)
         // The overlap policy also holds across a change of the plan.
         progress.lastRun = earlier?.lastRun
-        (self.progress, self.zone) = (progress, zone?.bytes)
+        self.progress = progress
+        self.zone = zone?.bytes
         let offsets = zone?.offsets(from: self.wall)
         let first =
             if case .cron(let cron) = plan.rhythm { cron.next(after: self.wall, in: offsets ?? .utc) } else {
@@ -46,7 +47,8 @@ extension ScheduleRecord {
         if case .cron(let cron, _) = schedule, let offsets { schedule = .cron(cron, offsets) }
 
         // The leader's clock may be behind those that found the timer due.
-        let (first, now) = (self.next, max(self.wall, self.next))
+        let first = self.next
+        let now = max(self.wall, self.next)
         guard !self.isPaused else { return self.expect(schedule.next(after: now), in: offsets) }
         func times(within window: UInt64, limit: Int) -> [UInt64] {
             var times: [UInt64] = []
@@ -103,7 +105,8 @@ extension ScheduleRecord {
                 previous: progress.lastRun, deadline: overlap == .queue ? nil : plan.catchUp.map { due + $0 })
             self.progress?.tries += 1
             var request = TurnAnswer.Sending(to: starter, JSON.encode(start))
-            (request.asks, request.reference) = (true, self.progress?.reference ?? "")
+            request.asks = true
+            request.reference = self.progress?.reference ?? ""
             self.sendings.append(request)
             self.arm(Self.retryTimer, .once(.after(Self.answerTimeout)))
         }
@@ -128,7 +131,9 @@ extension ScheduleRecord {
             progress.skipped += 1
             progress.lastRun = run
         case .missed: progress.missed += 1
-        case .blocked(let run): (progress.lastRun, isSettled) = (run, false)
+        case .blocked(let run):
+            progress.lastRun = run
+            isSettled = false
         case .refused(let message), .unavailable(let message):
             progress.error = ScheduleProgress.Failure(time: self.wall, message: clipped(message, toBytes: 1_024))
             progress.failures += 1
@@ -137,7 +142,8 @@ extension ScheduleRecord {
         }
         if isSettled {
             progress.waiting.removeFirst()
-            (progress.tries, progress.failures) = (0, 0)
+            progress.tries = 0
+            progress.failures = 0
         }
         self.progress = progress
         guard !isSettled else { return self.advance() }

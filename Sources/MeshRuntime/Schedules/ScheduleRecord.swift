@@ -9,7 +9,10 @@ struct ScheduleRecord {
     /// Wakes the schedule for the first due time that waits.
     static let retryTimer = "retry"
     private static let damaged = MeshError(.internalError, "what this schedule remembers is damaged", accepted: .yes)
-    private static let (planKey, countsKey, progressKey, zoneKey) = ("plan", "counts", "progress", "zone")
+    private static let planKey = "plan"
+    private static let countsKey = "counts"
+    private static let progressKey = "progress"
+    private static let zoneKey = "zone"
     private static let pausedKey = "paused"
 
     let name: String
@@ -35,7 +38,8 @@ struct ScheduleRecord {
     private(set) var timers: [TurnAnswer.Timer] = []
 
     init(_ name: String, in state: ActorState, at wall: UInt64) throws(MeshError) {
-        (self.name, self.wall) = (name, wall)
+        self.name = name
+        self.wall = wall
         guard let plan = state[Self.planKey] else { return }
         guard let counts = state[Self.countsKey] else { throw Self.damaged }
         self.plan = plan
@@ -82,7 +86,9 @@ struct ScheduleRecord {
             throw refusal("schedule", hint: "cron of set never comes")
         }
         self.forget()
-        (self.plan, self.next, self.rhythm) = (plan.text, due, schedule)
+        self.plan = plan.text
+        self.next = due
+        self.rhythm = schedule
         self.arm(Self.timer, schedule.isEmpty ? .once(.at(due)) : plan.rhythm, self.mark)
     }
 
@@ -101,7 +107,9 @@ struct ScheduleRecord {
 
     mutating func pause() {
         if !self.isPaused, !self.rhythm.isEmpty, var progress = self.progress {
-            (progress.waiting, progress.tries, progress.failures) = ([], 0, 0)
+            progress.waiting = []
+            progress.tries = 0
+            progress.failures = 0
             self.progress = progress
         }
         self.isPaused = true
@@ -121,8 +129,13 @@ struct ScheduleRecord {
 
     mutating func forget() {
         if self.progress != nil { self.arm(Self.retryTimer, .never) }
-        (self.plan, self.progress, self.zone) = (nil, nil, nil)
-        (self.rhythm, self.next, self.sent, self.givenUp) = ("", 0, 0, 0)
+        self.plan = nil
+        self.progress = nil
+        self.zone = nil
+        self.rhythm = ""
+        self.next = 0
+        self.sent = 0
+        self.givenUp = 0
     }
 
     func refuseIfDefined() throws(MeshError) {

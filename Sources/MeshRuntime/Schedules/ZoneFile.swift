@@ -25,9 +25,11 @@ struct ZoneFile {
                 return nil
             }
             let counts = stride(from: 20, to: 44, by: 4).map { Int(Self.integer(header[$0..<$0 + 4])) }
-            let (flags, leaps, times, types, letters) = (
-                counts[0] + counts[1], counts[2], counts[3], counts[4], counts[5]
-            )
+            let flags = counts[0] + counts[1]
+            let leaps = counts[2]
+            let times = counts[3]
+            let types = counts[4]
+            let letters = counts[5]
             guard counts.allSatisfy({ $0 >= 0 }), leaps == 0, types > 0 else { return nil }
             return take(times * (timeBytes + 1) + types * 6 + letters + flags).map { (Array($0), times, types) }
         }
@@ -42,7 +44,10 @@ struct ZoneFile {
         let footer = String(decoding: rest.filter { $0 != 0x0A }, as: UTF8.self)
         let rule = ZoneRule(footer)
         guard footer.isEmpty || rule != nil, ZoneOffsets(first: offsets[0], changes: changes) != nil else { return nil }
-        (self.bytes, self.first, self.changes, self.rule) = (bytes, offsets[0], changes, rule)
+        self.bytes = bytes
+        self.first = offsets[0]
+        self.changes = changes
+        self.rule = rule
     }
 
     /// Big-endian, with a sign.

@@ -174,7 +174,8 @@ extension GroupReplica {
             // time. Moves keep the normal pace, which limits how many groups are awake at once.
             let copies = self.raft.replicas.voters.count { isReachable($0.node) }
             if change != self.plannedChange, copies < self.wanted.count {
-                (self.plannedChange, self.planDelay) = (change, interval / 16)
+                self.plannedChange = change
+                self.planDelay = interval / 16
                 self.planAt = moment.now + self.planDelay
             }
             self.step(.change(Self.number(0, .plan), change), at: moment, into: &turn)

@@ -15,7 +15,8 @@ struct Slowness: Sendable {
 
     mutating func note(_ delay: Duration, at now: Instant) {
         guard delay >= Self.step, delay.nanoseconds > self.remembered(at: now) else { return }
-        (self.worst, self.worstAt) = (min(delay, Self.step * Self.factorMax), now)
+        self.worst = min(delay, Self.step * Self.factorMax)
+        self.worstAt = now
     }
 
     /// 1 for a healthy node.

@@ -20,7 +20,8 @@ struct UrgentInputs<Request: Sendable>: Sendable {
             }
             return nil
         case .messages(let messages, let node) where messages.contains(where: { $0.isOfElection }):
-            let (votes, rest) = (messages.filter(\.isOfElection), messages.filter { !$0.isOfElection })
+            let votes = messages.filter(\.isOfElection)
+            let rest = messages.filter { !$0.isOfElection }
             if self.voteCount < Self.votesMax {
                 self.voteCount += votes.count
                 self.votes.append(.messages(votes, from: node))

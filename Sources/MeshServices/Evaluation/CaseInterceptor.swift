@@ -76,7 +76,8 @@ package final class CaseInterceptor: StepInterceptor {
     private func outcome(of start: StepStart, _ step: StepIdentity?, asking: Question?, in attempt: Attempt)
         async throws -> Result<JSONValue, AgentError>?
     {
-        let (evaluation, input) = (self.evaluation, step?.input)
+        let evaluation = self.evaluation
+        let input = step?.input
         if !evaluation.isLive, let result = Self.skipped(start) { return result }
         // The history may lack the model's step that has asked for the tool.
         if [.tool, .agent].contains(start.purposeKind ?? start.kind), !evaluation.isLive { await attempt.refresh() }

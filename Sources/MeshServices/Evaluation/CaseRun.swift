@@ -38,7 +38,8 @@ struct CaseRun: Codable, Sendable {
         }
         if attempt.isStopping { throw CancellationError() }
         var verdict = CaseVerdict()
-        (verdict.run, verdict.output) = (attempt.child(at: Self.key), end.error == nil ? end.result?.value : nil)
+        verdict.run = attempt.child(at: Self.key)
+        verdict.output = end.error == nil ? end.result?.value : nil
         guard let id = verdict.run, let child = try await attempt.actors.history(of: id) else {
             throw end.error ?? AgentError(.notFound, "the agent's run was deleted before it was judged")
         }
@@ -46,7 +47,8 @@ struct CaseRun: Codable, Sendable {
         var reader = attempt.service
         reader.caller.namespace = attempt.record.owner.flatMap(reader.namespaces.namespace(ofOwner:))
         let calls = try await reader.evaluations.calls(of: child)
-        (verdict.tools, verdict.version) = (calls.tools, child.record.code?.name)
+        verdict.tools = calls.tools
+        verdict.version = child.record.code?.name
         // A function may have wrapped the error of its last call.
         let cause = (calls.entries.first { $0.run == id && $0.key == child.end?.failedStep } ?? calls.entries.last)?
             .call

@@ -31,7 +31,8 @@ package struct EvaluationCase: Sendable {
         guard let context = (fields["context"] ?? [:]).object else {
             throw CaseMistake("'context' must be an object", at: ["context"])
         }
-        (self.input, self.context) = (input, context.dictionary)
+        self.input = input
+        self.context = context.dictionary
         self.expectations = try Expectations(fields["expect"] ?? [:])
         for (entry, path) in try fields.list("history") {
             let message = try CaseFields(entry, at: path, known: ["role", "content"])
@@ -65,7 +66,9 @@ package struct CaseMistake: Error {
     package var hint: String
 
     package init(_ message: String, at path: [String], hint: String = "") {
-        (self.message, self.path, self.hint) = (message, path, hint)
+        self.message = message
+        self.path = path
+        self.hint = hint
     }
 }
 
@@ -83,7 +86,8 @@ package struct CaseFields {
                 "\(subject) has an unknown key '\(key.prefix(64))'", at: path + [key],
                 hint: nearest(to: key, among: known).map { "did you mean '\($0)'?" } ?? keys)
         }
-        (self.object, self.path) = (object, path)
+        self.object = object
+        self.path = path
     }
 
     subscript(key: String) -> JSONValue? { self.object[key] == .null ? nil : self.object[key] }

@@ -53,7 +53,8 @@ package struct Evaluations: CallerService {
         }
         start.labels[Trial.label] = "eval"
         if let user = json["source"]?["user"]?.string { start.labels[Erasures.copyLabel] = user }
-        (start.input, start.variables) = (test.input, test.context)
+        start.input = test.input
+        start.variables = test.context
         let agent = try self.service.catalog.load(self.service.request(for: start, checksInput: false).definition)
         start.input = Self.fitting(test.input, to: agent.inputSchema)
         guard !replays || !agent.contract.isAsyaActor else {
@@ -88,7 +89,9 @@ package struct Evaluations: CallerService {
             definition: StoredAgent(
                 kind: Agent.caseKind, spec: String(decoding: JSON.encode(definition), as: UTF8.self)),
             retention: self.service.settings.retention)
-        (request.owner, request.tokensPerDay, request.tags) = (subject.owner, subject.tokensPerDay, subject.tags)
+        request.owner = subject.owner
+        request.tokensPerDay = subject.tokensPerDay
+        request.tags = subject.tags
         request.tags?.evaluation = Evaluation()
         request.tags?.isGuarded = nil
         request.timeout = options.timeout.timerMilliseconds
@@ -98,7 +101,9 @@ package struct Evaluations: CallerService {
 
     private func subject(of request: RunRequest, _ options: EvaluationOptions) throws -> RunRequest {
         var subject = request
-        (subject.input, subject.variables, subject.inputDigest) = (RawJSON.null, nil, nil)
+        subject.input = RawJSON.null
+        subject.variables = nil
+        subject.inputDigest = nil
         guard let version = options.version else { return subject }
         let attached = self.engine.workers?.versions(of: request.agent) ?? []
         guard attached.contains(where: { $0.version == version }) else {
@@ -107,7 +112,8 @@ package struct Evaluations: CallerService {
                 .notFound, "no attached worker has \(request.agent) at the version '\(version.prefix(64))'",
                 hint: given.isEmpty ? "give the agent a version, and start its worker" : "attached are: \(given)")
         }
-        (subject.code, subject.waitsForVersion) = (WorkerVersion(version: version, source: nil), true)
+        subject.code = WorkerVersion(version: version, source: nil)
+        subject.waitsForVersion = true
         return subject
     }
 

@@ -23,7 +23,8 @@ package struct Expectations: Sendable {
             throw CaseMistake("'\(empty)' has no value", at: ["expect", empty], hint: "give it one, or remove it")
         }
         (self.contains, self.criteria) = (try fields.texts("contains"), try fields.texts("judge"))
-        (self.equals, self.similar) = (json["equals"], fields["similar"]?.text)
+        self.equals = json["equals"]
+        self.similar = fields["similar"]?.text
         if fields["tools"] != nil { self.tools = try fields.texts("tools") }
         for pattern in try fields.texts("matches") {
             do { self.matches.append(try BoundedRegex(pattern, isUnicode: true)) } catch {

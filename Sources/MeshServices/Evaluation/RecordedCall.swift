@@ -75,7 +75,9 @@ extension RecordedCall {
                 hint: #"such as {"tool": "order_status", "arguments": {"id": 7}, "result": "shipped"}"#)
         }
         self.init(kind: kind, name: try fields.text(kind.rawValue) ?? "")
-        (self.arguments, self.result, self.encoded) = (json["arguments"], json["result"], json["encoded"])
+        self.arguments = json["arguments"]
+        self.result = json["result"]
+        self.encoded = json["encoded"]
         (self.digest, self.step) = (try fields.text("digest"), try fields.text("step"))
         self.changes = json["changes"]
         guard let error = fields["error"] else { return }

@@ -15,9 +15,12 @@ extension RunHistory {
         var call = RecordedCall(kind: .tool, name: start.name ?? start.kind.rawValue)
         call.step = (path + [start.key]).joined(separator: " > ")
         switch start.kind {
-        case let kind where Self.builtinKinds.contains(kind): (call.kind, call.name) = (.builtin, kind.rawValue)
+        case let kind where Self.builtinKinds.contains(kind):
+            call.kind = .builtin
+            call.name = kind.rawValue
         case .question where start.node == nil:
-            (call.kind, call.name) = (.question, prompt ?? self.question(at: start.key)?.prompt ?? "")
+            call.kind = .question
+            call.name = prompt ?? self.question(at: start.key)?.prompt ?? ""
         case .signal where start.node == nil: call.kind = .signal
         case let kind:
             // A refused call and a client's tool have no digest.
@@ -26,7 +29,8 @@ extension RunHistory {
             guard start.node == nil ? isDaemonsTool : !isHarmless else { return nil }
             let stated = start.purpose?.arguments
             let asked = stated == nil ? self.request(for: start) ?? self.frameworkRequest(for: start) : nil
-            (call.alias, call.digest) = (start.purpose?.name ?? asked?["name"]?.string, start.digest)
+            call.alias = start.purpose?.name ?? asked?["name"]?.string
+            call.digest = start.digest
             // Neither the name nor the digest of such a step is the tool's.
             if start.purposeKind == .tool { (call.name, call.digest) = (call.alias ?? call.name, nil) }
             let text = stated ?? asked?["arguments"]?.string
@@ -56,7 +60,8 @@ extension RunHistory {
 
     /// With the outcome of its step.
     func completing(_ call: RecordedCall, from step: Step) -> RecordedCall {
-        var (call, end) = (call, step.end)
+        var call = call
+        var end = step.end
         // A remote agent answers in the last of its steps.
         let isRemote = step.start.kind == .tool && step.start.node == nil && end?.result?.value["state"] != nil
         if isRemote {

@@ -8,7 +8,8 @@ extension RunHistory {
     /// The `name` and the `arguments` with which a framework's model has asked for the tool of this step.
     func frameworkRequest(for start: StepStart) -> JSONValue? {
         guard start.node != nil, start.kind == .tool || start.isPydanticTool else { return nil }
-        let (parts, index) = (start.key.split(separator: "/"), self.steps[start.key]?.index ?? .max)
+        let parts = start.key.split(separator: "/")
+        let index = self.steps[start.key]?.index ?? .max
         let earlier = self.orderedSteps.filter { $0.index < index }.reversed()
         func objects(with field: String, in step: Step) -> [JSONValue] {
             step.end?.result?.value.parsed?.objects(with: field) ?? []

@@ -13,9 +13,8 @@ extension RunSearch {
         var ids: [String] = []
         let root = IndexActor.Command.read(through: nil)
         for page in try await self.actors.call(IndexActor.path, root, as: [Int].self).answer {
-            let (path, read) = (
-                SystemPath.indexPage(String(page)), IndexPageActor.Command.read(before: nil, filter: RunFilter())
-            )
+            let path = SystemPath.indexPage(String(page))
+            let read = IndexPageActor.Command.read(before: nil, filter: RunFilter())
             ids += try await self.actors.call(path, read, as: [IndexPageActor.Match].self).answer.map(\.run)
                 .filter { $0.hasPrefix(prefix) }
         }
@@ -25,7 +24,8 @@ extension RunSearch {
     func oldRuns(_ filter: RunFilter, before: Int?, limit: Int) async throws -> RunList {
         let root = IndexActor.Command.read(through: before.map { ($0 - 1) / IndexActor.slotsPerPage })
         let pages = try await self.actors.call(IndexActor.path, root, as: [Int].self).answer
-        var (runs, budget) = ([RunView](), RunIndex.candidatesMax)
+        var runs = [RunView]()
+        var budget = RunIndex.candidatesMax
         for page in pages {
             let read = IndexPageActor.Command.read(before: before, filter: filter)
             var matches = try await self.actors.call(

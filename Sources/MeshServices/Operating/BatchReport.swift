@@ -29,9 +29,9 @@ package struct BatchReport: Sendable {
         guard let rows = record.rows else {
             throw MeshError(.invalidArgument, "run \(id) is not a batch", hint: "'meshnode run --each' starts one")
         }
-        (self.progress, self.history, self.service) = (
-            Progress(total: rows.count), RunHistory(id: id, record: record), service
-        )
+        self.progress = Progress(total: rows.count)
+        self.history = RunHistory(id: id, record: record)
+        self.service = service
         self.reader = try await rows.reader(through: service.actors)
     }
 
@@ -48,9 +48,9 @@ package struct BatchReport: Sendable {
                 self.progress.failed += 1
             }
             self.progress.usage = self.progress.usage + (end.usage ?? Usage())
-            (self.progress.unpriced, self.progress.waiting, self.changed) = (
-                self.progress.unpriced ?? end.isUnpriced, nil, .now
-            )
+            self.progress.unpriced = self.progress.unpriced ?? end.isUnpriced
+            self.progress.waiting = nil
+            self.changed = .now
         }
         guard .now - self.changed > Self.silenceMax else { return }
         self.changed = .now
@@ -67,7 +67,8 @@ package struct BatchReport: Sendable {
 
     /// A row that the batch has not run to its end is canceled.
     package mutating func row(_ index: Int) async throws -> JSONValue {
-        let (row, step) = (try await self.reader.row(index), self.history.steps[BatchRun.key(ofRow: index)])
+        let row = try await self.reader.row(index)
+        let step = self.history.steps[BatchRun.key(ofRow: index)]
         var fields: JSONObject = ["index": .integer(index)]
         fields["file"] = row.file.map(JSONValue.string)
         fields["input"] = Secrets.lastRedactor.redact(row.input)

@@ -45,7 +45,8 @@ package struct BulkCommand: Sendable {
                 .invalidArgument, "to \(action.rawValue) several runs, give at least one filter",
                 hint: "such as agent, status or label; a dry run shows how many match")
         }
-        (self.action, self.filter) = (action, filter)
+        self.action = action
+        self.filter = filter
     }
 }
 
@@ -99,7 +100,9 @@ package struct BulkCommands: CallerService {
             ? try await self.retryRounds(filter) : [try await self.service.search.ids(matching: filter)]
         let total = rounds.reduce(0) { $0 + $1.count }
         guard !command.isDryRun else { return BulkCommand.Outcome(count: total) }
-        var (outcome, done, told) = (BulkCommand.Outcome(), 0, ContinuousClock.now)
+        var outcome = BulkCommand.Outcome()
+        var done = 0
+        var told = ContinuousClock.now
         var stopping: [String] = []
         func note(_ effect: Effect) async throws {
             switch effect {
@@ -109,7 +112,8 @@ package struct BulkCommands: CallerService {
                 guard !retry.discards.isEmpty else { break }
                 var discards = outcome.discards ?? [:]
                 if discards.count < Self.errorsMax { discards[retry.id] = retry.discards }
-                (outcome.discarding, outcome.discards) = ((outcome.discarding ?? 0) + 1, discards)
+                outcome.discarding = (outcome.discarding ?? 0) + 1
+                outcome.discards = discards
             case .stopping(let id): return stopping.append(id)
             case .undoing:
                 outcome.count += 1

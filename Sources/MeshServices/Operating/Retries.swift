@@ -166,13 +166,16 @@ package struct Retries: CallerService {
         copy.funding.apply(to: &request, in: self.engine)
         let journal = JournalCopy(of: history, to: copy.id, takesOver: copy.takesOver, through: self.actors)
         let inherited = try await RetryLineage(of: history, plan, as: copy.id, through: self.actors)
-        var (lineage, discards) = (inherited.lineage, inherited.discards)
-        (lineage.origin, lineage.forkedFrom) = (copy.origin, history.id)
+        var lineage = inherited.lineage
+        var discards = inherited.discards
+        lineage.origin = copy.origin
+        lineage.forkedFrom = history.id
         if self.engine.mesh.supports(.undoOnFailure) {
             lineage.earlier = (history.record.lineage?.earlier ?? []).prefix(Lineage.earlierMax - 1) + [history.id]
         }
         if plan.defersChildren, copy.acceptsChanges { lineage.acceptsChanges = true }
-        (request.parent, request.lineage) = (copy.parent, lineage)
+        request.parent = copy.parent
+        request.lineage = lineage
         request.attachments = try await journal.files(history.record.attachments)
         request.workspace = history.record.workspace
         if copy.parent != nil {
@@ -185,12 +188,13 @@ package struct Retries: CallerService {
         }
         request.suspectRequests(of: history)
         let budgets = (copy.parent?.budgets ?? []) + (request.budget == nil ? [] : [copy.id])
-        var (fork, steps, children) = (
-            RunFork(code: history.record.writer), plan.kept, [(String, Copy, RunHistory, RetryPlan)]()
-        )
+        var fork = RunFork(code: history.record.writer)
+        var steps = plan.kept
+        var children = [(String, Copy, RunHistory, RetryPlan)]()
         for var step in plan.children {
             guard let child = try await self.endedChild(step.start.child, of: history.id) else { continue }
-            (step.start.copy, step.position) = (.resumed, nil)
+            step.start.copy = .resumed
+            step.position = nil
             step.end = try await self.result(of: child, as: step.start.key, isUndoable: request.undo != nil)
             if step.end == nil {
                 var parent = RunParent(
@@ -259,7 +263,8 @@ package struct Retries: CallerService {
             request.tags?.isGuarded = true
         }
         request.budget = record.budget ?? record.open?.costs.budget
-        (request.spent, request.watchers) = (record.open?.costs.spent, record.open?.watchers ?? [])
+        request.spent = record.open?.costs.spent
+        request.watchers = record.open?.watchers ?? []
         if record.parent != nil { request.undo = request.undo ?? record.undo }
         return request
     }

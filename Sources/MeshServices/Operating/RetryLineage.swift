@@ -25,9 +25,8 @@ struct RetryLineage {
         let inherited = plan.isFork ? nil : run.record.lineage
         let marks = Set(plan.undone.map(Lineage.mark))
         if case let undone = (inherited?.undone ?? []) + marks.sorted(), !plan.isFork, undone.count <= Self.undoneMax {
-            (self.lineage.identity, self.lineage.undone) = (
-                run.record.identity(of: run.id), undone.isEmpty ? nil : undone
-            )
+            self.lineage.identity = run.record.identity(of: run.id)
+            self.lineage.undone = undone.isEmpty ? nil : undone
         }
         guard actors.mesh.supports(.undoOnFailure) else { return }
         self.lineage.steps = EarlierSteps(
@@ -45,9 +44,8 @@ struct RetryLineage {
         if let row = plan.repeatedRow {
             children[Lineage.mark(row.start)] = Lineage(identity: digest(self.seed, row.start.key))
         }
-        (self.lineage.begun, self.lineage.children) = (
-            begun.isEmpty ? nil : begun.sorted(), children.isEmpty ? nil : children
-        )
+        self.lineage.begun = begun.isEmpty ? nil : begun.sorted()
+        self.lineage.children = children.isEmpty ? nil : children
         guard JSON.encode(self.lineage).count <= Self.bytesMax else {
             throw MeshError(
                 .tooLarge,
@@ -68,9 +66,8 @@ struct RetryLineage {
             (id, found) = (next, try await actors.history(ofStopping: next, detail: .none))
         }
         let isIntact = step.hasSucceeded && undoing == nil
-        let (isResumed, last) = (
-            plan.children.contains { $0.start.key == step.start.key }, step.end?.effects?.undoableRun
-        )
+        let isResumed = plan.children.contains { $0.start.key == step.start.key }
+        let last = step.end?.effects?.undoableRun
         // The steps of a child that has continued as new runs are as unknown as those of one that has expired.
         let hasContinued =
             found?.record.lineage?.next != nil || Set([last, step.start.child].compactMap(\.self)).count > 1

@@ -46,7 +46,8 @@ struct RetryPlan {
 
     init(_ history: RunHistory, from name: String?, acceptsChanges: Bool) throws(MeshError) {
         self.undoneKeys = Self.undoneKeys(in: history)
-        (self.isFork, self.acceptsChanges) = (name != nil && history.record.rows == nil, acceptsChanges)
+        self.isFork = name != nil && history.record.rows == nil
+        self.acceptsChanges = acceptsChanges
         var steps = Self.steps(of: history)
         if history.record.rows != nil {
             if let name { self.repeatedRow = steps.remove(at: try Self.position(of: name, in: steps)) }
@@ -141,11 +142,17 @@ struct RetryPlan {
         let keys = Set(self.children.map(\.start.key))
         self.unkept.removeAll { keys.contains($0.start.key) }
         for var step in self.children {
-            (step.start.earlierChild, step.start.child, step.start.isWait) = (step.start.child, nil, nil)
-            (step.start.copy, step.end, step.position, step.index) = (.resumed, nil, nil, count + step.index)
+            step.start.earlierChild = step.start.child
+            step.start.child = nil
+            step.start.isWait = nil
+            step.start.copy = .resumed
+            step.end = nil
+            step.position = nil
+            step.index = count + step.index
             self.kept.append(step)
         }
-        (self.children, self.defersChildren) = ([], true)
+        self.children = []
+        self.defersChildren = true
     }
 
     /// The steps inside a step are undone with it.
@@ -163,7 +170,8 @@ struct RetryPlan {
             guard let earlier = step.start.earlierChild, !step.hasSucceeded, step.start.copy ?? .resumed == .resumed
             else { return step }
             var step = step
-            (step.start.child, step.start.isWait) = (step.start.child ?? earlier, true)
+            step.start.child = step.start.child ?? earlier
+            step.start.isWait = true
             return step
         }
     }
@@ -208,9 +216,9 @@ struct RetryPlan {
         ).values
         where branch.contains(where: { steps[$0].start.isBeside == true || steps[$0].sequence != nil }) {
             for place in branch.indices.dropLast(2) {
-                let (first, pause, next) = (
-                    steps[branch[place]], steps[branch[place + 1]], steps[branch[place + 2]].start
-                )
+                let first = steps[branch[place]]
+                let pause = steps[branch[place + 1]]
+                let next = steps[branch[place + 2]].start
                 guard first.start.kind == .agent, first.end?.error != nil, pause.start.kind == .sleep,
                     first.start.name == next.name, first.start.digest == next.digest
                 else { continue }

@@ -74,7 +74,8 @@ extension Questions {
             if let question = run.question(at: step.start.key) { try check(question, at: step.start.key) }
         }
         // The rows of a batch do not depend on each other.
-        var (children, asker) = (steps.filter { $0.start.kind == .agent && run.record.rows == nil }, Optional(run))
+        var children = steps.filter { $0.start.kind == .agent && run.record.rows == nil }
+        var asker = Optional(run)
         // The questions of a copied step's child are in the journal of the run that has started it.
         for _ in 0..<Lineage.hopsMax {
             guard let first = children.first?.start.key else { return }
@@ -105,14 +106,17 @@ extension Questions {
     /// Sees every run within the caller's patterns. `reaches` says which questions its namespace admits.
     var observing: AgentService {
         var service = self.service
-        (service.caller.role, service.caller.namespace) = (.observer, nil)
+        service.caller.role = .observer
+        service.caller.namespace = nil
         return service
     }
 
     /// The runs of a shared agent are in its callers' namespaces, and the approvers that it names may be in another.
     private func reaches(_ question: Question, of run: RunRecord) -> Bool {
         guard let own = self.caller.namespace, own != run.tags?.namespace else { return true }
-        let (names, name, namespaces) = (question.approvers ?? [], self.caller.credential, self.service.namespaces)
+        let names = question.approvers ?? []
+        let name = self.caller.credential
+        let namespaces = self.service.namespaces
         return [question.agent, run.agent].map(AgentCatalog.key).allSatisfy { key in
             guard let definition = namespaces.mesh.definition(named: key), !run.isDraft else { return false }
             // A pattern is meant for the keys of the agent's own team.
@@ -162,7 +166,8 @@ extension Questions {
             answerers.contains { $0.mayAnswerAsOutsider(question, of: run.record) }
         }
         if !answerers.contains(where: { $0.caller.sees(namespace: run.record.tags?.namespace) }) {
-            (view.labels, view.user) = ([:], nil)
+            view.labels = [:]
+            view.user = nil
         }
         return view
     }

@@ -26,7 +26,8 @@ extension Questions {
         let seesAll = self.caller.seesOthers && self.caller.namespace == nil && self.caller.agents == nil
         guard filter.status == .inputRequired, filter.words == nil, !filter.isRevealing, !answerers.isEmpty, !seesAll
         else { return try await self.service.search.runs(filter, after: cursor, limit: limit, isBrief: isBrief) }
-        var (list, position) = (RunList(runs: [], next: nil), String?.none)
+        var list = RunList(runs: [], next: nil)
+        var position = String?.none
         if let cursor, cursor.hasPrefix(Self.othersMark) {
             position = cursor == Self.othersMark ? nil : String(cursor.dropFirst(Self.othersMark.count))
         } else {
@@ -50,7 +51,8 @@ extension Questions {
             throw AccessError(
                 .forbidden, "the role approver lists only runs that wait for an answer", hint: "leave out q and status")
         }
-        var (filter, service) = (filter, self.observing)
+        var filter = filter
+        var service = self.observing
         filter.status = .inputRequired
         if filter.isRevealing { service.caller.namespace = self.caller.namespace }
         return try await self.runs(asking: approvers, filter, in: service, after: cursor, limit: limit)

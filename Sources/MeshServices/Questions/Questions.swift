@@ -61,9 +61,8 @@ package struct Questions: CallerService {
             throw Self.closed(question.id, in: asker)
         }
         // The ancestors hear of it a moment later.
-        var (history, backoff) = (
-            question.run == run.id ? asker : try await read(run.id), PollBackoff(for: .seconds(5))
-        )
+        var history = question.run == run.id ? asker : try await read(run.id)
+        var backoff = PollBackoff(for: .seconds(5))
         while history.questions.contains(where: { $0.id == question.id }), try await backoff.wait() {
             history = try await read(run.id)
         }

@@ -82,6 +82,7 @@ package struct StepList: Codable, Sendable {
     @Nullable package var next: String?
 
     package init(steps: [StepDetail], next: String?) {
-        (self.steps, self._next) = (steps, Nullable(wrappedValue: next))
+        self.steps = steps
+        self._next = Nullable(wrappedValue: next)
     }
 }

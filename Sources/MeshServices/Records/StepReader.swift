@@ -54,9 +54,11 @@ package struct StepReader: Sendable {
             service.permissions.maySee(journal.record)
         else { throw MeshError.noRun(id) }
         let record = journal.record
-        (self.service, self.history) = (service, service.permissions.history(id, record))
+        self.service = service
+        self.history = service.permissions.history(id, record)
         self.audience = StepAudience(service, reading: record)
-        (self.page, self.isThorough) = (try JournalPage(from: first, of: record), isThorough)
+        self.page = try JournalPage(from: first, of: record)
+        self.isThorough = isThorough
         var scan = isThorough ? nil : JournalPage.Scan(of: self.page, record)
         var rules: Set<RawJSON> = []
         // The journal indexes of the steps that were waiting when the run parked. They were not tried in vain.
@@ -160,7 +162,8 @@ package struct StepReader: Sendable {
     }
 
     private mutating func steps() async throws -> StepList {
-        var (details, bytes) = ([StepDetail](), 0)
+        var details = [StepDetail]()
+        var bytes = 0
         for step in self.history.orderedSteps where self.page.range.contains(step.index) {
             guard details.count < Self.pageMax.steps, bytes < Self.pageMax.bytes else {
                 return StepList(steps: details, next: String(step.index))
@@ -175,7 +178,8 @@ package struct StepReader: Sendable {
 
     private func detail(of step: RunHistory.Step, _ record: StepRecord?) async throws -> StepDetail {
         var detail = StepDetail(step: self.history.view(of: step), cursor: String(step.index))
-        let (result, redactor) = (step.shownResult, Secrets.lastRedactor)
+        let result = step.shownResult
+        let redactor = Secrets.lastRedactor
         let reply = step.start.kind == .model && result?["provider"] != nil ? result : nil
         let answered = record?.tries?.last.flatMap { $0.error == nil ? $0 : nil }
         detail.model = answered?.model ?? reply?["model"]?.string ?? step.end?.model
@@ -183,11 +187,13 @@ package struct StepReader: Sendable {
         detail.tries = self.audience == .browser ? [] : self.tries(of: step, record)
         detail.sources = step.end?.findings?.sources ?? []
         guard step.start.isUnrecorded != true, !self.isRecordingOff else {
-            (detail.isRecorded, detail.notes) = (false, ["The agent has turned recording off."])
+            detail.isRecorded = false
+            detail.notes = ["The agent has turned recording off."]
             return detail
         }
         guard self.history.concealment != .values else {
-            (detail.isWithheld, detail.notes) = (true, ["The guardrails of a run above it withhold its values."])
+            detail.isWithheld = true
+            detail.notes = ["The guardrails of a run above it withhold its values."]
             return detail
         }
         // These quote the results of tools, which may be a worker's.
@@ -196,7 +202,8 @@ package struct StepReader: Sendable {
             step.isPython && reply == nil || quotesTools || step.start.key == "memory/knowledge"
                 || self.audience == .browser && !self.isInConversation(step)
         {
-            (detail.isWithheld, detail.notes) = (true, [self.audience.note(hiding: "Its input and output are")])
+            detail.isWithheld = true
+            detail.notes = [self.audience.note(hiding: "Its input and output are")]
             return detail
         }
         var input = record?.input ?? step.start.arguments

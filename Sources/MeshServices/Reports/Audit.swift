@@ -59,7 +59,8 @@ package struct Audit: CallerService {
         guard let start = cursor == nil ? log.count : cursor.flatMap({ Int($0) }), 0...log.count ~= start else {
             throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
         }
-        var (entries, end) = ([AuditEntry](), start)
+        var entries = [AuditEntry]()
+        var end = start
         while end > 0, entries.count < limit, start - end < Self.auditReads.total {
             let first = max(0, end - Self.auditReads.window)
             var lines: [[UInt8]] = []

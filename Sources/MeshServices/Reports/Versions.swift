@@ -26,7 +26,8 @@ package struct Versions: CallerService {
         let counts = Dictionary(grouping: try await self.engine.gather(OpenRuns()), by: \.agent)
         return self.service.agents().map(\.name).filter { $0 == agent ?? $0 }.flatMap { agent -> [VersionView] in
             guard let deployment = self.engine.deployment(of: agent) else { return [] }
-            let (attached, counts) = (self.engine.workers?.versions(of: agent) ?? [], counts[agent] ?? [])
+            let attached = self.engine.workers?.versions(of: agent) ?? []
+            let counts = counts[agent] ?? []
             let current = deployment.current(among: attached)
             var names = Set<String?>(counts.map(\.version)).union(attached.map(\.name))
             if let pinned = deployment.pinned { names.insert(pinned) }

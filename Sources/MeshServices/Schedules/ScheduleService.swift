@@ -18,7 +18,8 @@ package struct ScheduleService: Sendable {
     private let administration: any ActorAdministration
 
     package init(_ engine: Engine, administration: any ActorAdministration) {
-        (self.engine, self.administration) = (engine, administration)
+        self.engine = engine
+        self.administration = administration
     }
 
     /// Creates or replaces a schedule, and returns its view.
@@ -125,7 +126,8 @@ package struct ScheduleService: Sendable {
     }
 
     private func change(_ name: String, _ command: JSONValue, key: String? = nil) async throws -> JSONValue {
-        let (path, key) = (try ActorPath(Self.prefix + name), key ?? randomID())
+        let path = try ActorPath(Self.prefix + name)
+        let key = key ?? randomID()
         var backoff = PollBackoff(for: Self.versionTimeout)
         var refusals = 0
         while true {

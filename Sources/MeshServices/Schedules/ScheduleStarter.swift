@@ -53,7 +53,8 @@ struct ScheduleStarter: SharedHandler {
             return .refused("the schedule names no agent")
         }
         try self.service.engine.mesh.require(.runSchedules)
-        let (created, due) = (request.created, request.due)
+        let created = request.created
+        let due = request.due
         if let id = try await self.service.scheduledRuns.existing(run, of: name, created: created, due: due) {
             return .started(run: id)
         }

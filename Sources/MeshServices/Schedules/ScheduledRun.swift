@@ -8,7 +8,8 @@ internal import MeshRuns
 package struct ScheduledRun: Decodable, Sendable {
     /// The members of a schedule's plan that describe the run, besides `agent`.
     package static let fields = ["input", "context", "session", "labels", "priority", "user", "budget"]
-    static let (nameLabel, dueLabel) = ("schedule", "scheduled_for")
+    static let nameLabel = "schedule"
+    static let dueLabel = "scheduled_for"
 
     private var start: RunStart
 

@@ -6,7 +6,8 @@ extension RunSearch {
         -> RunChangeList
     {
         let query = RunChanges(filter: try await self.narrowed(filter), since: since, before: before, count: limit)
-        var (list, cursor) = (try await self.engine.gather(query), try await self.oldIndexCursor())
+        var list = try await self.engine.gather(query)
+        var cursor = try await self.oldIndexCursor()
         while let slot = cursor.flatMap({ Int($0) }) {
             let page = try await self.oldRuns(query.filter, before: slot, limit: RunIndex.candidatesMax)
             for view in page.runs {
@@ -21,10 +22,12 @@ extension RunSearch {
     /// The run with which this one's continuations began.
     package func first(ofChainOf run: RunHistory) async throws -> RunView {
         guard run.record.lineage?.continuedFrom != nil else { return run.view }
-        var (first, next) = (run.view, run.record.lineage?.origin)
+        var first = run.view
+        var next = run.record.lineage?.origin
         for _ in 0..<Lineage.hopsMax {
             guard let id = next, let view = try await self.service.find(id, detail: .none)?.view else { break }
-            (first, next) = (view, view.retriedAs)
+            first = view
+            next = view.retriedAs
         }
         return first
     }

@@ -48,7 +48,9 @@ package struct RunSearch: CallerService {
         guard cursor.map(RunList.isCursor) ?? true else {
             throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
         }
-        var (runs, budget, position) = ([RunView](), RunIndex.candidatesMax, cursor)
+        var runs = [RunView]()
+        var budget = RunIndex.candidatesMax
+        var position = cursor
         for round in 0..<Self.roundsMax {
             // Few entries of the list may match the rest of the filter.
             let widened = min(limit << min(2 * round, Self.doublingsMax), Self.entriesPerRoundMax)
@@ -77,7 +79,8 @@ package struct RunSearch: CallerService {
     /// All that match, newest first, and those that have not begun before the others.
     func ids(matching filter: RunFilter) async throws -> [String] {
         let filter = try await self.narrowed(filter)
-        var (matches, position) = ([RunIndex.Match](), String?.none)
+        var matches = [RunIndex.Match]()
+        var position = String?.none
         repeat {
             let page = try await self.engine.gather(
                 RunIndex(filter: filter, after: position, count: RunIndex.candidatesMax))

@@ -49,7 +49,8 @@ package struct Erasures: CallerService {
         try self.caller.checkMayChange()
         try self.engine.mesh.require(.erasures)
         let user = EndUser(name, owner: self.caller.id)
-        var (erasure, failure) = (Erasure(user: name), (any Error)?.none)
+        var erasure = Erasure(user: name)
+        var failure = (any Error)?.none
         var sessions = try await self.traces(of: user).compactMap(SessionPath.init)
         for (agent, name) in memory.presumedSessions(of: user) where self.service.permissions.mayUse(agent) {
             guard let path = try? self.service.path(ofSession: name, agent: agent),
@@ -117,11 +118,14 @@ package struct Erasures: CallerService {
         var copies = RunFilter()
         copies.labels = [Self.copyLabel: user.key]
         let admin = self.engine.service(for: .admin)
-        var (found, others, open) = (Set<String>(), Set<String>(), [String]())
+        var found = Set<String>()
+        var others = Set<String>()
+        var open = [String]()
         var backoff = PollBackoff(for: Self.erasureWaitMax)
         defer { (erasure.runs, erasure.otherOwners) = (found.count, others.sorted()) }
         for _ in 0..<Self.erasureRoundsMax {
-            var (ids, runs) = (Set<String>(), [(id: String, record: RunRecord)]())
+            var ids = Set<String>()
+            var runs = [(id: String, record: RunRecord)]()
             try await forEach(
                 filters, atOnce: 4, { try await self.service.search.ids(matching: $0) }, then: { ids.formUnion($0) })
             try await forEach(Array(ids), atOnce: 64) {

@@ -17,7 +17,10 @@ package struct FileScope: Sendable {
     package var isShared: Bool?
 
     package init(agent: String, session: String?, run: String?, isShared: Bool?) {
-        (self.agent, self.session, self.run, self.isShared) = (agent, session, run, isShared)
+        self.agent = agent
+        self.session = session
+        self.run = run
+        self.isShared = isShared
     }
 }
 
@@ -66,11 +69,14 @@ package struct FileService: Sendable {
     private let snapshot: Snapshot?
 
     package init(_ scope: FileScope, for service: AgentService, in storage: Storage) async throws {
-        (self.service, self.store, self.scope) = (service, storage.store, scope)
+        self.service = service
+        self.store = storage.store
+        self.scope = scope
         guard scope.step == nil || scope.run != nil else { throw MeshError(.invalidArgument, "'step' needs 'run'") }
         if scope.isShared == true { try service.engine.mesh.require(.sharedFiles) }
         let (own, shared, run) = try await service.sessions.owners(of: scope)
-        (self.own, self.shared) = (own, shared)
+        self.own = own
+        self.shared = shared
         guard let id = scope.run, let run, let step = scope.step else {
             self.snapshot = run?.session == nil ? nil : run?.workspace
             return
@@ -240,7 +246,8 @@ extension Sessions {
         let contract = self.contract(named: scope.agent)
         let isShared = scope.isShared ?? contract?.isAsyaActor ?? false
         let common = SystemPath.files(scope.agent)
-        var (own, shared) = (scope.session == nil ? common : session, scope.session == nil ? nil : session)
+        var own = scope.session == nil ? common : session
+        var shared = scope.session == nil ? nil : session
         var record: RunRecord?
         if let id = scope.run {
             // A replay of a run that has ended reads what its steps have left.

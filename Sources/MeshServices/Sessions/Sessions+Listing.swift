@@ -18,7 +18,8 @@ extension Sessions {
         }
         _ = try self.service.viewing(filter.owner)
         try await self.service.namespaces.mesh.awaitSupport(of: .sessionLists)
-        var (query, list) = (SessionIndex(filter: filter, after: cursor), SessionList())
+        var query = SessionIndex(filter: filter, after: cursor)
+        var list = SessionList()
         if !self.caller.seesOthers { query.filter.owner = self.caller.id }
         for _ in 0..<Self.sessionRoundsMax {
             let page = try await self.engine.gather(query)
@@ -27,7 +28,8 @@ extension Sessions {
                 list.sessions.append(match.entry)
                 list.next = match.position
             }
-            (query.after, list.next) = (page.horizon, page.horizon)
+            query.after = page.horizon
+            list.next = page.horizon
             if page.horizon == nil { break }
         }
         return list

@@ -83,7 +83,8 @@ extension Sessions {
         kept.messages = kept.messages.numbered(in: conversation.count)
         let (entry, body) = try await kept.stored(using: self.actors)
         var change = EntryChange(body: body)
-        (change.releases, change.opening) = (releases.sorted(), kept.opening)
+        change.releases = releases.sorted()
+        change.opening = kept.opening
         _ = try await self.actors.call(
             path, GateActor.Command.rewind(from: place.exchange, count: conversation.count, change, snapshot: files),
             entries: kept.messages.isEmpty ? [] : [entry], as: Ignored.self)
@@ -138,7 +139,8 @@ extension Sessions {
 
     /// Other agents remember what these runs have asked them.
     private func forgetDescendants(of runs: [String], in memory: some SessionMemory) async throws {
-        var (pending, descendants) = (runs, [Scope: Set<String>]())
+        var pending = runs
+        var descendants = [Scope: Set<String>]()
         while !pending.isEmpty {
             try await forEach(exchange(&pending, with: []), atOnce: 16) {
                 try await self.actors.history(of: $0, detail: .none)

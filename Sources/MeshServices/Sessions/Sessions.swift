@@ -32,8 +32,10 @@ package struct SessionMessage: Codable, Sendable {
     private enum CodingKeys: String, CodingKey { case id, run, time }
 
     fileprivate init(_ message: ExchangeMessage, of exchange: Exchange) {
-        (self.chat, self.id) = (message.chat, message.place.id)
-        (self.run, self.time) = (message.run ?? exchange.run, message.time.map(wallTime))
+        self.chat = message.chat
+        self.id = message.place.id
+        self.run = message.run ?? exchange.run
+        self.time = message.time.map(wallTime)
     }
 
     package init(from decoder: any Decoder) throws {
@@ -66,7 +68,8 @@ package struct Sessions: CallerService {
             throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
         }
         let (path, conversation) = try await self.conversation(name, of: agent)
-        let (gate, count) = (conversation.gate, conversation.count)
+        let gate = conversation.gate
+        let count = conversation.count
         let page = try await conversation.entries(in: min(first, count)..<count, bytesMax: Self.pageBytesMax)
         var messages: [SessionMessage] = []
         for entry in page.entries {

@@ -59,7 +59,9 @@ package struct WorkspaceView: Sendable {
         private var end: [UInt8]
 
         init(_ members: [(name: WorkPath?, entry: FileEntry)], end: [UInt8] = [], using actors: ActorClient) {
-            (self.members, self.end, self.reader) = (members[...], end, PackReader(actors))
+            self.members = members[...]
+            self.end = end
+            self.reader = PackReader(actors)
         }
 
         /// Nil after the last.
@@ -91,7 +93,9 @@ package struct WorkspaceView: Sendable {
     private let actors: ActorClient
 
     init(_ manifest: Manifest, since earlier: Snapshot, using actors: ActorClient) {
-        (self.manifest, self.earlier, self.actors) = (manifest, earlier, actors)
+        self.manifest = manifest
+        self.earlier = earlier
+        self.actors = actors
     }
 
     package func list(within top: WorkPath?, from first: String, limit: Int) throws -> Listing {
@@ -136,15 +140,18 @@ package struct WorkspaceView: Sendable {
 
     /// It leaves out directories, changes of times, and the data of git unless `top` names that.
     package func diff(within top: WorkPath?, from first: String) async throws -> Diff {
-        let (earlier, reader) = (try await Manifest(loading: self.earlier, using: self.actors), PackReader(self.actors))
+        let earlier = try await Manifest(loading: self.earlier, using: self.actors)
+        let reader = PackReader(self.actors)
         if let top, earlier[top] == nil { try self.checkExists(top) }
-        var (diff, bytes) = (Diff(openRun: self.openRun), 0)
+        var diff = Diff(openRun: self.openRun)
+        var bytes = 0
         for path in self.manifest.changes(since: earlier)
         where path.isWithin(top) && (!path.isOfGit || top?.isOfGit == true)
             && !path.text.utf8.lexicographicallyPrecedes(first.utf8)
         {
             func file(in manifest: Manifest) -> FileEntry? { manifest[path].flatMap { $0.isDirectory ? nil : $0 } }
-            let (old, new) = (file(in: earlier), file(in: self.manifest))
+            let old = file(in: earlier)
+            let new = file(in: self.manifest)
             guard !FileEntry.isSame(old, new) else { continue }
             guard diff.changes.count < Self.diffPageMax.changes, bytes < Self.diffPageMax.bytes else {
                 diff.next = path.text

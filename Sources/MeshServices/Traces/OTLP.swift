@@ -42,7 +42,8 @@ enum OTLP {
         }
         var rest = response[...]
         func varint() -> Int {
-            var (value, shift) = (0, 0)
+            var value = 0
+            var shift = 0
             while shift < 56, let byte = rest.popFirst() {
                 value |= Int(byte & 0x7F) << shift
                 if byte < 0x80 { break }

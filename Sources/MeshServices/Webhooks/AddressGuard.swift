@@ -117,7 +117,8 @@ package struct AddressGuard: Sendable {
         else {
             throw invalid
         }
-        let (port, query) = (parts.port.map { ":\($0)" } ?? "", parts.percentEncodedQuery.map { "?\($0)" } ?? "")
+        let port = parts.port.map { ":\($0)" } ?? ""
+        let query = parts.percentEncodedQuery.map { "?\($0)" } ?? ""
         return ("\(scheme)://\(written)\(port)\(parts.percentEncodedPath)\(query)", host)
     }
 

@@ -63,7 +63,10 @@ package struct WebhookDelivery: Sendable {
         _ engine: Engine, loading body: @escaping Body, signing sign: @escaping Signer,
         senders: [String: any WebhookSender] = [:]
     ) {
-        (self.service, self.body, self.sign, self.senders) = (engine.service(for: .admin), body, sign, senders)
+        self.service = engine.service(for: .admin)
+        self.body = body
+        self.sign = sign
+        self.senders = senders
     }
 
     package var meshExtension: MeshExtension {

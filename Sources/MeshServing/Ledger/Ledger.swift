@@ -83,7 +83,8 @@ struct Ledger: Codable, Hashable, Sendable {
         switch change {
         case .reserve(var replica, let capacities):
             guard self.replicas.count < Self.replicasMax, self.fits(replica, capacities) else { return false }
-            (replica.id, replica.createdAt) = (self.version + 1, now)
+            replica.id = self.version + 1
+            replica.createdAt = now
             self.replicas.append(replica)
         case .ready(let id):
             guard let index = self.replicas.firstIndex(where: { $0.id == id && $0.isStarting }) else { return false }

@@ -61,7 +61,9 @@ struct Planner: Sendable {
     }
 
     private mutating func goal(of deployment: Deployment, in round: Round) -> Round.Goal {
-        let (key, scaling, now) = (deployment.key, deployment.scaling, round.survey.now)
+        let key = deployment.key
+        let scaling = deployment.scaling
+        let now = round.survey.now
         let demand = round.survey.demand[key] ?? Demand()
         let live = round.live(key).count
         let mustRegister =

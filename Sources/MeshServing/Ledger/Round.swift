@@ -206,7 +206,8 @@ struct Round {
         guard let since = goal.starvingSince, let owner = self.goals[replica.key], let readyAt = replica.readyAt else {
             return false
         }
-        let (now, startup) = (self.survey.now, readyAt - min(readyAt, replica.createdAt))
+        let now = self.survey.now
+        let startup = readyAt - min(readyAt, replica.createdAt)
         let remaining = self.live(replica.key).count - victims.count { $0.key == replica.key } - 1
         guard now >= readyAt + max(Self.residenceMin, startup) else { return false }
         if remaining >= owner.needed { return true }

@@ -34,7 +34,9 @@ struct Engine {
 
 extension Engine {
     init(_ deployment: Deployment, _ options: ModelOptions, _ given: Resources) {
-        let (name, port, count) = (deployment.name, "\(given.port)", "\(max(1, given.devices.count))")
+        let name = deployment.name
+        let port = "\(given.port)"
+        let count = "\(max(1, given.devices.count))"
         // vLLM and TGI take most of a device unless they are told their share of it.
         let share = deployment.gpu.flatMap { gpu in
             given.devices.map(\.total).max().map { "\(Double(max(1, gpu.bytes / max(1, $0 / 1000))) / 1000)" }

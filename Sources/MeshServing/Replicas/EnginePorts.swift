@@ -49,7 +49,8 @@ final class EnginePorts: Sendable {
     /// Until the task is cancelled. A node without engines sends nothing.
     func keepAnnouncing() async {
         while !Task.isCancelled {
-            let (version, local) = (self.due.version, self.mesh.localNode)
+            let version = self.due.version
+            let local = self.mesh.localNode
             let (ports, earlier) = self.state.withLock { ($0.own, $0.announced) }
             if !ports.isEmpty || !earlier.isEmpty {
                 let body =

@@ -31,9 +31,8 @@ struct HubDownload {
         progress("downloading")
         try ModelFiles.makeParent(of: self.path)
         let head = try await self.request(.HEAD, from: 0)
-        let (expected, size) = (
-            sha256 ?? head.sha256, head.response.headers.first(name: "content-length").flatMap { Int($0) }
-        )
+        let expected = sha256 ?? head.sha256
+        let size = head.response.headers.first(name: "content-length").flatMap { Int($0) }
         // Without a checksum nothing would show that the two parts come from different versions.
         if expected == nil || self.partialSize > size ?? 0 { try? FileManager.default.removeItem(atPath: self.partial) }
         if let size, let diskRoom = self.host.diskRoom, size - self.partialSize > diskRoom {
@@ -41,7 +40,8 @@ struct HubDownload {
                 "the disk is too full: \(Human.bytes(size - self.partialSize)) needed, and the data directory has room "
                     + "for \(Human.bytes(diskRoom))")
         }
-        var (furthest, stalls) = (self.partialSize, 0)
+        var furthest = self.partialSize
+        var stalls = 0
         while size == nil || self.partialSize != size {
             do {
                 try await self.transfer(size: size, progress: progress)
@@ -75,7 +75,8 @@ struct HubDownload {
             options: [.create, .closeOnExec, response.status.code == 206 ? .append : .truncate],
             permissions: .ownerReadWrite)
         defer { try? output.close() }
-        var (written, checked) = (self.partialSize, 0)
+        var written = self.partialSize
+        var checked = 0
         for try await buffer in response.body {
             written += try await NIOThreadPool.singleton.runIfActive { try output.writeAll(buffer.readableBytesView) }
             guard written <= size ?? .max else { throw self.failure("the server sent more than it announced") }

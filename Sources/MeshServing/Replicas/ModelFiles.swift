@@ -84,7 +84,8 @@ final class ModelFiles: Sendable {
             {
                 return path
             }
-            let (own, inherited) = (replica.deployment.environment, ProcessInfo.processInfo.environment)
+            let own = replica.deployment.environment
+            let inherited = ProcessInfo.processInfo.environment
             // The node's token is only for the node's endpoint.
             let variables: [String: String] = own["HF_ENDPOINT"] == nil ? inherited.merging(own) { $1 } : own
             let download = HubDownload(
@@ -141,7 +142,8 @@ final class ModelFiles: Sendable {
     private static func hash(_ path: String, _ isCancelled: CancelFlag) throws -> String {
         let file = try FileDescriptor.open(FilePath(path), .readOnly, options: .closeOnExec)
         defer { try? file.close() }
-        var (state, buffer) = (crypto_hash_sha256_state(), [UInt8](repeating: 0, count: 1 << 20))
+        var state = crypto_hash_sha256_state()
+        var buffer = [UInt8](repeating: 0, count: 1 << 20)
         // Each pointer lasts for one call, and no length exceeds its array.
         unsafe crypto_hash_sha256_init(&state)
         while case let count = try unsafe buffer.withUnsafeMutableBytes({ try unsafe file.read(into: $0) }), count > 0 {

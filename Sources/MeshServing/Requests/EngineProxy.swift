@@ -40,7 +40,8 @@ struct EngineProxy: Sendable {
             try? await pipe.send([Tag.refused.rawValue])
             return
         }
-        var (counter, began) = (TokenCounter(), ContinuousClock.now)
+        var counter = TokenCounter()
+        var began = ContinuousClock.now
         defer {
             let tokens = counter.tokens
             replica.endRequest(tokens: tokens, duration: .now - began)

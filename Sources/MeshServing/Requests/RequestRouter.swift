@@ -75,7 +75,8 @@ final class RequestRouter: Sendable {
         _ path: String, body: [UInt8], contentType: String, to name: String, read: (ServedResponse) async throws -> Void
     ) async throws {
         let model = self.mesh.model(withAlias: name)
-        let (key, began) = (try self.catalog.model(model).deployment.key, ContinuousClock.now)
+        let key = try self.catalog.model(model).deployment.key
+        let began = ContinuousClock.now
         self.update(key) { $0.requests += 1 }
         defer {
             self.update(key) { traffic in
@@ -122,7 +123,8 @@ final class RequestRouter: Sendable {
     }
 
     private func acquire(for attempt: inout Attempt) async throws -> Ledger.Replica {
-        let (model, key) = (attempt.model, Deployment.Kind.model.key(of: attempt.model))
+        let model = attempt.model
+        let key = Deployment.Kind.model.key(of: attempt.model)
         var isWaiting = false
         let caller = ModelCaller.current
         let ticket = self.update(key) { $0.queue.join(priority: caller.priority, lane: caller.lane) }
@@ -239,9 +241,8 @@ final class RequestRouter: Sendable {
             } catch let error as MeshError {
                 throw Miss(reason: error.message)
             }
-            let (tag, text) = (
-                head.first.flatMap(EngineProxy.Tag.init), String(decoding: head.dropFirst(), as: UTF8.self)
-            )
+            let tag = head.first.flatMap(EngineProxy.Tag.init)
+            let text = String(decoding: head.dropFirst(), as: UTF8.self)
             if tag == .failed { throw Miss(reason: "the engine on \(name) failed: \(text)", reachedEngine: true) }
             guard tag == .head, let status = Int(text.prefix(3)) else {
                 throw Miss(reason: "the replica on \(name) takes no requests")

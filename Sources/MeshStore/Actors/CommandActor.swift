@@ -73,7 +73,9 @@ package struct ActorTurn {
     package var answer = TurnAnswer([])
 
     package init(path: ActorPath, now: UInt64, state: ActorState = ActorState()) {
-        (self.path, self.now, self.state) = (path, now, state)
+        self.path = path
+        self.now = now
+        self.state = state
     }
 
     package func load<Value: Decodable>(_ key: String, as type: Value.Type = Value.self) throws(MeshError) -> Value? {
@@ -143,7 +145,8 @@ package enum Lines {
     }
 
     package static func split(_ bytes: [UInt8]) -> [[UInt8]] {
-        var (lines, start) = ([[UInt8]](), 0)
+        var lines = [[UInt8]]()
+        var start = 0
         while start < bytes.count {
             let end = bytes[start...].firstIndex(of: 0x0A) ?? bytes.count
             if end > start { lines.append(end - start == bytes.count ? bytes : Array(bytes[start..<end])) }

@@ -117,7 +117,8 @@ package final class InMemoryMesh: PartitionedMesh {
                 return path == wanted ?? path && !state.busy.contains(path)
             }
             guard let any = ready.randomElement(using: &state.random) else { return nil }
-            let (path, sender) = (state.letters[any].path, state.letters[any].envelope.message.sender)
+            let path = state.letters[any].path
+            let sender = state.letters[any].envelope.message.sender
             let index = state.letters.firstIndex { $0.path == path && $0.envelope.message.sender == sender } ?? any
             let letter = state.letters.remove(at: index)
             guard case .hosted(let handlers, _, _) = Self.kind(of: path, in: state)?.execution else {

@@ -96,7 +96,8 @@ package struct SegmentedLog: Codable, Hashable {
     /// The consecutive entries from `index` that this actor holds: the first, and further ones up to `bytesMax`.
     package static func page(from index: Int?, in state: ActorState, bytesMax: Int = pageBytesMax) -> [[UInt8]] {
         guard let index, index < Int.max - Self.entriesMax else { return [] }
-        var (entries, bytes) = ([[UInt8]](), 0)
+        var entries = [[UInt8]]()
+        var bytes = 0
         while let entry = state[Self.key(index + entries.count)] {
             bytes += entry.count
             guard entries.isEmpty || bytes <= bytesMax else { break }

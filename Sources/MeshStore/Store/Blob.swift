@@ -83,7 +83,9 @@ extension ActorClient {
         let deadline = ContinuousClock.now + Self.writeTimeMax
         // Until it is claimed, the blob is taken to be as long as it may become.
         let reserved = Blob(id: randomID(), size: bytesMax)
-        var (buffer, size, written) = ([UInt8](), 0, 0)
+        var buffer = [UInt8]()
+        var size = 0
+        var written = 0
         var isComplete = false
         defer { if written > 0, !isComplete { self.discard(reserved) } }
         while let piece = try await next() {
@@ -122,7 +124,8 @@ extension ActorClient {
     }
 
     package func read(_ stored: StoredBytes) async throws -> [UInt8] {
-        var (bytes, index) = ([UInt8](), 0)
+        var bytes = [UInt8]()
+        var index = 0
         while let piece = try await self.piece(index, of: stored) {
             bytes += piece
             index += 1
@@ -132,7 +135,8 @@ extension ActorClient {
 
     package func read(_ range: Range<Int>, ofBlob id: String) async throws -> [UInt8] {
         let stored = StoredBytes(blob: Blob(id: id, size: range.upperBound))
-        var (bytes, index) = ([UInt8](), range.lowerBound / Blob.chunkBytes)
+        var bytes = [UInt8]()
+        var index = range.lowerBound / Blob.chunkBytes
         while let piece = try await self.piece(index, of: stored) {
             bytes += piece
             index += 1

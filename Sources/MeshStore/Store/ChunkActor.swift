@@ -26,7 +26,8 @@ package struct ChunkActor: InlineActor {
     let grace: Duration
 
     package init(unclaimedLife: Duration = .seconds(3_600), grace: Duration = .seconds(120)) {
-        (self.unclaimedLife, self.grace) = (unclaimedLife, grace)
+        self.unclaimedLife = unclaimedLife
+        self.grace = grace
     }
 
     package var kind: HandlerKind {

@@ -3,7 +3,9 @@ public import MeshCore
 /// Matches dotted names, such as keys and subjects. `*` stands for one token, and a final `>` for one or more.
 public struct NamePattern: Codable, Hashable, Sendable {
     public static let bytesMax = 512
-    private static let (dot, one, rest) = (UInt8(ascii: "."), UInt8(ascii: "*"), UInt8(ascii: ">"))
+    private static let dot = UInt8(ascii: ".")
+    private static let one = UInt8(ascii: "*")
+    private static let rest = UInt8(ascii: ">")
 
     private let tokens: [[UInt8]]
 

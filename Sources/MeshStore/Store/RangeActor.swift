@@ -75,7 +75,9 @@ struct RangeActor: CommandActor {
     private static let stateMax = (keys: 640, bytes: 768 << 10)
     private static let receipts = (buckets: UInt64(128), perBucket: 32, life: UInt64(600_000))
     private static let clockSkewMax: UInt64 = 2_000
-    private static let (recordKey, entryPrefix, receiptPrefix) = ("meta", "k", "r")
+    private static let recordKey = "meta"
+    private static let entryPrefix = "k"
+    private static let receiptPrefix = "r"
 
     static func path(of space: String, from first: String) -> ActorPath {
         SystemPath.range(space, first.isEmpty ? "first" : digest(first))
@@ -185,7 +187,8 @@ struct RangeActor: CommandActor {
         let weights = keys.map {
             (turn.state[Self.entryPrefix + $0]?.count ?? 0) + Self.stateMax.bytes / Self.stateMax.keys
         }
-        var (middle, rest) = (0, weights.reduce(0, +) / 2)
+        var middle = 0
+        var rest = weights.reduce(0, +) / 2
         while rest > 0, middle < keys.count - 1 {
             rest -= weights[middle]
             middle += 1

@@ -134,7 +134,8 @@ public final class Store: MeshService {
     func page(
         _ filter: KeyFilter, in space: String, from first: String, limit: Int
     ) async throws -> (entries: [StoreEntry], next: String?) {
-        var (entries, bytes) = ([StoreEntry](), 0)
+        var entries = [StoreEntry]()
+        var bytes = 0
         var key = first.precedes(filter.start) ? filter.start : first
         for _ in 0..<Self.pageMax.ranges where entries.count < limit && bytes < Self.pageMax.bytes {
             let scan = RangeActor.Scan(filter: filter, limit: limit - entries.count)
@@ -251,7 +252,8 @@ public final class Store: MeshService {
 
     /// How many of the sorted keys are not after `key`.
     private static func count(upTo key: String, in keys: [String]) -> Int {
-        var (low, high) = (0, keys.count)
+        var low = 0
+        var high = keys.count
         while low < high {
             let middle = (low + high) / 2
             if key.precedes(keys[middle]) { high = middle } else { low = middle + 1 }

@@ -24,7 +24,8 @@ public struct NonceSource: ~Copyable {
     /// copyable, so that no two ciphers can draw the same nonces.
     public borrowing func resumed() -> NonceSource {
         var copy = NonceSource()
-        (copy.key, copy.counter) = (self.key, self.counter)
+        copy.key = self.key
+        copy.counter = self.counter
         return copy
     }
 

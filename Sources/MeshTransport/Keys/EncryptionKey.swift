@@ -47,7 +47,8 @@ public struct EncryptionKey: Sendable {
 
     /// Nil if another key has encrypted it, or if it was changed.
     public func open(_ encrypted: [UInt8]) -> [UInt8]? {
-        let (nonce, box) = (Array(encrypted.dropFirst(4).prefix(Self.nonceBytes)), Array(encrypted.dropFirst(28)))
+        let nonce = Array(encrypted.dropFirst(4).prefix(Self.nonceBytes))
+        let box = Array(encrypted.dropFirst(28))
         guard box.count >= Self.tagBytes else { return nil }
         var value = [UInt8](repeating: 0, count: box.count - Self.tagBytes)
         // The value has room for the box without its tag.

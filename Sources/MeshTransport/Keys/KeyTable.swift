@@ -38,7 +38,8 @@ public struct KeyTable: Sendable {
         guard try reader.read(UInt8.self) == Self.version else { throw WireError(.unsupportedVersion, at: 0) }
         let count = Int(try reader.read(UInt8.self))
         guard count <= Keyring.entriesMax else { throw WireError(.tooLong, at: 1) }
-        (self.entries, self.keys) = ([], [])
+        self.entries = []
+        self.keys = []
         for _ in 0..<count {
             let place = reader.offset
             let id = KeyID(try reader.read())

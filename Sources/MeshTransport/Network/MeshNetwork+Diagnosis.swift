@@ -40,7 +40,8 @@ extension MeshNetwork {
     public func reading() async -> NetworkReading {
         var reading = NetworkReading()
         if let (probes, rumors) = await self.askGossip({ ($0.membership.probeTally, $0.membership.rumorCount) }) {
-            (reading.probes, reading.rumors) = (probes, rumors)
+            reading.probes = probes
+            reading.rumors = rumors
         }
         reading.streams = await self.askStreams { $0.openCount } ?? 0
         reading.streamWaitingBytes = self.outboxes.waitingBytes

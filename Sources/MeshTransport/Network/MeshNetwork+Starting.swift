@@ -8,7 +8,8 @@ internal import Synchronization
 
 extension MeshNetwork {
     func start(handler: any PeerHandler, on group: MultiThreadedEventLoopGroup) async throws -> Running {
-        let (gossipLoop, streamLoop) = (group.next(), group.next())
+        let gossipLoop = group.next()
+        let streamLoop = group.next()
         let streamsBox = NIOLoopBoundBox<Streams?>.makeEmptyBox(valueType: Streams.self, eventLoop: streamLoop)
         let binding = try await Binding.bind(
             self.configuration.bind, datagramLoop: gossipLoop, streamLoop: streamLoop
@@ -112,7 +113,8 @@ extension MeshNetwork {
     }
 
     private func advertised(_ binding: Binding) async throws -> Endpoint {
-        let (bound, isIPv6) = (binding.bound, binding.family == .inet6)
+        let bound = binding.bound
+        let isIPv6 = binding.family == .inet6
         guard let name = self.configuration.advertise else {
             self.warnIfLoopback(bound, of: self.configuration.bind)
             return bound.isUnspecified ? Resolver.ownAddress(port: bound.port, ipv6: isIPv6) : bound

@@ -91,7 +91,9 @@ public struct NoiseHandshake: Sendable {
         let own: NodeIdentity
         let remote: [UInt8]?
         switch token {
-        case .ee: (own, remote) = (self.ephemeral, self.remoteEphemeral)
+        case .ee:
+            own = self.ephemeral
+            remote = self.remoteEphemeral
         case .es:
             (own, remote) = isInitiator ? (self.ephemeral, self.remoteStatic) : (self.identity, self.remoteEphemeral)
         case .se:

@@ -63,7 +63,8 @@ struct LinkMonitor: Sendable {
     mutating func heard(_ node: NodeID, through relay: NodeID) {
         guard var link = self.links[node] else { return }
         if link.relay == relay {
-            (link.relaySilence, link.candidate) = (0, nil)
+            link.relaySilence = 0
+            link.candidate = nil
         } else if link.relay == nil || link.relaySilence > Self.seekAfter {
             link.candidate = link.candidate ?? relay
         }

@@ -79,7 +79,8 @@ final class Relay {
     }
 
     private func publish() {
-        let (before, broken) = (self.directory.brokenLinks, self.links.broken)
+        let before = self.directory.brokenLinks
+        let broken = self.links.broken
         guard before != broken else { return }
         self.directory.brokenLinks = broken
         let name = { (node: NodeID) in self.directory.name(of: node) ?? node.short }

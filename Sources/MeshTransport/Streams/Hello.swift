@@ -41,7 +41,8 @@ public struct Hello: Hashable, Sendable {
     init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes.raw)
         self.boot = Boot(epoch: try reader.read(), nonce: try reader.read())
-        let (low, high) = (try reader.read(UInt8.self), try reader.read(UInt8.self))
+        let low = try reader.read(UInt8.self)
+        let high = try reader.read(UInt8.self)
         guard low <= high else { throw WireError(.invalidValue, at: 16) }
         self.protocols = low...high
         self.endpoint = try reader.endpoint()

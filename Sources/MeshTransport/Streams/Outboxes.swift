@@ -108,7 +108,10 @@ public final class Outboxes: Sendable {
         let size = { (place: Place) in
             frames.reduce(0) { Place($1) == place ? $0 + $1.body.count + Self.frameOverhead : $0 }
         }
-        let (life, control, bulk, snapshot) = (size(.life), size(.control), size(.bulk), size(.snapshot))
+        let life = size(.life)
+        let control = size(.control)
+        let bulk = size(.bulk)
+        let snapshot = size(.snapshot)
         return self.outboxes.withLock { outboxes in
             // Taken out and put back, so that the queues are changed in place and not copied.
             var outbox = outboxes.removeValue(forKey: node) ?? Outbox()

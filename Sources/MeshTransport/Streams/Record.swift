@@ -41,7 +41,8 @@ public struct RecordCipher: Sendable {
         if self.bytes >= Self.rekeyBytes || now - self.keyedAt >= Self.rekeyAfter {
             self.encrypt(.rekey, to: &out) { _ in }
             self.cipher.rekey()
-            (self.bytes, self.keyedAt) = (0, now)
+            self.bytes = 0
+            self.keyedAt = now
         }
         self.encrypt(kind, to: &out, content: fill)
     }

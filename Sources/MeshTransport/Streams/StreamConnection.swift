@@ -100,7 +100,9 @@ final class StreamConnection: ChannelInboundHandler {
         self.counters = owner.counters
         self.phase = phase
         let now = Instant.now()
-        (self.lastReceived, self.began, self.lastTaken) = (now, now, now)
+        self.lastReceived = now
+        self.began = now
+        self.lastTaken = now
     }
 
     /// The other end of an accepted connection holds a key of the mesh.

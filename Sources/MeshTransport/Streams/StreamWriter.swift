@@ -42,7 +42,8 @@ final class StreamWriter: Sendable {
         init(_ cipher: CipherState, descriptor: Int32, at now: Instant) {
             self.cipher = RecordCipher(cipher, at: now)
             self.descriptor = descriptor
-            (self.lastSent, self.lastUsed) = (now, now)
+            self.lastSent = now
+            self.lastUsed = now
         }
     }
 

@@ -84,7 +84,8 @@ private final class WorkerActivation: ActorHandler {
     private let ended = MessageQueue()
 
     init(_ channel: WorkerChannel, reaches: @escaping @Sendable (ActorPath) -> Bool) {
-        (self.channel, self.reaches) = (channel, reaches)
+        self.channel = channel
+        self.reaches = reaches
     }
 
     func read() async {

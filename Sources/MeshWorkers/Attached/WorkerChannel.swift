@@ -31,7 +31,9 @@ public struct WorkerChannel: Sendable {
     ) {
         self.node = node
         self.instance = instance
-        (self.versions, self.isOrdered, self.hasDiagnostics) = (versions, isOrdered, hasDiagnostics)
+        self.versions = versions
+        self.isOrdered = isOrdered
+        self.hasDiagnostics = hasDiagnostics
         self.incoming = incoming
         self.deliver = deliver
     }
@@ -89,7 +91,8 @@ final class WorkerSlot: Sendable {
             isOrdered: self.connection.isOrdered, hasDiagnostics: self.connection.hasDiagnostics,
             incoming: self.incoming
         ) { try await self.send($0) }
-        (channel.clock, channel.features) = (self.connection.clock, self.connection.features)
+        channel.clock = self.connection.clock
+        channel.features = self.connection.features
         return channel
     }
 

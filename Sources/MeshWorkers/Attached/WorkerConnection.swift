@@ -45,7 +45,8 @@ final class WorkerConnection: Sendable {
     private let greeting = AsyncStream.makeStream(of: WorkerHello.self)
 
     init(hub: WorkerHub, socket: any WorkerSocket, isRestricted: Bool, namespace: String? = nil) {
-        (self.isRestricted, self.namespace) = (isRestricted, namespace)
+        self.isRestricted = isRestricted
+        self.namespace = namespace
         self.hub = hub
         self.socket = socket
         self.number = hub.nextNumber()
@@ -238,7 +239,11 @@ final class WorkerConnection: Sendable {
             )
         }
         let isOrdered = hello.features?.contains("order") == true
-        self.state.withLock { ($0.instance, $0.versions, $0.isOrdered) = (hello.instance, hello.versions, isOrdered) }
+        self.state.withLock {
+            $0.instance = hello.instance
+            $0.versions = hello.versions
+            $0.isOrdered = isOrdered
+        }
         self.state.withLock { $0.hasDiagnostics = hello.features?.contains("diagnostics") == true }
         let further = (hello.features ?? []).filter { !["order", "diagnostics"].contains($0) && $0.utf8.count <= 32 }
         self.state.withLock { $0.features = Array(further.prefix(16)) }
@@ -260,12 +265,15 @@ final class WorkerConnection: Sendable {
         }
         try await register(hello)
         self.state.withLock { $0.contracts = hello.agents ?? [] }
-        let (agents, actors) = (Self.names(of: hello.agents), Self.names(of: hello.actors))
+        let agents = Self.names(of: hello.agents)
+        let actors = Self.names(of: hello.actors)
         var view = WorkerView(
             instance: hello.instance, worker: hello.worker.map { String($0.prefix(64)) }, node: self.node,
             slots: hello.slots ?? 64, agents: agents, actors: actors,
             inactive: agents.filter((hello.inactive ?? []).contains))
-        (view.versions, view.namespace, view.ordered) = (self.versions, self.namespace, isOrdered ? true : nil)
+        view.versions = self.versions
+        view.namespace = self.namespace
+        view.ordered = isOrdered ? true : nil
         view.features = self.features.isEmpty ? nil : self.features
         view.diagnostics = self.hasDiagnostics ? true : nil
         // Other nodes hear first, so that a call through any of them finds the worker once it was welcomed.

@@ -64,11 +64,12 @@ extension WorkerHub: MeshService {
     /// Sends reports, forgets those of lost nodes, and sends workers away from a node that is draining.
     public func run() async {
         await withDiscardingTaskGroup { group in
-            var (reported, lastSent, lastActive) = (
-                self.news.version, ContinuousClock.now, ContinuousClock.Instant?.none
-            )
+            var reported = self.news.version
+            var lastSent = ContinuousClock.now
+            var lastActive = ContinuousClock.Instant?.none
             while (try? await self.news.wait(after: reported)) != nil {
-                let (version, members) = (self.news.version, self.mesh.members)
+                let version = self.news.version
+                let members = self.mesh.members
                 let hasNews = exchange(&reported, with: version) != version
                 self.forgetNodes(except: members)
                 if self.mesh.isDraining { self.sendAway() }
@@ -100,7 +101,8 @@ extension WorkerHub: MeshService {
                 var peer = state.peers[node] ?? ReportPeer()
                 defer { state.peers[node] = peer }
                 guard let errand = peer.errand(for: report, knowing: state.table.remote[node]) else { return nil }
-                (peer.isBusy, peer.lastErrand) = (true, .now)
+                peer.isBusy = true
+                peer.lastErrand = .now
                 if errand != .fetchReport { peer.awaitsLoad = false }
                 return (node, errand)
             }
@@ -116,7 +118,8 @@ extension WorkerHub: MeshService {
             }
         let owesMore = self.state.withLock { state in
             guard var peer = state.peers[node] else { return false }
-            (peer.isBusy, peer.hasFailed) = (false, !isDone)
+            peer.isBusy = false
+            peer.hasFailed = !isDone
             if errand != .fetchReport { peer.told = isDone ? report : nil }
             state.peers[node] = peer
             return peer.errand(for: state.report ?? report, knowing: state.table.remote[node]) != nil
@@ -125,7 +128,8 @@ extension WorkerHub: MeshService {
     }
 
     private func report() -> WorkerReport {
-        let (waiting, node) = (self.waitingHere, self.mesh.localNode.description)
+        let waiting = self.waitingHere
+        let node = self.mesh.localNode.description
         return self.state.withLock { state in
             var report = WorkerReport(
                 node: node, boot: self.boot, sequence: (state.report?.sequence ?? 0) + 1,

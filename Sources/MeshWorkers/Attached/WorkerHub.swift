@@ -140,7 +140,8 @@ public final class WorkerHub: Sendable {
         to target: WorkerTarget, keepsWaiting: (Duration) async throws -> Bool,
         _ body: (WorkerChannel) async throws -> Result
     ) async throws -> Result {
-        let (number, since) = (self.nextNumber(), ContinuousClock.now)
+        let number = self.nextNumber()
+        let since = ContinuousClock.now
         while true {
             let grant = try await self.grant(target, number: number) { try await keepsWaiting(.now - since) }
             switch grant {

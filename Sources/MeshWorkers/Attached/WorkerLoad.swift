@@ -24,7 +24,9 @@ extension WorkerView {
     var use: WorkerLoad.Use {
         get { WorkerLoad.Use(busy: self.busy, activations: self.activations, suspicion: self.suspicion) }
         set {
-            (self.busy, self.activations, self.suspicion) = (newValue.busy, newValue.activations, newValue.suspicion)
+            self.busy = newValue.busy
+            self.activations = newValue.activations
+            self.suspicion = newValue.suspicion
         }
     }
 }
@@ -52,7 +54,8 @@ extension WorkerReport {
         guard (self.boot, self.roster) == (update.boot, update.roster), self.workers.count == update.load.uses.count
         else { return false }
         guard update.sequence >= self.sequence else { return true }
-        (self.sequence, self.waiting) = (update.sequence, update.load.waiting)
+        self.sequence = update.sequence
+        self.waiting = update.load.waiting
         for (index, use) in update.load.uses.enumerated() { self.workers[index].use = use }
         return true
     }

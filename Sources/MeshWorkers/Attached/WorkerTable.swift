@@ -83,7 +83,8 @@ struct WorkerTable {
 
     /// Gives free slots to the waiters that came first, and returns their signals.
     mutating func dispatch() -> [Signal] {
-        var (woken, full) = ([Signal](), Set<WorkerTarget>())
+        var woken = [Signal]()
+        var full = Set<WorkerTarget>()
         while let (target, waiter) = self.firstWaiter(except: full) {
             guard let grant = self.take(target) else {
                 full.insert(target)

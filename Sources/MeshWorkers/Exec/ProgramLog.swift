@@ -96,7 +96,10 @@ final class ProgramLog: Sendable {
         let (isAdmitted, dropped) = self.state.withLock { state in
             var dropped = 0
             if ContinuousClock.now - state.window >= .seconds(1) {
-                (dropped, state.window, state.logged, state.dropped) = (state.dropped, .now, 0, 0)
+                dropped = state.dropped
+                state.window = .now
+                state.logged = 0
+                state.dropped = 0
             }
             state.logged += 1
             if state.logged > Self.linesPerSecondMax { state.dropped += 1 }

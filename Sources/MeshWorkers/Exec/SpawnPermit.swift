@@ -35,7 +35,8 @@ final class SpawnPermit: Sendable {
 
     /// The highest numbers are handed out last, so one look at them is usually enough. It needs no descriptor itself.
     private static func hasFreeDescriptors(_ needed: Int, limit: Int) -> Bool {
-        var (free, end) = (0, limit)
+        var free = 0
+        var end = limit
         while free < needed, end > 0 {
             let start = max(0, end - needed)
             var entries = (start..<end).map { pollfd(fd: Int32($0), events: 0, revents: 0) }

@@ -68,8 +68,10 @@ public final class SupervisedProgram: Sendable {
     }
 
     private func read(_ stream: SubprocessOutputSequence, into logger: Logger) async {
-        var (buffers, splitter) = (stream.makeAsyncIterator(), LineSplitter(lineBytesMax: 4096))
-        var (second, logged) = (ContinuousClock.now, 0)
+        var buffers = stream.makeAsyncIterator()
+        var splitter = LineSplitter(lineBytesMax: 4096)
+        var second = ContinuousClock.now
+        var logged = 0
         func keep(_ lines: [LineSplitter.Line]) {
             if ContinuousClock.now - second >= .seconds(1) { (second, logged) = (.now, 0) }
             let texts = lines.filter { !$0.bytes.isEmpty }.map { String(decoding: $0.bytes, as: UTF8.self) }

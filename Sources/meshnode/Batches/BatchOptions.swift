@@ -52,7 +52,9 @@ struct BatchOptions: ParsableArguments {
         throws
     {
         let schema = try? JSONSchema(contract.inputSchema)
-        var (mistakes, count, isDirectory) = ([String](), 0, false)
+        var mistakes = [String]()
+        var count = 0
+        var isDirectory = false
         var fields = ""
         func take(_ row: [String: JSONValue], at place: String) throws {
             let violations = schema?.violations(in: row["input"] ?? .null) ?? []

@@ -41,7 +41,10 @@ struct BatchResults: ParsableArguments {
 
     /// Throws unless every row has completed.
     func follow(_ id: String, _ runs: RunClient, output: OutputOptions) async throws {
-        var (rows, ended, bar, lastContact) = ([JSONValue](), RunView?.none, BatchBar(), ContinuousClock.now)
+        var rows = [JSONValue]()
+        var ended = RunView?.none
+        var bar = BatchBar()
+        var lastContact = ContinuousClock.now
         while ended == nil {
             do {
                 try await runs.ask { node in
@@ -121,7 +124,8 @@ private struct BatchBar {
         if progress.waiting == nil ? isDue && !ProgressBar.isShown : isDue || !self.hasExplained {
             ProgressBar.show("")
             warn(raw: printable(line + (progress.waiting.map { "; " + $0 } ?? "")))
-            (self.printed, self.hasExplained) = (.now, progress.waiting != nil)
+            self.printed = .now
+            self.hasExplained = progress.waiting != nil
         }
         ProgressBar.show(line)
     }

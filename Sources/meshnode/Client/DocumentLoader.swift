@@ -36,7 +36,9 @@ struct DocumentLoader {
     var encoding: String?
 
     init(pipeline: String, node: NodeAPI, assumesMoves: Bool = false) async throws {
-        (self.node, self.route, self.assumesMoves) = (node, Self.route(of: pipeline), assumesMoves)
+        self.node = node
+        self.route = Self.route(of: pipeline)
+        self.assumesMoves = assumesMoves
         self.paths = DocumentPaths(try await node.documents(of: pipeline))
     }
 

@@ -78,7 +78,8 @@ struct Extraction {
 
     private static func isEqual(_ first: String, _ second: String, size: Int, in parent: LocalDirectory) throws -> Bool
     {
-        let (left, right) = (try parent.open(first), try parent.open(second))
+        let left = try parent.open(first)
+        let right = try parent.open(second)
         return try stride(from: 0, to: size, by: Self.pieceBytes).allSatisfy { start in
             let count = min(Self.pieceBytes, size - start)
             return try left.read(count) == right.read(count)

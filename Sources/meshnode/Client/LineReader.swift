@@ -25,10 +25,13 @@ struct LineReader: ~Copyable {
     private var linesBefore = 0
 
     init(_ bytes: [UInt8]) {
-        (self.descriptor, self.name, self.bytesMax, self.isPrompt, self.isRepeatable) = (
-            -1, "--data", .max, false, true
-        )
-        (self.rest, self.isAtEnd) = (bytes, true)
+        self.descriptor = -1
+        self.name = "--data"
+        self.bytesMax = .max
+        self.isPrompt = false
+        self.isRepeatable = true
+        self.rest = bytes
+        self.isAtEnd = true
     }
 
     /// - Parameters:
@@ -93,7 +96,9 @@ struct LineReader: ~Copyable {
 
     /// Whole lines from the front, and how many of them are not empty.
     private mutating func take(_ countMax: Int) throws -> (lines: [UInt8], count: Int) {
-        var (end, count, start) = (0, 0, 0)
+        var end = 0
+        var count = 0
+        var start = 0
         while count < countMax, start < self.rest.count {
             let newline = self.rest[start...].firstIndex(of: 0x0A)
             let lineEnd = newline.map { $0 + 1 } ?? self.rest.count
@@ -105,7 +110,8 @@ struct LineReader: ~Copyable {
                 self.warnOfMix(line.dropFirst(mark))
             }
             self.linesBefore += 1
-            (end, start) = (lineEnd, lineEnd)
+            end = lineEnd
+            start = lineEnd
         }
         guard end > 0 else {
             if self.rest.isEmpty { return ([], 0) }

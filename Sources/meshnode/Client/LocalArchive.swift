@@ -32,7 +32,9 @@ final class LocalArchive: Sendable {
             throw CommandFailure("there is no file or directory \(given)", status: .usage)
         }
         self.top = try LocalDirectory(at: isDirectory ? url.path : url.deletingLastPathComponent().path)
-        var (members, pending, bytes) = ([Member](), [WorkPath?.none], 0)
+        var members = [Member]()
+        var pending = [WorkPath?.none]
+        var bytes = 0
         while let parent = pending.popLast() {
             let directory = try self.top.directory(parent)
             for (raw, status) in try directory.list().sorted(by: { $0.name.lexicographicallyPrecedes($1.name) })

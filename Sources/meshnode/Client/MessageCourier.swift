@@ -50,7 +50,8 @@ struct MessageCourier {
         var failure: CommandFailure?
         var pause = Self.pauses.lowerBound
         for round in 0... {
-            var (hasAnswered, wait) = (false, pause)
+            var hasAnswered = false
+            var wait = pause
             for address in self.addresses {
                 let rest = deadline - ContinuousClock.now
                 guard rest > .zero else { throw self.givenUp(failure, fate) }

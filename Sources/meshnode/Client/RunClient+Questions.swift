@@ -27,7 +27,9 @@ extension RunClient {
             }
             let run = if let steering { try await steering.reading(during: follow) } else { try await follow() }
             if let next = try await self.successor(of: run, first: first) {
-                (id, printer, cursor) = (next, AnswerPrinter(run: next, streams: streams), "")
+                id = next
+                printer = AnswerPrinter(run: next, streams: streams)
+                cursor = ""
                 continue
             }
             guard let question = run.question else { return run }

@@ -7,7 +7,8 @@ extension RunClient {
     /// Says on standard error when the run, or a child that it waits for, stalls during `body`.
     func reportingStalls<Result>(of id: String, _ body: () async throws -> Result) async throws -> Result {
         let reporter = Task {
-            var (reported, pause) = (String?.none, Duration.seconds(1))
+            var reported = String?.none
+            var pause = Duration.seconds(1)
             while true {
                 try await Task.sleep(for: pause)
                 pause = min(pause * 1.25, .seconds(10))

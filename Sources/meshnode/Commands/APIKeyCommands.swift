@@ -45,9 +45,12 @@ struct APIKeyCreateCommand: DataDirectoryCommand {
         }
         var request = APIKeyRequest(name: self.name, role: role)
         request.agents = self.agents.isEmpty ? nil : self.agents.flatMap { $0.split(separator: ",").map(String.init) }
-        (request.requestsPerMinute, request.tokensPerDay) = (self.requestsPerMinute, self.tokensPerDay)
-        (request.meshRequestsPerMinute, request.userTokensPerDay) = (self.meshRequestsPerMinute, self.userTokensPerDay)
-        (request.namespace, request.replace) = (self.namespace, self.replace)
+        request.requestsPerMinute = self.requestsPerMinute
+        request.tokensPerDay = self.tokensPerDay
+        request.meshRequestsPerMinute = self.meshRequestsPerMinute
+        request.userTokensPerDay = self.userTokensPerDay
+        request.namespace = self.namespace
+        request.replace = self.replace
         request.expiresInSeconds = try self.expires.map { Int(try Duration($0, of: "--expires").components.seconds) }
         try await self.printResponse(APIKeyView.self, "/v1/apikeys", method: "POST", body: JSON.encode(request)) {
             key in

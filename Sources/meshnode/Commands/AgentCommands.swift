@@ -204,7 +204,8 @@ struct ChatCommand: DataDirectoryCommand {
                 waiting = try await runs.start(self.call.agent, body: body, key: nil).run.id
             }
             guard let id = waiting.take() else { break }
-            let (streams, prints) = (contract.kind != WorkerRegistry.kind || contract.streaming, self.output.isText)
+            let streams = contract.kind != WorkerRegistry.kind || contract.streaming
+            let prints = self.output.isText
             let ended = try await runs.converse(in: id, streams: streams, prints: prints, steering: steering) {
                 prompt.answer()
             }

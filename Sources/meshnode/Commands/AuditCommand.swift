@@ -29,7 +29,8 @@ struct AuditCommand: DataDirectoryCommand {
 
     func run() async throws {
         try await self.withNode { node in
-            var (entries, cursor) = ([AuditEntry](), String?.none)
+            var entries = [AuditEntry]()
+            var cursor = String?.none
             var page: AuditPage
             repeat {
                 let parameters = query([

@@ -39,7 +39,8 @@ struct BackupCommand: DataDirectoryCommand {
 
     func run() async throws {
         guard !self.verify else { return try await self.check() }
-        var (result, start) = (Result(file: self.file, bytes: 0), [UInt8]())
+        var result = Result(file: self.file, bytes: 0)
+        var start = [UInt8]()
         try await self.withNode(silenceMax: NodeAPI.downloadSilenceMax) { node in
             try await BackupOutput.write(to: self.file) { write in
                 let compressor = self.uncompressed ? nil : try BackupCompressor()
@@ -98,10 +99,12 @@ struct RestoreCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let (path, input) = (dataDirectoryPath(named: self.data), try BackupInput(self.file))
+        let path = dataDirectoryPath(named: self.data)
+        let input = try BackupInput(self.file)
         let report = try await DataDirectory(creating: path).restore(from: input, paused: self.paused)
         var view = ReportView(report, of: input)
-        (view.data, view.paused) = (path, self.paused)
+        view.data = path
+        view.paused = self.paused
         try self.output.show(view) {
             printLine("restored the backup of \(report.origin.time); 'meshnode start --data \(path)' starts the mesh")
             if self.paused { printLine("the mesh is paused until 'meshnode resume'") }
@@ -152,7 +155,9 @@ private struct ReportView: Encodable {
 
     init(_ report: BackupReport, of input: BackupInput) {
         self.stateBytes = input.stateBytes
-        (self.mesh, self.takenAt) = (report.origin.mesh, report.origin.time)
-        (self.openRuns, self.caveats) = (report.openRuns.count, report.caveats)
+        self.mesh = report.origin.mesh
+        self.takenAt = report.origin.time
+        self.openRuns = report.openRuns.count
+        self.caveats = report.caveats
     }
 }

@@ -149,7 +149,8 @@ struct FilesListCommand: DataDirectoryCommand {
 
     func run() async throws {
         let root = self.selection.root
-        var (files, next) = ([WorkspaceView.Listing.Entry](), String?.none)
+        var files = [WorkspaceView.Listing.Entry]()
+        var next = String?.none
         try await self.withNode { node in
             repeat {
                 let route = root + self.selection.parameters(from: next)
@@ -185,7 +186,8 @@ struct FilesDiffCommand: DataDirectoryCommand {
 
     func run() async throws {
         let root = self.selection.root
-        var (changes, next) = ([WorkspaceView.Diff.Change](), String?.none)
+        var changes = [WorkspaceView.Diff.Change]()
+        var next = String?.none
         try await self.withNode { node in
             repeat {
                 let route = root + "/diff" + self.selection.parameters(from: next)

@@ -147,9 +147,8 @@ struct WaitingOptions: ParsableArguments {
     }
 
     func headers() throws -> [(String, String)] {
-        let (delay, life) = (
-            try self.checkedDelay(), try self.ttl.map { try Duration($0, of: "--ttl") }
-        )
+        let delay = try self.checkedDelay()
+        let life = try self.ttl.map { try Duration($0, of: "--ttl") }
         if let life, life <= delay ?? .zero {
             throw CommandFailure(
                 "--ttl expires before the message is due", hint: "both count from now: increase --ttl",
@@ -205,9 +204,9 @@ struct SendCommand: ClientCommand {
 
     func run() async throws {
         if self.lines { return try await self.sendLines() }
-        let (path, body, headers) = (
-            try self.message.checkedPath(), try self.message.body(), try self.waiting.headers()
-        )
+        let path = try self.message.checkedPath()
+        let body = try self.message.body()
+        let headers = try self.waiting.headers()
         let timeout = try self.message.checkedTimeout(default: .seconds(10))
         let courier = self.message.courier(
             try self.addresses(), body, timeout: timeout, expires: false, headers: headers)
@@ -277,7 +276,8 @@ struct CallCommand: ClientCommand {
     @OptionGroup var client: ClientOptions
 
     func run() async throws {
-        let (path, body) = (try self.message.checkedPath(), try self.message.body())
+        let path = try self.message.checkedPath()
+        let body = try self.message.body()
         let timeout = try self.message.checkedTimeout(default: .seconds(30))
         let courier = self.message.courier(try self.addresses(), body, timeout: timeout, expires: true)
         let answer = try await courier.deliver("/v1/call\(path)")

@@ -28,7 +28,8 @@ struct IngestOptions: ParsableArguments {
 
     func apply(to loader: inout DocumentLoader) throws {
         let values = try metadataValues(self.metadata, of: "--metadata").mapValues { $0[0] }
-        (loader.metadata, loader.encoding) = (values.isEmpty ? nil : JSONValue.object(values).json, self.text.name)
+        loader.metadata = values.isEmpty ? nil : JSONValue.object(values).json
+        loader.encoding = self.text.name
     }
 }
 
@@ -67,9 +68,8 @@ struct RAGIngestCommand: DataDirectoryCommand {
             try self.options.apply(to: &loader)
             try await loader.ingest(files, named: self.paths)
             try self.output.show(loader.report) {
-                let (count, chunks) = (
-                    loader.report.documents.count, loader.report.documents.reduce(0) { $0 + $1.chunks }
-                )
+                let count = loader.report.documents.count
+                let chunks = loader.report.documents.reduce(0) { $0 + $1.chunks }
                 printLine("Ingested \(count) of \(files.count) files, with \(counted(chunks, "chunk")).")
             }
             try loader.checkFailures()

@@ -114,7 +114,8 @@ struct RunSelection: ParsableArguments {
     /// Returns the outcome as JSON.
     private static func follow(_ path: String, _ action: Action, at node: NodeAPI) async throws -> [UInt8] {
         let hint = "some runs may have been \(action.participle); repeat the command for the others"
-        var (outcome, shown) = ([UInt8]?.none, ContinuousClock.now)
+        var outcome = [UInt8]?.none
+        var shown = ContinuousClock.now
         try await node.follow(posting: path) { event in
             switch event.kind {
             case "progress" where .now - shown >= .seconds(1):

@@ -131,7 +131,8 @@ struct RunsCancelCommand: DataDirectoryCommand {
 
     /// The cancel passes down the tree by itself. This only reports on that, for as long as the number falls.
     private static func followDescendants(of id: String, _ node: NodeAPI) async {
-        var (fewest, since) = (Int.max, ContinuousClock.now)
+        var fewest = Int.max
+        var since = ContinuousClock.now
         let path = NodeAPI.path(ofRun: id) + "/descendants"
         while let open = try? await node.decoded([String: Int].self, path, timeout: .seconds(60)).value["open"] {
             guard open > 0 else { return fewest == .max ? () : warn(raw: "All runs below it have ended.") }

@@ -65,7 +65,8 @@ struct RunsRetryCommand: DataDirectoryCommand {
             return ["'meshnode runs watch \(new.id) --output FILE' writes the results of all rows"]
         }
         let copied = new.steps.filter { $0.copied == true }
-        let (keys, children) = (Set(copied.map(\.key)), copied.count { $0.child != nil || $0.ended == nil })
+        let keys = Set(copied.map(\.key))
+        let children = copied.count { $0.child != nil || $0.ended == nil }
         let others = old.steps.map(\.key).filter { key in
             !keys.contains(key) && key != WorkerFrame.body && !key.hasPrefix(WorkerFrame.undoPrefix)
                 && !key.hasSuffix("~wait") && !key.hasSuffix("/timeout")

@@ -81,7 +81,8 @@ struct SecretsSetCommand: DataDirectoryCommand {
         _ = unsafe tcsetattr(STDIN_FILENO, TCSAFLUSH, &hidden)
         defer { _ = unsafe tcsetattr(STDIN_FILENO, TCSAFLUSH, &saved) }
         warn(raw: printable("Type the value of \(self.name), which is not shown, and press Enter."))
-        var (keyboard, value) = (Keyboard(), String.UnicodeScalarView())
+        var keyboard = Keyboard()
+        var value = String.UnicodeScalarView()
         while let key = keyboard.next(), key != "\u{3}", key != "\u{4}" {
             switch key {
             case "\n", "\r": return String(value)

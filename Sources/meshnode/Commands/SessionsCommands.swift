@@ -77,7 +77,8 @@ struct SessionsShowCommand: DataDirectoryCommand {
     @OptionGroup var selection: SessionSelection
 
     func run() async throws {
-        var (view, messages) = ([String: JSONValue](), [JSONValue]())
+        var view = [String: JSONValue]()
+        var messages = [JSONValue]()
         try await self.withNode { node in
             repeat {
                 let page = query(["owner": self.selection.owner, "after": view["next"]?.string])
@@ -122,7 +123,8 @@ struct SessionsDeleteCommand: DataDirectoryCommand {
     @Flag(help: "Keep its runs, and what they have added to the semantic memory.") var keepRuns = false
 
     func run() async throws {
-        let (agent, session) = (self.selection.agent, self.selection.session)
+        let agent = self.selection.agent
+        let session = self.selection.session
         let path = self.selection.path + query(["owner": self.selection.owner, "runs": self.keepRuns ? nil : "true"])
         _ = try await self.withNode { try await $0.request("DELETE", path, timeout: .seconds(600)) }
         try self.output.show(["agent": agent, "session": session, "change": "deleted"]) {

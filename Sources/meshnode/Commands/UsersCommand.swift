@@ -34,7 +34,8 @@ struct UsersEraseCommand: DataDirectoryCommand {
 
     private static func lines(of erasure: Erasure) -> [String] {
         let memory = erasure.memories.isEmpty ? "" : ", and the memory at " + erasure.memories.joined(separator: ", ")
-        let (runs, sessions) = (counted(erasure.runs, "run", "runs"), counted(erasure.sessions, "session", "sessions"))
+        let runs = counted(erasure.runs, "run", "runs")
+        let sessions = counted(erasure.sessions, "session", "sessions")
         let summary =
             erasure.found == false
             ? "Found no data of '\(erasure.user)', so nothing was erased. Check the name and --owner."

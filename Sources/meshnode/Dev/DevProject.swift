@@ -30,7 +30,8 @@ struct DevProject: Equatable {
 
     init(directory: String) {
         self.directory = directory
-        var (pending, count) = ([""][...], 0)
+        var pending = [""][...]
+        var count = 0
         while count < Self.entriesMax, let prefix = pending.popFirst() {
             let names = (try? FileManager.default.contentsOfDirectory(atPath: directory + "/" + prefix)) ?? []
             guard prefix.isEmpty || !names.contains("pyvenv.cfg") else { continue }
@@ -99,7 +100,9 @@ struct DevProject: Equatable {
         // Other libraries have decorators of these names too.
         let usesMesh = sources.contains { $0.imports.contains("meshnode") }
         let hasRoot = self.sourceRoot != nil && !imported.contains("src")
-        var (packages, modules, skipped) = (Set<String>(), [(path: String, target: String)](), [String]())
+        var packages = Set<String>()
+        var modules = [(path: String, target: String)]()
+        var skipped = [String]()
         for source in sources where source.path.contains("/") {
             let path = source.path.dropLast(".py".count).split(separator: "/").map(String.init)
             let isInRoot = hasRoot && path[0] == "src"
@@ -166,7 +169,8 @@ private struct PythonSource {
                     self.declaresWork = true
                 }
             } else if text.hasSuffix("#asya:flow") {
-                (self.declaresWork, self.mentionsAsya) = (true, true)
+                self.declaresWork = true
+                self.mentionsAsya = true
             } else if text.prefix(while: { $0 != "#" }).hasSuffix("mesh.run()") {
                 self.runsMesh = true
             }

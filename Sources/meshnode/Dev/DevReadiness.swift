@@ -31,7 +31,9 @@ final class DevReadiness: Sendable {
 
     /// Until the task is cancelled.
     func run() async {
-        var (said, hasBeenReady, began) = (Verdict?.none, false, ContinuousClock.now)
+        var said = Verdict?.none
+        var hasBeenReady = false
+        var began = ContinuousClock.now
         repeat {
             guard let verdict = await self.verdict(isReady: said == .ready), verdict != said else { continue }
             switch verdict {
@@ -52,7 +54,8 @@ final class DevReadiness: Sendable {
                     .forEach(printLine)
                 hasBeenReady = true
             }
-            (said, began) = (verdict, .now)
+            said = verdict
+            began = .now
         } while (try? await Task.sleep(for: .milliseconds(said == .ready ? 250 : 25))) != nil
     }
 

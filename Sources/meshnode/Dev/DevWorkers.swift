@@ -38,7 +38,8 @@ final class DevWorkers: Sendable {
     func run() async {
         var named: [String] = []
         while !Task.isCancelled {
-            let (project, variables) = (DevProject(directory: self.project), self.environment.variables)
+            let project = DevProject(directory: self.project)
+            let variables = self.environment.variables
             let (workers, skipped) = project.plan
             // One for each worker, because Node makes its input non-blocking.
             guard let pipes = try? workers.map({ _ in try FileDescriptor.pipe() }) else { return }

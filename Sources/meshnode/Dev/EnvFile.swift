@@ -40,7 +40,8 @@ struct EnvFile: Equatable, Sendable {
         let known = self.variables.merging(inherited) { $1.isEmpty ? $0 : $1 }
         let value: String
         if let quote = rest.first(where: { !Self.isBlank($0) }), quote == "\"" || quote == "'" {
-            var (body, last) = (Array(rest.drop(while: Self.isBlank).dropFirst()), index)
+            var body = Array(rest.drop(while: Self.isBlank).dropFirst())
+            var last = index
             var end = Self.position(of: quote, in: body[...])
             while end == nil, last < lines.count {
                 let start = body.count
@@ -78,7 +79,8 @@ struct EnvFile: Equatable, Sendable {
     private static func expand(_ text: Text, quote: Unicode.Scalar?, _ known: [String: String]) -> String {
         guard quote != "'" else { return self.string(text) }
         let escapes: [Unicode.Scalar: String] = ["n": "\n", "r": "\r", "t": "\t", "\"": "\"", "\\": "\\", "$": "$"]
-        var (rest, result) = (text, "")
+        var rest = text
+        var result = ""
         while let scalar = rest.popFirst() {
             if scalar == "\\", quote != nil, let escaped = rest.first.flatMap({ escapes[$0] }) {
                 result += escaped

@@ -19,7 +19,8 @@ extension EvalReport {
                     + #"file="\#(Self.xml(self.file))" line="\#(test.line)" time="\#(result?.seconds ?? 0)">"#)
             if let result {
                 if !result.passed {
-                    let (first, all) = (Self.xml(result.failures.first ?? ""), result.failures.map(Self.xml))
+                    let first = Self.xml(result.failures.first ?? "")
+                    let all = result.failures.map(Self.xml)
                     lines.append(#"      <failure message="\#(first)">\#(all.joined(separator: "\n"))</failure>"#)
                 }
                 let notes = ["run \(result.run)"] + (result.passed ? result.reasons : []) + [result.output?.text ?? ""]

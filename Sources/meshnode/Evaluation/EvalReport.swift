@@ -21,9 +21,13 @@ struct EvalResult: Encodable, Sendable {
     init(_ run: RunView, seconds: Double) {
         let judged = run.status == .completed ? try? JSON.decode(CaseVerdict.self, from: JSON.encode(run.output)) : nil
         let verdict = judged ?? CaseVerdict(failure: run.error?.message ?? "the run was canceled")
-        (self.passed, self.failures, self.differences) = (verdict.passed, verdict.failures, verdict.differences)
-        (self._output, self.tools) = (Nullable(wrappedValue: verdict.output), verdict.tools)
-        (self.run, self.usage) = (verdict.run ?? run.steps.first?.child ?? run.id, run.usage)
+        self.passed = verdict.passed
+        self.failures = verdict.failures
+        self.differences = verdict.differences
+        self._output = Nullable(wrappedValue: verdict.output)
+        self.tools = verdict.tools
+        self.run = verdict.run ?? run.steps.first?.child ?? run.id
+        self.usage = run.usage
         self.seconds = (seconds * 1_000).rounded() / 1_000
     }
 
@@ -63,7 +67,9 @@ struct EvalReport: Encodable {
         label: String, file: String, seconds: Double, subjects: [String], cases: [CaseFile.Case],
         results: [[EvalResult?]]
     ) {
-        (self.label, self.file, self.seconds) = (label, file, (seconds * 1_000).rounded() / 1_000)
+        self.label = label
+        self.file = file
+        self.seconds = (seconds * 1_000).rounded() / 1_000
         self.cases = zip(cases, results).map {
             Case(name: $0.name, line: $0.line, input: $0.json["input"] ?? .null, results: $1)
         }

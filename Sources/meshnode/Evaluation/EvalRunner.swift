@@ -52,7 +52,8 @@ struct EvalRunner: Sendable {
 
     /// Whether the node accepts a case that needs no judge only without `--judge`.
     private func refusesJudge(for test: CaseFile.Case, with subject: EvalSubject) async -> Bool {
-        var (other, plain) = (self, test)
+        var other = self
+        var plain = test
         guard other.options.removeValue(forKey: "judge") != nil else { return false }
         plain.json = .object((test.json.object ?? [:]).merging(["expect": ["equals": true]]) { $1 })
         func accepts(_ runner: Self) async -> Bool {
@@ -71,7 +72,8 @@ struct EvalRunner: Sendable {
         }
         var results = self.cases.map { _ in [EvalResult?](repeating: nil, count: self.subjects.count) }
         var waiting = self.cases.indices.flatMap { row in self.subjects.indices.map { (row, $0) } }[...]
-        var (progress, stop) = (ProgressBar(total: waiting.count), CommandFailure?.none)
+        var progress = ProgressBar(total: waiting.count)
+        var stop = CommandFailure?.none
         defer { ProgressBar.show("") }
         await withTaskGroup(of: (row: Int, column: Int, outcome: Result<EvalResult?, CommandFailure>).self) { group in
             var open = 0

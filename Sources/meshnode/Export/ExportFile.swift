@@ -106,7 +106,8 @@ final class ExportFile: @unchecked Sendable {
     func save(_ cursor: ExportCursor) throws {
         guard fsync(self.descriptor) == 0 else { throw fileFailure("sync", self.path) }
         var cursor = cursor
-        (cursor.bytes, cursor.isWriting) = (self.length.lines, self.cursor.isWriting)
+        cursor.bytes = self.length.lines
+        cursor.isWriting = self.cursor.isWriting
         cursor.tail = try self.tail(before: cursor.bytes)
         try FileIO.replace(self.cursorPath, with: JSON.encode(cursor))
         self.cursor = cursor

@@ -29,7 +29,8 @@ struct RunExport {
     let node: NodeAPI
 
     func perform() async throws -> Outcome {
-        var (cursor, outcome) = (self.file?.cursor ?? ExportCursor(), Outcome())
+        var cursor = self.file?.cursor ?? ExportCursor()
+        var outcome = Outcome()
         // A duration counts back from the first export that finds a run.
         if cursor.newest == 0, let since = self.filter.parameters.first(where: { $0.name == "since" }) {
             cursor.since = try UsageQuery.time(since.value, named: "since", now: wallClock())
@@ -70,12 +71,14 @@ struct RunExport {
     private func list(after cursor: ExportCursor) async throws -> [(id: String, created: UInt64?, isOpen: Bool)] {
         // The status and the version of an open run may still change.
         var filter = self.filter
-        (filter.status, filter.version) = (nil, nil)
+        filter.status = nil
+        filter.version = nil
         if cursor.newest > Self.overlapMilliseconds {
             filter.since = wallTime(max(cursor.since, cursor.newest - Self.overlapMilliseconds))
         }
         let path = filter.path("/v1/runs", [])
-        var (runs, position) = ([(id: String, created: UInt64?, isOpen: Bool)](), String?.none)
+        var runs = [(id: String, created: UInt64?, isOpen: Bool)]()
+        var position = String?.none
         repeat {
             let page = try await self.node.runs(at: path, after: position, limit: 500, isBrief: true)
             for run in page.runs {

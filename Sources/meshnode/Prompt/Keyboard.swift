@@ -41,7 +41,8 @@ struct Keyboard {
 
     /// The text up to the mark that ends a paste, with line feeds as its line ends.
     mutating func pastedText() -> String {
-        var (bytes, previous) = ([UInt8](), UInt8(0))
+        var bytes = [UInt8]()
+        var previous = UInt8(0)
         while !self.pending.isEmpty || self.fillSoon(), let byte = self.pending.popFirst() {
             defer { previous = byte }
             if byte == 0 || byte == 0x0A && previous == 0x0D { continue }

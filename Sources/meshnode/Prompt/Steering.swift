@@ -7,14 +7,16 @@ final class Steering {
     var runs: ArraySlice<String> = []
 
     init(prompt: MessagePrompt, send: @escaping @Sendable (String) async throws -> String) {
-        (self.prompt, self.send) = (prompt, send)
+        self.prompt = prompt
+        self.send = send
     }
 
     /// A line that the node refuses, as while a question is open, stays in the keyboard for the next prompt.
     func reading<Value>(during body: () async throws -> Value) async throws -> Value {
         guard let keyboard = self.prompt.keyboard else { return try await body() }
         let reader = Task { [send] in
-            var (keyboard, sent) = (keyboard, [(line: String, run: String)]())
+            var keyboard = keyboard
+            var sent = [(line: String, run: String)]()
             while (try? await Task.sleep(for: .milliseconds(20))) != nil {
                 guard let line = keyboard.peekLine() else { continue }
                 guard !MessagePrompt.exits.contains(line) else { break }

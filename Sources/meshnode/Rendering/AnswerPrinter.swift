@@ -82,7 +82,9 @@ struct AnswerPrinter {
     private mutating func add(_ chunk: [UInt8], of step: String?) {
         if step != self.step {
             self.endLine()
-            (self.step, self.printed, self.confirmed) = (step, [], 0)
+            self.step = step
+            self.printed = []
+            self.confirmed = 0
         }
         let repeated = self.printed[self.confirmed...].prefix(chunk.count)
         if !chunk.starts(with: repeated) { self.dropWithdrawn() }

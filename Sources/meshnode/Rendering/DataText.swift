@@ -17,7 +17,8 @@ public enum DataText {
     }
 
     private static func summary(_ report: DataReport, color: Bool) -> String {
-        let (damage, losses) = (report.count(.damage), report.count(.loss))
+        let damage = report.count(.damage)
+        let losses = report.count(.loss)
         let verdict =
             damage + losses == 0
             ? self.style(.note).applied(to: "sound", color: color)

@@ -20,7 +20,8 @@ public enum DoctorText {
     }
 
     private static func summary(_ view: DoctorView, color: Bool) -> String {
-        let (problems, warnings) = (view.count(.problem), view.count(.warning))
+        let problems = view.count(.problem)
+        let warnings = view.count(.warning)
         let style: Style = problems > 0 ? .bad : warnings > 0 ? .warning : .good
         let counts = "\(counted(problems, "problem")), \(counted(warnings, "warning"))"
         let how = view.running ? "" : "; no daemon is running, so only the machine was checked"

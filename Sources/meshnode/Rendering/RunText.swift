@@ -14,9 +14,8 @@ struct RunText {
     var color = Terminal.hasColor
 
     func list(_ runs: [RunView]) -> String {
-        let (hasVersions, hasLabels) = (
-            runs.contains { $0.version != nil }, runs.contains { $0.labels?.isEmpty == false }
-        )
+        let hasVersions = runs.contains { $0.version != nil }
+        let hasLabels = runs.contains { $0.labels?.isEmpty == false }
         var columns: [Table.Column] = [
             .left("RUN"), .flexible("AGENT", min: 8), Table.Column.flexible("SESSION", min: 7).dispensable(1),
             .left("STATUS"),

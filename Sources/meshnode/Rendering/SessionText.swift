@@ -28,7 +28,8 @@ enum SessionText {
             session[name]?.string.map { name + String(repeating: " ", count: 9 - name.count) + printable($0) }
         }
         for message in session["messages"]?.array ?? [] {
-            let (role, content) = (message["role"]?.text ?? "", message["content"]?.text ?? "")
+            let role = message["role"]?.text ?? ""
+            let content = message["content"]?.text ?? ""
             let facts = [
                 message["id"]?.string.map { "[\($0)]" }, role, message["name"]?.string, message["time"]?.string,
                 role == "user" ? message["run"]?.string.map { "run \($0)" } : nil,

@@ -6,7 +6,8 @@ internal import MeshDocuments
 public enum StatusText {
     /// The mesh in one line, this node in another, its warnings, then the members.
     public static func status(_ status: StatusView, isWide: Bool = false, width: Int?, color: Bool) -> String {
-        let (mesh, node) = (status.mesh, status.node)
+        let mesh = status.mesh
+        let node = status.node
         let counts = mesh.members
         let health =
             Style(state: mesh.health).applied(to: printable(mesh.health), color: color)

@@ -109,7 +109,8 @@ enum StepText {
 
     /// JSON in which each member has a line, unless its object or list is short.
     static func indented(_ value: JSONValue, by indent: String = "") -> String {
-        let (line, inner) = (value.json, indent + "  ")
+        let line = value.json
+        let inner = indent + "  "
         guard line.utf8.count + indent.count > 80 else { return line }
         let members = value.object?.map { JSONValue.string($0.key).json + ": " + self.indented($0.value, by: inner) }
         guard let parts = members ?? value.array?.map({ self.indented($0, by: inner) }) else { return line }

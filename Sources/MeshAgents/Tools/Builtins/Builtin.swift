@@ -46,7 +46,8 @@ public struct Builtin: Sendable {
             let required = parameters.keys.filter { !$0.hasSuffix("?") }.sorted().map(JSONValue.string)
             self.description = description
             self.parameters = ["type": "object", "properties": .object(properties), "required": .array(required)]
-            (self.need, self.make) = (need, make)
+            self.need = need
+            self.make = make
         }
     }
 

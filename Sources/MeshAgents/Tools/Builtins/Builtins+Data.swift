@@ -13,7 +13,8 @@ extension Builtin.Kind {
         ["timezone?": ["type": "string", "description": "An IANA name such as Europe/Berlin. The default is UTC."]]
     ) { _ in
         { arguments, _ in
-            let (name, now) = (arguments["timezone"]?.string ?? "UTC", wallClock())
+            let name = arguments["timezone"]?.string ?? "UTC"
+            let now = wallClock()
             let offset = try await ZoneOffset.seconds(in: name, at: Int(now / 1_000))
             func padded(_ value: Int) -> String { (value < 10 ? "0" : "") + String(value) }
             let local = wallTime(UInt64(Int(now) + 1_000 * offset)).prefix(19)
@@ -103,7 +104,8 @@ extension Builtin.Kind {
         return { arguments, context in
             let (pipeline, allowed) = try context.pipeline(named: name, filter: filter)
             // The text's digest is the source, so that a model cannot replace a document.
-            let (text, given) = (arguments.string(at: "document"), arguments["metadata"]?.object?.dictionary ?? [:])
+            let text = arguments.string(at: "document")
+            let given = arguments["metadata"]?.object?.dictionary ?? [:]
             let fixed = try allowed.values(choosing: given)
             let name = fixed.isEmpty ? digest(text) : digest(text, JSONValue.object(fixed).canonical)
             let ingested = try await pipeline.ingest(

@@ -61,7 +61,8 @@ private struct FileAccess: Sendable {
     func read(_ path: String) throws -> [UInt8] {
         let file = try self.open(path, flags: O_RDONLY)
         defer { close(file) }
-        var (bytes, piece) = ([UInt8](), [UInt8](repeating: 0, count: 256 << 10))
+        var bytes = [UInt8]()
+        var piece = [UInt8](repeating: 0, count: 256 << 10)
         while bytes.count <= DocumentFormat.bytesMax {
             // The call gets the buffer's size.
             let count = unsafe Glibc.read(file, &piece, piece.count)
@@ -98,7 +99,8 @@ private struct FileAccess: Sendable {
         // The calls copy their strings, and `status` outlives `fstat`.
         var file = unsafe Glibc.open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         for (index, name) in below.enumerated() where file >= 0 {
-            let (parent, isLast) = (file, index == below.count - 1)
+            let parent = file
+            let isLast = index == below.count - 1
             if !isLast, flags & O_CREAT != 0 { _ = unsafe mkdirat(parent, name, 0o755) }
             let mode = (isLast ? flags : O_RDONLY | O_DIRECTORY) | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC
             file = unsafe openat(parent, name, mode, 0o644)

@@ -25,7 +25,8 @@ extension MCPConnection {
     /// If the events have ids, their stream may end early, and a GET continues it.
     func post(_ message: JSONValue, to endpoint: ToolEndpoint) async throws {
         let id = message["method"] == nil ? nil : message["id"]?.integer
-        var (progress, failures) = (Progress(), 0)
+        var progress = Progress()
+        var failures = 0
         while true {
             let before = progress.position
             do {
@@ -138,7 +139,8 @@ extension MCPConnection {
 
     /// Follows the redirects that keep the method and the server, such as that from `/mcp` to `/mcp/`.
     private func follow(_ first: HTTPClientRequest) async throws -> HTTPClientResponse {
-        var (request, redirects) = (first, 0)
+        var request = first
+        var redirects = 0
         while true {
             let response = try await self.http.execute(request, deadline: .distantFuture)
             let followed: [UInt] = request.method == .GET ? [301, 302, 303, 307, 308] : [307, 308]

@@ -39,7 +39,10 @@ final class MCPConnection: Sendable {
     private let notices = AsyncStream.makeStream(of: JSONValue.self, bufferingPolicy: .bufferingOldest(256))
 
     init(_ server: MCPServer, http: OutboundClient, guardian: OrphanGuard?) {
-        (self.transport, self.sandbox, self.http, self.guardian) = (server.transport, server.sandbox, http, guardian)
+        self.transport = server.transport
+        self.sandbox = server.sandbox
+        self.http = http
+        self.guardian = guardian
         switch server.transport {
         case .stdio: self.tokens = nil
         case .http(let endpoint), .sse(let endpoint):

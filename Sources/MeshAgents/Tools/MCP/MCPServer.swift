@@ -27,7 +27,9 @@ public struct MCPServer: Sendable {
     init(_ fields: FieldReader, type: String) throws {
         if type == "mcp_stdio" {
             let program = try ToolProgram(fields)
-            (self.transport, self.oauth, self.identity) = (.stdio(program), nil, program.identity)
+            self.transport = .stdio(program)
+            self.oauth = nil
+            self.identity = program.identity
             self.sandbox = try Sandbox(ofTool: fields, exec: program.exec)
         } else {
             let endpoint = try ToolEndpoint(fields)

@@ -2,7 +2,7 @@
 
 // A silent event stream has a comment every 15 s.
 const TIMEOUT_MS = 40_000;
-/** Of each name and state, in the view of a run. */
+/** The view of a run has at most this many steps of each name and state. */
 export const STEPS_MAX = 100;
 
 export const credentials = {

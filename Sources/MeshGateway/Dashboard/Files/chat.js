@@ -11,7 +11,7 @@ import { markdown } from "./markdown.js";
 import { stepTitle, Trace } from "./trace.js";
 import { badge, empty, icon, problem, problemArea, tone } from "./widgets.js";
 
-/** Of so many earlier replies, a reload shows the files. */
+/** A reload shows the files of this many earlier replies. */
 const REPLIES_WITH_FILES = 10;
 
 const writtenFiles = (run) => filesOf(run).filter((file) => !file.note);

@@ -111,9 +111,11 @@ struct CopyStore: Sendable, Decodable {
         return self.tables.flatMap { table -> [SQLStatement] in
             let removal =
                 "DELETE FROM \"\(table.name)\" WHERE agent = \(mark)1 AND owner = \(mark)2 AND session = \(mark)3"
-            let (rows, names) = (copy[keyPath: table.rows], table.columns.map { "\"\($0)\"" }.joined(separator: ", "))
+            let rows = copy[keyPath: table.rows]
+            let names = table.columns.map { "\"\($0)\"" }.joined(separator: ", ")
             let insertions = stride(from: 0, to: rows.count, by: Self.rowsPerStatement).map { start in
-                var (parameters, tuples) = (key, [String]())
+                var parameters = key
+                var tuples = [String]()
                 for row in rows[start...].prefix(Self.rowsPerStatement) {
                     let numbers = [1, 2, 3] + table.columns.indices.map { parameters.count + 1 + $0 }
                     tuples.append("(" + numbers.map { "\(mark)\($0)" }.joined(separator: ", ") + ")")

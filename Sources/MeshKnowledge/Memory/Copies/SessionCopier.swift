@@ -48,7 +48,8 @@ package struct SessionCopier: Sendable {
     private let hanging = HangingStores()
 
     package init(_ engine: Engine, memory: MemoryService) {
-        (self.service, self.memory) = (engine.service(for: .admin), memory)
+        self.service = engine.service(for: .admin)
+        self.memory = memory
     }
 
     package var meshExtension: MeshExtension {
@@ -93,7 +94,8 @@ package struct SessionCopier: Sendable {
     )
         async throws -> [TurnAnswer.Sending]
     {
-        let (latest, isOnNode) = (self.definition(of: session.agent), node != nil)
+        let latest = self.definition(of: session.agent)
+        let isOnNode = node != nil
         // A retry on the file's node follows a definition that has corrected the path.
         let current = !isOnNode ? latest : change.store ?? (latest?["copy_to"]?["node"]?.string == node ? latest : nil)
         // The write may succeed although it seems to fail.
@@ -103,10 +105,12 @@ package struct SessionCopier: Sendable {
         guard current != nil || isGone || isOnNode,
             let written = state[Key.store].flatMap({ try? JSON.decode(JSONValue.self, from: $0) })
         else { return [] }
-        var (sendings, passed) = ([TurnAnswer.Sending](), change)
+        var sendings = [TurnAnswer.Sending]()
+        var passed = change
         let store = try Self.store(in: written)
         if let node = store.node, !isOnNode {
-            (passed.store, passed.failures) = (written, 0)
+            passed.store = written
+            passed.failures = 0
             sendings = [TurnAnswer.Sending(to: session.copy(on: node), JSON.encode(passed))]
         } else {
             let copy = try await self.read(session, conversation, of: change.owner)

@@ -50,7 +50,9 @@ enum VectorStores {
 
 /// A passage as an external store holds it.
 package struct VectorPoint: Sendable {
-    static let (ownerKey, scopeKey, versionKey) = ("meshnode_owner", "meshnode_scope", "meshnode_version")
+    static let ownerKey = "meshnode_owner"
+    static let scopeKey = "meshnode_scope"
+    static let versionKey = "meshnode_version"
     static let modelKey = "meshnode_model"
 
     /// In the form of a UUID, which Qdrant requires.
@@ -62,7 +64,9 @@ package struct VectorPoint: Sendable {
     init(_ content: String, _ vector: [Float], chunk: Int, of document: VectorBatch, owner: String) {
         let digits = Array(digest(owner, document.source, String(chunk)))
         self.id = [0..<8, 8..<12, 12..<16, 16..<20, 20..<32].map { String(digits[$0]) }.joined(separator: "-")
-        (self.content, self.vector, self.metadata) = (content, vector, document.metadata)
+        self.content = content
+        self.vector = vector
+        self.metadata = document.metadata
         (self.metadata["source"], self.metadata["chunk"]) = (.string(document.source), .integer(chunk))
         (self.metadata[Self.ownerKey], self.metadata[Self.versionKey]) = (.string(owner), .string(document.version))
         self.metadata[Self.modelKey] = document.model.map(JSONValue.string)
@@ -99,7 +103,8 @@ struct VectorServer: Sendable {
         _ method: HTTPMethod, _ path: String, _ body: JSONValue? = nil, mayBeMissing: Bool = false,
         using http: OutboundClient
     ) async throws -> JSONValue? {
-        let (subject, key) = ("\(self.name) at \(self.url)", try await self.keySource?.resolve())
+        let subject = "\(self.name) at \(self.url)"
+        let key = try await self.keySource?.resolve()
         var request = HTTPClientRequest(
             posting: body ?? .null, to: self.url.appending(path), key: key, in: self.keyHeader)
         request.method = method

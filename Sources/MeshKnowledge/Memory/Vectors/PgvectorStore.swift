@@ -71,7 +71,8 @@ struct PgvectorStore: ExternalVectorStore {
             SELECT id, metadata FROM "\(self.table)" WHERE metadata @> $1::jsonb AND id::text > $2 ORDER BY id::text LIMIT 1000
             """
         let wanted = JSONValue.object(filter.merging(["chunk": .integer(chunk)]) { $1 })
-        var (found, last) = ([JSONValue](), "")
+        var found = [JSONValue]()
+        var last = ""
         while let page = try await self.run([SQLStatement(text, [wanted, .string(last)])]), let row = page.rows.last {
             found += page.rows.map { $0[1] }
             last = row[0].text

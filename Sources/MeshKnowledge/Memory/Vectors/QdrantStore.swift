@@ -60,7 +60,8 @@ struct QdrantStore: ExternalVectorStore {
         -> [JSONValue]
     {
         let filter = filter.merging(["chunk": .integer(chunk)]) { $1 }
-        var (found, offset) = ([JSONValue](), JSONValue.null)
+        var found = [JSONValue]()
+        var offset = JSONValue.null
         repeat {
             let body: JSONValue = [
                 "filter": ["must": Self.conditions(filter)], "limit": 256, "offset": offset, "with_payload": true,

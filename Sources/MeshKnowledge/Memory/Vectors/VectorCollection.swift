@@ -221,12 +221,15 @@ package struct VectorCollection: Sendable {
     }
 
     private static func ranges(of texts: [String], vectorBytes: Int) -> [Range<Int>] {
-        var (ranges, start, bytes) = ([Range<Int>](), 0, 0)
+        var ranges = [Range<Int>]()
+        var start = 0
+        var bytes = 0
         for (index, text) in texts.enumerated() {
             bytes += JSON.encode(text).count + vectorBytes
             guard bytes >= self.batchBytesMax || index == texts.count - 1 else { continue }
             ranges.append(start..<index + 1)
-            (start, bytes) = (index + 1, 0)
+            start = index + 1
+            bytes = 0
         }
         return ranges
     }

@@ -61,7 +61,8 @@ struct VectorIndex: Sendable {
         var segment = 0
 
         init(_ batch: VectorBatch) {
-            let (bytes, dimension) = ([UInt8](batch.vectors), batch.dimension)
+            let bytes = [UInt8](batch.vectors)
+            let dimension = batch.dimension
             let width = (dimension + 15) / 16
             var rows = [Lanes](repeating: .zero, count: width * batch.texts.count)
             for index in 0..<dimension * batch.texts.count {
@@ -70,7 +71,9 @@ struct VectorIndex: Sendable {
                 let high = UInt32(bytes[4 * index + 2]) | UInt32(bytes[4 * index + 3]) << 8
                 rows[row * width + column / 16][column % 16] = Float(bitPattern: low | high << 16)
             }
-            (self.batch, self.rows, self.dimension) = (batch, rows, dimension)
+            self.batch = batch
+            self.rows = rows
+            self.dimension = dimension
             self.count = batch.texts.count
             self.bytes = batch.texts.reduce(bytes.count + 256) { $0 + $1.utf8.count }
             self.batch.vectors = Data()
@@ -142,7 +145,8 @@ struct VectorIndex: Sendable {
     {
         var padded = [Lanes](repeating: .zero, count: (vector.count + 15) / 16)
         for (index, value) in vector.enumerated() { padded[index / 16][index % 16] = value }
-        let (segments, lanes) = (self.segments, padded)
+        let segments = self.segments
+        let lanes = padded
         @Sendable func scan(_ part: ArraySlice<VectorSegment>) -> [Float] {
             part.flatMap { $0.cosines(of: lanes, dimension: vector.count, among: filters) }
         }
@@ -153,7 +157,8 @@ struct VectorIndex: Sendable {
         async let rest = scan(segments[(segments.count / 2)...])
         let cosines = await scan(segments[..<(segments.count / 2)]) + rest
         return ranking.best(cosines: cosines, words: try await words).map { position in
-            var (index, row) = (0, position)
+            var index = 0
+            var row = position
             while row >= segments[index].count {
                 row -= segments[index].count
                 index += 1

@@ -17,7 +17,8 @@ final class VectorIndexCache: Sendable {
         var record = try await log.record()
         var index = self.cached(log.path, generation: record.generation)
         while index.count < record.log.count {
-            let (start, page) = (index.count, try await log.page(from: index.count, of: record))
+            let start = index.count
+            let page = try await log.page(from: index.count, of: record)
             let blocks = try page.map { try JSON.decode(VectorBatch?.self, from: $0).map(VectorIndex.Block.init) }
             // The page may belong to a later generation if the log was cleared meanwhile.
             let latest = try await log.record()

@@ -24,10 +24,12 @@ struct VectorSegment: Sendable {
 
     /// One for each passage. It is NaN for those that match no filter.
     func cosines(of query: [VectorIndex.Lanes], dimension: Int, among filters: [PassageFilter]) -> [Float] {
-        var (cosines, first) = ([Float](repeating: .nan, count: self.count), 0)
+        var cosines = [Float](repeating: .nan, count: self.count)
+        var first = 0
         let takesAll = filters.contains { $0.scope == nil && $0.metadata.isEmpty }
         for index in self.blocks.indices {
-            let (rows, width) = (self.blocks[index].rows, query.count)
+            let rows = self.blocks[index].rows
+            let width = query.count
             defer { first += self.blocks[index].count }
             guard self.blocks[index].dimension == dimension,
                 takesAll || filters.contains(where: { $0.matches(self.blocks[index].batch) })
@@ -42,7 +44,8 @@ struct VectorSegment: Sendable {
     }
 
     func passage(at position: Int, score: Float) -> Passage {
-        var (index, row) = (0, position)
+        var index = 0
+        var row = position
         while row >= self.blocks[index].count {
             row -= self.blocks[index].count
             index += 1

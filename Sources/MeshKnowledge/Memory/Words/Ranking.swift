@@ -8,13 +8,16 @@ package struct Ranking: Sendable {
     package var threshold = -Double.infinity
 
     package init(mode: Mode = .vectors, limit: Int, threshold: Double = -.infinity) {
-        (self.mode, self.limit, self.threshold) = (mode, limit, threshold)
+        self.mode = mode
+        self.limit = limit
+        self.threshold = threshold
     }
 
     /// The positions of the best passages, the best first. A cosine of NaN excludes a passage.
     func best(cosines: [Float], words: WordMatches?) -> [Int] {
         guard let words else { return self.highest(self.limit, cosines) { cosines[$0] } }
-        let (coverage, identifiers) = (words.coverage, words.identifiers)
+        let coverage = words.coverage
+        let identifiers = words.identifiers
         func match(_ index: Int) -> Float { coverage[index] + identifiers[index] }
         let byWords = self.highest(self.limit + 1, cosines, by: match)
         guard self.mode == .hybrid else { return byWords.prefix(self.limit).filter { match($0) > 0 } }
@@ -35,7 +38,8 @@ package struct Ranking: Sendable {
     }
 
     private func highest(_ count: Int, _ cosines: [Float], by value: (Int) -> Float) -> [Int] {
-        var (best, floor) = ([Int](), -Float.infinity)
+        var best = [Int]()
+        var floor = -Float.infinity
         for index in cosines.indices where value(index) > floor && Double(cosines[index]) >= self.threshold {
             best.insert(index, at: best.firstIndex { value($0) < value(index) } ?? best.count)
             if best.count > count { floor = value(best.removeLast()) }

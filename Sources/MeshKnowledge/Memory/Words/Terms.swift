@@ -22,7 +22,10 @@ struct Terms {
     private var compound: (whole: Term, last: Term, count: Int)?
 
     init(_ text: String) {
-        var (word, previous, start, offset) = ([UInt8](), Kind.other, 0, 0)
+        var word = [UInt8]()
+        var previous = Kind.other
+        var start = 0
+        var offset = 0
         for written in (text + " ").unicodeScalars {
             defer { offset += UTF8.width(written) }
             let scalar = Self.folded(written)
@@ -38,7 +41,8 @@ struct Terms {
                     if let compound, compound.count > 2, previous != .unspaced { self.all.append(compound.whole) }
                     self.compound = nil
                 }
-                (previous, start) = (kind, offset)
+                previous = kind
+                start = offset
             }
             guard kind != .joiner, kind != .other else { continue }
             if scalar.isASCII {

@@ -34,8 +34,10 @@ final class WordIndex: Sendable {
         }
 
         func forEachPassage(with hash: Int, _ body: (_ row: Int, _ count: Float) -> Void) {
-            let (key, count) = (Self.key(hash), self.postings.count)
-            var (index, end) = (0, count)
+            let key = Self.key(hash)
+            let count = self.postings.count
+            var index = 0
+            var end = count
             while index < end, case let middle = (index + end) / 2 {
                 if self.postings[middle] < key { index = middle + 1 } else { end = middle }
             }

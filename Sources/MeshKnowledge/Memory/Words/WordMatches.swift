@@ -31,16 +31,19 @@ struct WordMatches: Sendable {
 
     init(_ query: String, in indexes: [WordIndex]) {
         let terms = Self.terms(of: query)
-        var (lengths, hits) = ([Float](), terms.map { _ in [(passage: Int32, count: Float)]() })
+        var lengths = [Float]()
+        var hits = terms.map { _ in [(passage: Int32, count: Float)]() }
         for index in indexes {
-            let (table, first) = (index.table, lengths.count)
+            let table = index.table
+            let first = lengths.count
             for term in terms.indices {
                 table.forEachPassage(with: terms[term].hash) { hits[term].append((Int32(first + $0), $1)) }
             }
             lengths += table.lengths
         }
         func rarity(_ passages: Int) -> Float { logf(Float(lengths.count + 1) / (Float(max(1, passages)) + 0.5)) }
-        let (average, total) = (lengths.reduce(0, +) / Float(lengths.count), hits.reduce(0) { $0 + rarity($1.count) })
+        let average = lengths.reduce(0, +) / Float(lengths.count)
+        let total = hits.reduce(0) { $0 + rarity($1.count) }
         self.coverage = [Float](repeating: 0, count: lengths.count)
         self.identifiers = self.coverage
         for (term, found) in zip(terms, hits) {
@@ -57,7 +60,8 @@ struct WordMatches: Sendable {
 
     /// Distinct, with the identifiers first, so that a long query keeps them.
     private static func terms(of query: String) -> [Wanted] {
-        let (bytes, all) = (Array(query.utf8), Terms(query).all)
+        let bytes = Array(query.utf8)
+        let all = Terms(query).all
         let telling = all.filter { !self.stopWords.contains($0.hash) }
         var seen: Set<Int> = []
         let terms = (telling.isEmpty ? all : telling).filter { seen.insert($0.hash).inserted }.map { term -> Wanted in
