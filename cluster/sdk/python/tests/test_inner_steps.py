@@ -63,6 +63,55 @@ async def in_tasks(program):
         await asyncio.create_task(program.step("refund"))
 
 
+@contextlib.contextmanager
+def own_error():
+    """As an HTTP client reports a timeout."""
+    try:
+        yield
+    except INTERRUPTS as error:
+        raise ConnectionError from error
+
+
+async def behind_another_error(program):
+    try:
+        with own_error():
+            await program.io(0)
+            await program.step("work")
+            await program.io(1)
+    except ConnectionError:
+        await program.step("refund")
+
+
+async def before_the_work(program):
+    try:
+        await program.io(0)
+    except INTERRUPTS:
+        await program.step("report")
+    await program.step("work")
+
+
+async def after_failed_step(program):
+    """Only the first execution has the timeout that caused the failure."""
+
+    async def call():
+        with own_error():
+            raise TimeoutError
+
+    try:
+        await program.ctx.step("call", call)
+    except Exception:
+        for number in range(3):
+            await program.step(number)
+
+
+async def several_cleanups(program):
+    try:
+        await program.io(0)
+    except INTERRUPTS:
+        for number in range(3):
+            await program.step(number)
+
+
 async def after_handled_interrupt(program):
     """Like an HTTP client that cancels its own tasks, but only when it opens a connection."""
     with contextlib.suppress(*INTERRUPTS):
@@ -117,6 +166,8 @@ async def trials(function, source, positions, keys, moments=("unrecorded", "afte
     [
         (in_except, "cancel", ["x#0", "x#1"]),
         (in_except, "timeout", ["x#0"]),
+        (behind_another_error, "timeout", ["x#0"]),
+        (before_the_work, "timeout", ["x#0"]),
         (in_tasks, "cancel", ["0/x#0", "1/x#0"]),
     ],
 )
@@ -144,6 +195,24 @@ async def test_an_interrupt_that_is_over_does_not_affect_later_steps(source):
 async def test_a_cleanup_step_at_its_first_place_gets_no_warning():
     [(run, _)] = await trials(in_except, "cancel", [(1, 1)], ["x#1"], ["after"])
     assert (run.error, run.warnings, run.attempts) == (None, [], 2)
+
+
+@crashes
+async def test_the_cause_of_a_recorded_failure_does_not_affect_later_steps():
+    [(run, _)] = await trials(after_failed_step, "timeout", [(NEVER, NEVER)], ["x#0"], ["after"])
+    assert (run.error, run.warnings, run.attempts) == (None, [], 2)
+
+
+@crashes
+async def test_a_run_continues_if_a_worker_without_marks_took_its_first_cleanup_step(monkeypatch):
+    event = _cleanups.unpositioned
+
+    def without_first_mark(kind, fields):
+        return event("unknown" if fields["key"].endswith("x#0") else kind, fields)
+
+    monkeypatch.setattr(_cleanups, "unpositioned", without_first_mark)
+    [(run, _)] = await trials(several_cleanups, "cancel", [(0, 0)], ["x#1"], ["after"])
+    assert (run.error, run.attempts, EFFECTS) == (None, 2, [0, 1, 2])
 
 
 @crashes

@@ -3,6 +3,9 @@
 A cleanup step is one that is taken while a cancel or a timeout is being handled. A step's function executes again
 after a crash, and the cancel may then reach it at another `await`. Keys only count the steps of a name, so a step in
 `except` can get the key of one in `try`. An event without a position therefore marks each cleanup step.
+
+A `once` step always gets a mark, which says whether it is a cleanup. A step without a mark never stalls a run: either
+it may be repeated, or a worker of 0.3.0 has taken it.
 """
 
 from __future__ import annotations
@@ -12,7 +15,7 @@ from ._order import Order
 from ._positions import CLEANUP, unpositioned
 from ._scope import Scope
 
-_ADVICE = "give each step in `except` or `finally` a name of its own"
+_ADVICE = "give each step in `except` or `finally` a name of its own, or pass what differs as arguments"
 
 
 class Cleanups:
@@ -36,7 +39,7 @@ class Cleanups:
         elif once and (rival := self._displaced.get((_name(key), digest))):
             reason = f"the new step {key} may have executed as {rival}, since a cancel or timeout came at another await"
             execution.report_stall(rival, f"{reason}; it is marked 'once', so it was not executed again; {_ADVICE}")
-        elif differs:
+        elif differs or (once and key not in self._recorded):
             # This also takes back a mark if a crash came before its step.
             order.unsent.append(unpositioned(CLEANUP, {"key": key, "needs": [key], "data": scope.is_cleanup}))
 
@@ -44,8 +47,7 @@ class Cleanups:
         """The run goes on, since it may be the same step: one in `finally` is taken with or without a cancel."""
         problem = f"the step {key.rpartition('#')[0]} may have got the result of another of its name"
         self._execution.warn_once(f"after a cancel or timeout, {problem}; {_ADVICE}")
-        # A run without any such event may be one of 0.3.0, which has no marks and must continue.
-        if self._recorded or self._order.formats:
+        if key in self._recorded:
             self._displaced[_name(key), digest] = key
 
 

@@ -10,6 +10,7 @@ import asyncio
 import hashlib
 import sys
 import threading
+import traceback
 import weakref
 from collections.abc import Callable
 from contextvars import ContextVar
@@ -132,6 +133,23 @@ class StepScope:
     """What `Format.note_departure` has put off until the function takes a step."""
 
 
+def _follows_interrupt(error: BaseException | None) -> bool:
+    """Whether the error is a cancel or a timeout, or was raised while one was being handled."""
+    seen: set[int] = set()
+    while error is not None and id(error) not in seen:
+        if isinstance(error, (asyncio.CancelledError, asyncio.TimeoutError, TimeoutError)):
+            return True
+        seen.add(id(error))
+        error = None if _comes_from_step(error) else error.__context__
+    return False
+
+
+def _comes_from_step(error: BaseException) -> bool:
+    """A replay rebuilds such an error without its context."""
+    modules = (frame.f_globals.get("__name__") for frame, _ in traceback.walk_tb(error.__traceback__))
+    return f"{__package__}._steps" in modules
+
+
 class Scope:
     def __init__(self, package: str, timeouts: TimeoutWatch, prefix: str = "", outer: Scope | None = None) -> None:
         self.package = package
@@ -171,8 +189,7 @@ class Scope:
     @property
     def is_cleanup(self) -> bool:
         """Inside a step: the caller, or the creator of this scope, is handling a cancel or a timeout."""
-        interrupts = (asyncio.CancelledError, asyncio.TimeoutError, TimeoutError)
-        return self._began_in_cleanup or isinstance(sys.exc_info()[1], interrupts)
+        return self._began_in_cleanup or _follows_interrupt(sys.exc_info()[1])
 
     def ended_step(self) -> StepScope | None:
         """A step around it whose function has ended in any way."""
