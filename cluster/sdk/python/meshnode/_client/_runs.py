@@ -134,7 +134,7 @@ class Run:
         self._transport, self.id = transport, id
         """The run's id."""
         self.discards: list[str] = []
-        """Of a handle that `retry` has returned: the keys of the completed steps that the new run does not keep."""
+        """If `retry` has returned this handle, the keys of the completed steps that the new run does not keep."""
         self._path = f"/v1/runs/{segment(id)}"
         self._known: str | None = None
         """The latest run that is known to continue this one."""

@@ -254,7 +254,7 @@ class Methods(ChildMethods, Steps):
         return self._watch("ask", self._ask(prompt, schema, timeout, rule, lambda answer: answer))
 
     def history(self, count: int = 50) -> Pending[list[dict[str, Any]]]:
-        """The messages of the session's last `count` exchanges, each with `role` and `content`."""
+        """The messages of the session's last `count` runs, each with `role` and `content`."""
         if not isinstance(count, int) or count < 0:
             raise ValueError(f"count is a whole number that is not negative, not {count!r}")
         key = self._scope().key("history")

@@ -46,7 +46,7 @@ class Claim(NamedTuple):
         return f"thread.{self.job}@{self.number}.{self.name}{self.given}{self.job_given}/"
 
     def rank(self, other: Claim) -> int:
-        """Of a recorded call with the same name. 0 is the best."""
+        """How well a recorded call with the same name fits. 0 is the best."""
         is_own = (self.job, self.number) == (other.job, other.number)
         if self.given != other.given:
             return 4 if is_own else _ONLY_NAME

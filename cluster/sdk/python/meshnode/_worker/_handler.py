@@ -99,7 +99,7 @@ class Handler:
                 self.output_type = _element_type(self.output_type)
             self._input_adapter = _json.adapter_for(self.input_type)
             self.output_adapter = _json.adapter_for(self.output_type)
-            """Of the result, or of each chunk or event."""
+            """The adapter of the result, or of each chunk or event."""
             self.contract = self._contract()
         except (PydanticUserError, NameError) as error:
             reason = str(error).splitlines()[0]

@@ -40,7 +40,7 @@ export interface StepInfo {
   usage: Usage;
   child: string | null;
   error: RunError | null;
-  /** Of a question that has been answered. */
+  /** Present if the step is a question that has been answered. */
   answer?: { input: unknown; by: string | null; comment: string | null };
 }
 

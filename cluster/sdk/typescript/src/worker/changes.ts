@@ -19,7 +19,7 @@ interface Watched {
 /** The `changes` of an `end` frame have one for each changed value. */
 export interface Change {
   what: string;
-  /** Of the value after the step. */
+  /** The fingerprint of the value after the step. */
   fingerprint: string;
 }
 
