@@ -68,7 +68,7 @@ package struct SkillDirectories: Sendable, Equatable {
                 guard !name.hasPrefix("."), name != "__pycache__" else { continue }
                 count += 1
                 guard count <= SkillSet.filesMax, let path = WorkPath(name)?.below(parent) else { throw tooLarge }
-                var source = place + "/" + name
+                let source = place + "/" + name
                 var status = stat()
                 // Both pointers last for the call.
                 guard unsafe stat(source, &status) == 0, [S_IFDIR, S_IFREG].contains(status.st_mode & S_IFMT) else {

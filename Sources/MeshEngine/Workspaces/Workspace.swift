@@ -144,7 +144,7 @@ package struct Workspace: Sendable {
         let actors = self.attempt.actors
         let (draft, start) = try await state.draft(using: actors)
         var end = StepEnd(key: step.key)
-        var before = draft.base
+        let before = draft.base
         defer { if end.findings?.workspace == nil { draft.discard() } }
         let value = try await body(draft)
         let after = try await draft.save()

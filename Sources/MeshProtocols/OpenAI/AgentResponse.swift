@@ -119,7 +119,7 @@ struct AgentResponse: Sendable {
 
     func json(_ outcome: Outcome) -> JSONValue {
         var json = self.json(status: outcome.status)
-        var usage = outcome.usage
+        let usage = outcome.usage
         json["output"] = .array(self.items(of: outcome))
         json["usage"] = [
             "input_tokens": .integer(usage.tokensIn), "output_tokens": .integer(usage.tokensOut),
