@@ -73,6 +73,17 @@ class SessionClients(AgentCase):
         self.assertEqual(self.wait_run(steering)["output"], "Both.")
         self.assertIn(f"joined     {turn}\n", self.succeed(self.node.command("runs", "show", steering)).stdout)
 
+    def test_a_queued_run_names_the_run_that_it_waits_for(self) -> None:
+        gate = self.gate()
+        model = self.model([gate, "One."], ["Two."])
+        agent = self.agent(model)
+        first = self.start(agent, "One?", session="s")
+        self.node.wait_until("the model is called", lambda: model.requests)
+        second = self.mesh.spawn("run", agent, "Two?", "--session", "s", node=self.node)
+        self.node.wait_until("the command says why it waits", lambda: f"runs show {first}" in second.text())
+        gate.set()
+        self.node.wait_until("the command prints the answer", lambda: "Two." in second.text())
+
     def test_python_lists_reads_renames_rewinds_and_deletes(self) -> None:
         agent = self.with_two_turns()
         self.listed(agent, 1)

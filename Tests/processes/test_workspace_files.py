@@ -317,6 +317,25 @@ class Commands(FilesCase):
         self.cli("get", target, *self.session, "--force")
         self.assertEqual(files(), {".git/config": b"mine", "a": b"theirs", "b": b"same"})
 
+    def test_get_keeps_an_edit_although_the_agent_has_changed_the_file_later(self):
+        def revise(text):
+            self.results(self.name, shell(f"printf {text} | tee a >b"), session=self.session[-1])
+
+        source, result = self.directory({"a": "0", "b": "0"}), self.directory({})
+        self.cli("put", source, *self.session)
+        for text in "1", "2":
+            revise(text)
+            self.cli("get", result, *self.session)
+        for target in source, result:
+            (target / "a").write_text("mine")
+        revise("3")
+        for target in source, result:
+            for options in (), (), ("--path", "a"):
+                self.refuse(self.command("get", f"{target}/", *self.session, *options), 1, "kept 1 file")
+                self.assertEqual([(target / name).read_text() for name in "ab"], ["mine", "3"])
+            self.cli("get", target, *self.session, "--force")
+            self.assertEqual((target / "a").read_text(), "3")
+
     def test_a_put_hides_no_change_of_a_run_from_the_diff(self):
         self.put(self.name, {"a": "1\n"})
         self.results(self.name, shell(r"echo 2 >a; printf '\0' >binary"), session=self.session[-1])

@@ -6,14 +6,19 @@ struct Extraction {
 
     private let top: LocalDirectory
     private let replacesNewer: Bool
+    private let lastCopy: Int
     private(set) var count = 0
-    /// The files that were kept, because they are newer than the archive's and differ from them.
+    /// The files that were kept, because they differ from the archive's, and are newer than those or than the last copy.
     private(set) var newer: [WorkPath] = []
     /// Each `.git` that was there already. It stays as it is, since it has its user's commits, and git would execute the
     /// hooks and the settings that a model has written.
     private(set) var repositories: [WorkPath] = []
 
-    init(into top: LocalDirectory, replacesNewer: Bool) { (self.top, self.replacesNewer) = (top, replacesNewer) }
+    init(into top: LocalDirectory, replacesNewer: Bool, lastCopy: Int?) {
+        self.top = top
+        self.replacesNewer = replacesNewer
+        self.lastCopy = lastCopy ?? .max
+    }
 
     mutating func add(_ archive: TarReader) async throws {
         var directories: [(path: WorkPath, header: TarHeader)] = []
@@ -58,7 +63,7 @@ struct Extraction {
         } else {
             try await Self.copy(member, from: archive, to: parent.createFile(partial))
         }
-        if let old, old.kind == .file, old.modified > member.modified, !self.replacesNewer,
+        if let old, old.kind == .file, old.modified > min(member.modified, self.lastCopy), !self.replacesNewer,
             try member.kind != .file(size: old.size) || !Self.isEqual(partial, path.name, size: old.size, in: parent)
         {
             return self.newer.append(path)

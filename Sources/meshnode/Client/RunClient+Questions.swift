@@ -40,10 +40,15 @@ extension RunClient {
         }
     }
 
+    /// A session without its messages.
+    func state(of session: String, agent: String) async -> SessionView? {
+        let path = "/v1/agents/\(percentEncoded(agent))/sessions/\(percentEncoded(session))?after=\(Int32.max)"
+        return try? await self.ask { try await $0.decoded(SessionView.self, path).value }
+    }
+
     /// The run of a session that waits for an answer.
     func waitingRun(of agent: String, session: String) async throws -> String? {
-        let path = "/v1/agents/\(percentEncoded(agent))/sessions/\(percentEncoded(session))?after=\(Int32.max)"
-        let view = try? await self.ask { try await $0.decoded(SessionView.self, path).value }
+        let view = await self.state(of: session, agent: agent)
         guard let id = view?.running, try await self.run(id).question != nil else { return nil }
         return id
     }

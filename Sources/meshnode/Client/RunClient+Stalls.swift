@@ -1,10 +1,13 @@
 internal import MeshAPI
 internal import MeshEngine
+internal import MeshRuns
+internal import MeshServices
 
 extension RunClient {
     private static let descendantsMax = 20
 
-    /// Says on standard error when the run, or a child that it waits for, stalls during `body`.
+    /// Says on standard error when the run, or a child that it waits for, stalls during `body`. It also names an
+    /// earlier run of the session that keeps this one from beginning.
     func reportingStalls<Result>(of id: String, _ body: () async throws -> Result) async throws -> Result {
         let reporter = Task {
             var reported = String?.none
@@ -13,7 +16,7 @@ extension RunClient {
                 try await Task.sleep(for: pause)
                 pause = min(pause * 1.25, .seconds(10))
                 let notice: String?
-                do { notice = try await self.stalledRun(in: id)?.stallNotice } catch { continue }
+                do { notice = try await self.notice(about: id) } catch { continue }
                 if let notice, notice != reported { warn(raw: notice) }
                 reported = notice
             }
@@ -22,12 +25,18 @@ extension RunClient {
         return try await body()
     }
 
-    private func stalledRun(in id: String) async throws -> RunView? {
+    private func notice(about id: String) async throws -> String? {
         var wanted = [id][...]
         for _ in 0...Self.descendantsMax {
             guard let next = wanted.popFirst() else { break }
             let run = try await self.current(next, query: "&steps=\(Self.descendantsMax)")
-            if run.stalled != nil { return run }
+            if let notice = run.stallNotice { return notice }
+            if next == id, run.status == .pending, let session = run.session,
+                let view = await self.state(of: session, agent: run.agent), view.waiting.contains(id),
+                let earlier = view.running
+            {
+                return printable("[the run waits for an earlier run of its session: meshnode runs show \(earlier)]")
+            }
             wanted += run.steps.filter { $0.ended == nil }.compactMap(\.child)
         }
         return nil

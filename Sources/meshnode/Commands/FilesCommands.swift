@@ -64,6 +64,7 @@ struct FilesPutCommand: DataDirectoryCommand {
     @Flag(help: "Remove what the workspace, or that directory, had before.") var replace = false
 
     func run() async throws {
+        let copy = LastCopy(of: self.source)
         let archive = try withLocalFiles { try LocalArchive(of: self.source) }
         func route(isDryRun: Bool) -> String {
             "/v1/agents/\(percentEncoded(self.agent))/sessions/\(percentEncoded(self.session))/workspace"
@@ -81,6 +82,7 @@ struct FilesPutCommand: DataDirectoryCommand {
                 return try node.decode(Workspaces.Put.self, from: answer.body)
             } catch { throw archive.failure.map { CommandFailure("\($0)", hint: "nothing was stored") } ?? error }
         }
+        copy?.update()
         try self.output.show(put) {
             printLine(
                 printable(
@@ -94,7 +96,8 @@ struct FilesGetCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "Copy the files of a workspace into a directory.",
         discussion: """
-            It replaces older files of the same name, and removes none. It leaves a .git that is there as it is. It \
+            It replaces older files of the same name, unless you have changed them since the last put or get of that \
+            directory. It removes none. It leaves a .git that is there as it is. It \
             follows no link, and so never writes outside the directory.
             """)
 
@@ -102,7 +105,7 @@ struct FilesGetCommand: DataDirectoryCommand {
     @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The directory to write to, which is created if it is missing.", completion: .directory)
     var target: String
-    @Flag(help: "Also replace files that are newer than the workspace's.") var force = false
+    @Flag(help: "Also replace files that you have changed, or that are newer than the workspace's.") var force = false
     @OptionGroup var selection: WorkspaceSelection
 
     func run() async throws {
@@ -116,8 +119,12 @@ struct FilesGetCommand: DataDirectoryCommand {
                         "cannot create the directory \(self.target)", hint: "name a directory that you may write to")
                 }
                 do {
-                    var extraction = Extraction(into: try LocalDirectory(at: self.target), replacesNewer: self.force)
+                    let copy = LastCopy(of: self.target, part: self.selection.path)
+                    let times = [copy?.time, LastCopy(of: self.target)?.time].compactMap(\.self)
+                    var extraction = Extraction(
+                        into: try LocalDirectory(at: self.target), replacesNewer: self.force, lastCopy: times.max())
                     try await extraction.add(TarReader(response.next))
+                    if extraction.newer.isEmpty { copy?.update() }
                     return extraction
                 } catch let error as LocalFileError { throw CommandFailure("\(self.target): \(error)") }
             }
@@ -132,9 +139,9 @@ struct FilesGetCommand: DataDirectoryCommand {
         }
         guard !done.newer.isEmpty else { return }
         throw CommandFailure(
-            "kept \(counted(done.newer.count, "file")) that you have changed later than the workspace: "
+            "kept \(counted(done.newer.count, "file")) that may have your own changes: "
                 + done.newer.prefix(10).map(\.text).joined(separator: ", "),
-            hint: "add --force to replace them")
+            hint: "get the files into another directory, or add --force to replace yours")
     }
 }
 

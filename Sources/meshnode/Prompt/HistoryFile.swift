@@ -12,11 +12,8 @@ struct HistoryFile {
 
     /// Nil without a home directory.
     init?(environment: [String: String]) {
-        func directory(_ name: String) -> String? { environment[name].flatMap { $0.hasPrefix("/") ? $0 : nil } }
-        guard let state = directory("XDG_STATE_HOME") ?? directory("HOME").map({ $0 + "/.local/state" }) else {
-            return nil
-        }
-        self.path = state + "/meshnode/chat-history"
+        guard let state = stateDirectory(in: environment) else { return nil }
+        self.path = state + "/chat-history"
     }
 
     /// Oldest first. Drops older entries from the file once it has twice as many as are used.
