@@ -83,7 +83,10 @@ def main() -> None:
     app = web.Application(middlewares=[hide_errors])
     app.add_routes([*routes, web.static("/static", STATIC)])
     app.cleanup_ctx.append(connection)
-    listener = socket.create_server(("127.0.0.1", int(os.environ.get("PORT", 3000))))
+    try:
+        listener = socket.create_server(("127.0.0.1", int(os.environ.get("PORT", 3000))))
+    except OSError as error:
+        raise SystemExit(f"{error.strerror}. Set PORT to a free port, and change the origins in .env.") from None
     print(f"http://127.0.0.1:{listener.getsockname()[1]}", flush=True)
     web.run_app(app, sock=listener, print=None)
 

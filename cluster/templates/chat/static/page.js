@@ -36,7 +36,10 @@ function render() {
 
 /** The first error stays, because later ones are often its effects. */
 function showError(error) {
-  $("error").textContent ||= error.message;
+  // A browser reports an origin that the node does not allow as a failed connection.
+  const hint =
+    error.code === "connection_failed" ? `. Does the node run, and allow the origin ${location.origin}?` : "";
+  $("error").textContent ||= error.message + hint;
 }
 
 /** Shows a stream in the last message, or in a new one if the last is the user's. */
