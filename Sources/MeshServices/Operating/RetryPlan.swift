@@ -194,12 +194,15 @@ struct RetryPlan {
     /// them is kept in case the function asks for it again.
     private static func redo(_ range: Range<Int>, of steps: [RunHistory.Step], in marks: inout [StepStart.Copy?]) {
         let last = steps[range.upperBound - 1]
+        let answer = last.answer(among: steps)
         for (index, step) in steps.enumerated() {
             let isOuter =
                 last.start.key.hasPrefix(step.start.key + "/") && !step.hasRequested(unsent: last)
                 && !step.hasHadEffects(before: last, among: steps)
             guard index >= range.lowerBound || isOuter else { continue }
-            let isAside = step.start.isBeside == true || !last.start.key.hasPrefix(StepKey.branch(of: step.start.key))
+            let isAside =
+                step.start.isBeside == true || step.hasBegunWith(last, in: answer)
+                || !last.start.key.hasPrefix(StepKey.branch(of: step.start.key))
             let isKept =
                 step.hasSucceeded && !isOuter && step.start.key != last.start.key && (isAside || range.contains(index))
                 && step.start.kind != .sleep && !step.start.kind.isDecision
@@ -242,11 +245,9 @@ struct RetryPlan {
         guard let last = cause ?? steps.lastIndex(where: { !$0.hasSucceeded && !$0.start.kind.isBesideModel }) else {
             return nil
         }
+        let answer = steps[last].answer(among: steps)
         func isSettled(_ step: RunHistory.Step) -> Bool {
-            // Among steps that begin together, the one without `isBeside` may enter the journal last.
-            let overlaps =
-                steps[last].start.isBeside == true && steps[last].start.isWait == true
-                && step.index > steps[last].index && step.index < steps[last].position ?? 0
+            let overlaps = step.hasBegunWith(steps[last], in: answer)
             return step.hasSucceeded && step.start.isBeside != true && ![.sleep, .timeout].contains(step.start.kind)
                 && !step.start.kind.isDecision && !step.start.kind.isBesideModel && !overlaps
                 && (step.sequence == nil || step.sequence != steps[last].sequence)
@@ -265,7 +266,8 @@ struct RetryPlan {
         for index in (0..<last).reversed() {
             if isDecision(steps[index]) || steps[index].hasRequested(unsent: steps[last]) { break }
             let isInner = steps[index].start.key.hasPrefix(steps[last].start.key + "/")
-            if isSettled(steps[index]), steps[index + 1].start.isBeside != true, !isInner { break }
+            let precedesNext = steps[index + 1].start.isBeside != true || steps[index].start.key == answer
+            if isSettled(steps[index]), precedesNext, !isInner { break }
             if !steps[index].hasSucceeded { first = index }
         }
         return first..<last + 1
@@ -292,6 +294,19 @@ struct RetryPlan {
 
 extension RunHistory.Step {
     var hasSucceeded: Bool { self.end != nil && self.end?.error == nil }
+
+    /// The key of the model's step that has asked for this call.
+    fileprivate func answer(among steps: [RunHistory.Step]) -> String? {
+        steps.last { $0.start.kind == .model && self.start.key.hasPrefix($0.start.key + "/") }?.start.key
+    }
+
+    /// Among steps that begin together, the one without `isBeside` may enter the journal last. A short call enters it
+    /// only when it ends, which may be after a cancel has ended another call of the same answer.
+    fileprivate func hasBegunWith(_ other: RunHistory.Step, in answer: String?) -> Bool {
+        guard other.start.isBeside == true, self.index > other.index else { return false }
+        if let answer, other.end?.error == .canceled, self.start.key.hasPrefix(answer + "/") { return true }
+        return self.index < other.position ?? 0
+    }
 
     /// It is the model's answer that led to a call which lacked a secret. That very call is due, and may be approved.
     fileprivate func hasRequested(unsent call: RunHistory.Step) -> Bool {
