@@ -51,6 +51,8 @@ final class TestMesh: PartitionedMesh {
     let isUpgraded = Atomic(true)
     /// How many claims and commands attempts have sent.
     let commands = Atomic(0)
+    /// Can hold up a call to an actor, so that something else happens first.
+    @TaskLocal static var beforeCall: (@Sendable () async throws -> Void)?
     private let faults: Faults
     private let state = Mutex(State())
 
@@ -148,6 +150,7 @@ final class TestMesh: PartitionedMesh {
     }
 
     func call(_ message: OutgoingMessage) async throws -> MessageReply {
+        if let hold = Self.beforeCall { try await Self.$beforeCall.withValue(nil) { try await hold() } }
         guard message.path.segments[1] == "run" else { return try await self.memory.call(message) }
         var (message, lines) = (message, Lines.split(message.body))
         var command = try JSON.decode(RunActor.Command.self, from: lines.removeFirst())

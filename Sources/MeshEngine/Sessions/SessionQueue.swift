@@ -47,13 +47,25 @@ package struct SessionQueue: CallerService {
             run: id, capacity: 1, user: self.service.endUser(start.user), owner: self.caller.id)
         _ = try await self.actors.call(session, command, as: Ignored.self)
         guard start.onBusy == .interrupt else { return }
-        let running = try await self.gate(at: session).running
-        let queue = try await running + self.actors.call(session, GateActor.Command.readQueue, as: [String].self).answer
         let stop: RunActor.Command = self.engine.mesh.supports(.conversations) ? .interrupt : .cancel
-        // Newest first, so that none of them begins. If this run is in neither reading, it has just been admitted.
-        for run in queue.prefix(queue.firstIndex(of: id) ?? 0).reversed() {
+        // Newest first, so that none of them begins.
+        for run in try await self.runs(aheadOf: id, in: session).reversed() {
             _ = try await self.actors.call(SystemPath.run(run), stop, as: Ignored.self)
         }
+    }
+
+    /// The session may admit runs between two readings. They only move forward, so the queue must be read first.
+    private func runs(aheadOf id: String, in session: ActorPath) async throws -> [String] {
+        let queue = try await self.queue(at: session)
+        guard let place = queue.firstIndex(of: id) else { return [] }
+        let running = try await self.gate(at: session).running
+        // Once this run has been admitted, the running one may be a later message.
+        guard try await self.queue(at: session).contains(id) else { return [] }
+        return running.filter { !queue.contains($0) } + queue[..<place]
+    }
+
+    private func queue(at path: ActorPath) async throws -> [String] {
+        try await self.actors.call(path, GateActor.Command.readQueue, as: [String].self).answer
     }
 
     /// The gate decides between two messages that have both found the session free.
