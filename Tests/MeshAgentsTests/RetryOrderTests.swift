@@ -5,7 +5,7 @@ import Testing
 @testable import MeshEngine
 @testable import MeshServices
 
-@Suite("A retry after a cancel among a model's calls") struct RetryOrderTests {
+@Suite("A retry after a cancel among concurrent steps") struct RetryOrderTests {
     /// The call among them has failed, and the model has dealt with that.
     private let earlier = ["model#0", "model#0/0", "model#1"]
 
@@ -42,6 +42,28 @@ import Testing
         for order in self.orders(of: [0, 0, 1, 1, 2, 2]) {
             let plan = try RetryPlan(self.history(of: order, canceled: canceled), from: nil, acceptsChanges: false)
             #expect(plan.kept.map(\.start.key).sorted() == self.earlier + completed, "\(order)")
+        }
+    }
+
+    @Test("keeps a short step that enters the journal after the stop", arguments: [[0], [1], [0, 1], [1, 2]])
+    func plainSteps(canceled: [Int]) throws {
+        let completed = (0..<3).filter { !canceled.contains($0) }.map { "step#\($0)" }
+        for order in self.orders(of: [0, 0, 1, 1, 2, 2]) {
+            var history = RunHistory(id: "r", record: RunRecord(agent: "a", fingerprint: "f", created: 1, retention: 2))
+            var end = RunEnd(status: .canceled)
+            for number in order {
+                var start = StepStart(key: "step#\(number)", kind: .step)
+                start.isBeside = number == 0 ? nil : true
+                guard history.steps[start.key] != nil else {
+                    history.apply(.began(start))
+                    continue
+                }
+                if canceled.contains(number), end.stopIndex == nil { end.stopIndex = history.count }
+                history.apply(.ended(StepEnd(key: start.key, error: canceled.contains(number) ? .canceled : nil)))
+            }
+            history.apply(.finished(end))
+            let plan = try RetryPlan(history, from: nil, acceptsChanges: false)
+            #expect(plan.kept.map(\.start.key).sorted() == completed, "\(order)")
         }
     }
 }

@@ -203,6 +203,8 @@ package struct RunEnd: Codable, Sendable {
     @Boxed package var error: AgentError? = nil
     /// The key of the step whose error the function has passed on.
     package var failedStep: String?
+    /// How many entries the journal had when a cancel or a timeout stopped the run.
+    package var stopIndex: Int?
     /// Holds a large output.
     @Boxed var blob: Blob? = nil
     /// For the run actor to hand on, and not stored: the parent's copy of a large output, and the changes to `/state`.
@@ -225,6 +227,6 @@ package struct RunEnd: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case status, output, outputStep, error, failedStep, blob, parentBlob, files, sessionBlob, findings, at
-        case isHandedOver, change, joined, sessionFiles, workspace
+        case isHandedOver, change, joined, sessionFiles, workspace, stopIndex
     }
 }

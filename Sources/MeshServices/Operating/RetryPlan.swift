@@ -56,6 +56,7 @@ struct RetryPlan {
             self.deferChildren(after: history.count)
             return
         }
+        if let stop = history.end?.stopIndex { Self.markLate(&steps, since: stop) }
         var marks = [StepStart.Copy?](repeating: .exact, count: steps.count)
         var redone: Range<Int>?
         // A signal that the retry begins at is not received again, so that a better one can take its place.
@@ -173,6 +174,16 @@ struct RetryPlan {
             step.start.child = step.start.child ?? earlier
             step.start.isWait = true
             return step
+        }
+    }
+
+    /// A short step enters the journal only when it ends, which may be after the run's stop has ended a concurrent step.
+    /// It is not the function's reaction to that.
+    private static func markLate(_ steps: inout [RunHistory.Step], since stop: Int) {
+        guard let stopped = steps.firstIndex(where: { !$0.hasSucceeded && $0.position ?? stop >= stop }) else { return }
+        let isConcurrent = steps[stopped].start.isBeside == true
+        for index in stopped..<steps.count where steps[index].hasSucceeded {
+            if isConcurrent || steps[index].index >= stop { steps[index].start.isBeside = true }
         }
     }
 
