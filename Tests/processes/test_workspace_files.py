@@ -336,6 +336,37 @@ class Commands(FilesCase):
             self.cli("get", target, *self.session, "--force")
             self.assertEqual((target / "a").read_text(), "3")
 
+    def test_get_replaces_exactly_the_files_that_are_unchanged_since_a_copy(self):
+        names, chance = ["a", "b", "src/c", "src/d"], random.Random(1)
+        mine, theirs, copied = dict.fromkeys(names, "first"), dict.fromkeys(names, "other"), {}
+        top, actions = self.directory(mine), []
+        self.put(self.name, theirs)
+        for number in range(70):
+            action = chance.choice(["edit", "revise", "revise", "put", "put elsewhere", "get", "get"])
+            name, part = chance.choice(names), chance.choice(["", "src", "a"])
+            covered = [each for each in names if each.startswith(part)]
+            actions.append((action, name, part))
+            if action == "edit":
+                mine[name] = "m" * (number + 1)
+                (top / name).write_text(mine[name])
+            elif action == "revise":
+                theirs[name] = f"theirs {number}"
+                self.put(self.name, {name: theirs[name]})
+            elif action == "put elsewhere":
+                self.cli("put", top, *self.session[:-1], "elsewhere")
+            elif action == "put":
+                self.cli("put", top / part, *self.session, *(["--path", part] if part == "src" else []))
+                for each in covered:
+                    theirs[each] = copied[each] = mine[each]
+            else:
+                kept = {each for each in covered if mine[each] not in (copied.get(each), theirs[each])}
+                for each in set(covered) - kept:
+                    mine[each] = copied[each] = theirs[each]
+                target = top / part if part == "src" else top
+                result = self.command("get", target, *self.session, *(["--path", part] if part else []))
+                self.assertEqual({each: (top / each).read_text() for each in names}, mine, actions)
+                self.assertEqual(result.returncode, 1 if kept else 0, actions)
+
     def test_a_put_hides_no_change_of_a_run_from_the_diff(self):
         self.put(self.name, {"a": "1\n"})
         self.results(self.name, shell(r"echo 2 >a; printf '\0' >binary"), session=self.session[-1])

@@ -5,22 +5,23 @@ struct Extraction {
     private static let pieceBytes = 1 << 20
 
     private let top: LocalDirectory
-    private let replacesNewer: Bool
-    private let lastCopy: Int
+    private let replacesAll: Bool
+    private var lastCopy: LastCopy
     private(set) var count = 0
-    /// The files that were kept, because they differ from the archive's, and are newer than those or than the last copy.
-    private(set) var newer: [WorkPath] = []
+    /// The files that were kept, because they differ both from the archive's and from the last copy.
+    private(set) var kept: [WorkPath] = []
     /// Each `.git` that was there already. It stays as it is, since it has its user's commits, and git would execute the
     /// hooks and the settings that a model has written.
     private(set) var repositories: [WorkPath] = []
 
-    init(into top: LocalDirectory, replacesNewer: Bool, lastCopy: Int?) {
+    init(into top: LocalDirectory, replacesAll: Bool, lastCopy: LastCopy) {
         self.top = top
-        self.replacesNewer = replacesNewer
-        self.lastCopy = lastCopy ?? .max
+        self.replacesAll = replacesAll
+        self.lastCopy = lastCopy
     }
 
     mutating func add(_ archive: TarReader) async throws {
+        defer { self.lastCopy.save() }
         var directories: [(path: WorkPath, header: TarHeader)] = []
         while let member = try await archive.next() {
             guard let path = WorkPath(member.path) else {
@@ -63,13 +64,15 @@ struct Extraction {
         } else {
             try await Self.copy(member, from: archive, to: parent.createFile(partial))
         }
-        if let old, old.kind == .file, old.modified > min(member.modified, self.lastCopy), !self.replacesNewer,
+        if let old, old.kind == .file, !self.lastCopy.isUnchanged(path, old), !self.replacesAll,
             try member.kind != .file(size: old.size) || !Self.isEqual(partial, path.name, size: old.size, in: parent)
         {
-            return self.newer.append(path)
+            return self.kept.append(path)
         }
         try parent.set(partial, mode: member.mode & 0o777, modified: member.modified)
+        let new = parent.status(of: partial)
         try parent.rename(partial, to: path.name)
+        if let new { self.lastCopy.note(path, size: new.size, modified: new.modified) }
         self.count += 1
     }
 

@@ -18,6 +18,7 @@ final class LocalArchive: Sendable {
 
     private static let pieceBytes = 1 << 20
 
+    private let directory: String
     private let top: LocalDirectory
     private let members: [Member]
     private let position = Mutex(Position())
@@ -31,7 +32,8 @@ final class LocalArchive: Sendable {
         guard FileManager.default.fileExists(atPath: url.path, isDirectory: &isDirectory) else {
             throw CommandFailure("there is no file or directory \(given)", status: .usage)
         }
-        self.top = try LocalDirectory(at: isDirectory ? url.path : url.deletingLastPathComponent().path)
+        self.directory = isDirectory ? url.path : url.deletingLastPathComponent().path
+        self.top = try LocalDirectory(at: self.directory)
         var members = [Member]()
         var pending = [WorkPath?.none]
         var bytes = 0
@@ -76,6 +78,16 @@ final class LocalArchive: Sendable {
             }
         }
         self.members = members
+    }
+
+    /// Adds the files to the workspace's `LastCopy`, as they were before they were read.
+    func noteCopy(to workspace: [String]) {
+        var copy = LastCopy(between: self.directory, and: workspace)
+        for member in self.members {
+            guard case .file(let size) = member.header.kind else { continue }
+            copy.note(member.path, size: size, modified: member.header.modified)
+        }
+        copy.save()
     }
 
     /// Nil after the last piece.

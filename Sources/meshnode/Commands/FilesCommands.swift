@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshClient
+internal import MeshEngine
 internal import MeshServices
 internal import MeshSupport
 internal import MeshWorkspaces
@@ -38,6 +39,13 @@ struct WorkspaceSelection: ParsableArguments {
         return (self.run.map(NodeAPI.path) ?? session) + "/workspace"
     }
 
+    /// Names the workspace in a `LastCopy`. A run has that of its session.
+    func identity(on node: NodeAPI) async throws -> [String] {
+        guard let id = self.run else { return [self.agent ?? "", self.session ?? ""] }
+        let run = try await node.run(id, page: nil).value
+        return run.session.map { [run.agent, $0] } ?? [run.id]
+    }
+
     func parameters(from first: String? = nil) -> String {
         query(["owner": self.owner, "step": self.step, "path": self.path, "from": first])
     }
@@ -64,7 +72,6 @@ struct FilesPutCommand: DataDirectoryCommand {
     @Flag(help: "Remove what the workspace, or that directory, had before.") var replace = false
 
     func run() async throws {
-        let copy = LastCopy(of: self.source)
         let archive = try withLocalFiles { try LocalArchive(of: self.source) }
         func route(isDryRun: Bool) -> String {
             "/v1/agents/\(percentEncoded(self.agent))/sessions/\(percentEncoded(self.session))/workspace"
@@ -82,7 +89,7 @@ struct FilesPutCommand: DataDirectoryCommand {
                 return try node.decode(Workspaces.Put.self, from: answer.body)
             } catch { throw archive.failure.map { CommandFailure("\($0)", hint: "nothing was stored") } ?? error }
         }
-        copy?.update()
+        archive.noteCopy(to: [self.agent, self.session])
         try self.output.show(put) {
             printLine(
                 printable(
@@ -96,8 +103,8 @@ struct FilesGetCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "Copy the files of a workspace into a directory.",
         discussion: """
-            It replaces older files of the same name, unless you have changed them since the last put or get of that \
-            directory. It removes none. It leaves a .git that is there as it is. It \
+            It keeps a file that you have changed since the last put or get, and one that was never copied to or \
+            from this workspace. It removes none. It leaves a .git that is there as it is. It \
             follows no link, and so never writes outside the directory.
             """)
 
@@ -105,13 +112,14 @@ struct FilesGetCommand: DataDirectoryCommand {
     @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The directory to write to, which is created if it is missing.", completion: .directory)
     var target: String
-    @Flag(help: "Also replace files that you have changed, or that are newer than the workspace's.") var force = false
+    @Flag(help: "Also replace files that may have your own changes.") var force = false
     @OptionGroup var selection: WorkspaceSelection
 
     func run() async throws {
         let route = self.selection.root + "/archive" + self.selection.parameters()
         let done = try await self.withNode { node in
-            try await node.reading(route) { response in
+            let workspace = try await self.selection.identity(on: node)
+            return try await node.reading(route) { response in
                 do {
                     try FileManager.default.createDirectory(atPath: self.target, withIntermediateDirectories: true)
                 } catch {
@@ -119,12 +127,10 @@ struct FilesGetCommand: DataDirectoryCommand {
                         "cannot create the directory \(self.target)", hint: "name a directory that you may write to")
                 }
                 do {
-                    let copy = LastCopy(of: self.target, part: self.selection.path)
-                    let times = [copy?.time, LastCopy(of: self.target)?.time].compactMap(\.self)
+                    let copy = LastCopy(between: self.target, and: workspace)
                     var extraction = Extraction(
-                        into: try LocalDirectory(at: self.target), replacesNewer: self.force, lastCopy: times.max())
+                        into: try LocalDirectory(at: self.target), replacesAll: self.force, lastCopy: copy)
                     try await extraction.add(TarReader(response.next))
-                    if extraction.newer.isEmpty { copy?.update() }
                     return extraction
                 } catch let error as LocalFileError { throw CommandFailure("\(self.target): \(error)") }
             }
@@ -137,10 +143,10 @@ struct FilesGetCommand: DataDirectoryCommand {
         try self.output.show(["files": done.count]) {
             printLine(printable("wrote \(counted(done.count, "file")) into the directory \(self.target)"))
         }
-        guard !done.newer.isEmpty else { return }
+        guard !done.kept.isEmpty else { return }
         throw CommandFailure(
-            "kept \(counted(done.newer.count, "file")) that may have your own changes: "
-                + done.newer.prefix(10).map(\.text).joined(separator: ", "),
+            "kept \(counted(done.kept.count, "file")) that may have your own changes: "
+                + done.kept.prefix(10).map(\.text).joined(separator: ", "),
             hint: "get the files into another directory, or add --force to replace yours")
     }
 }
