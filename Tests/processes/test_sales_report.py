@@ -24,6 +24,10 @@ class SalesReport(unittest.TestCase):
             with self.subTest(encoding=encoding, delimiter=delimiter):
                 self.assertEqual(result.stdout.decode().splitlines()[2:], ["| Süd | 9.00 |", r"| A\|B | 3.00 |"])
 
+    def test_a_number_that_can_have_no_thousands_separator_is_read(self):
+        for price, revenue in {".99": "7.92", "0,125": "1.00", "5E-02": "0.40", "1000,125": "8,001.00"}.items():
+            self.assertIn(f"| A | {revenue} |", report(f"region;units;price\nA;8;{price}".encode()).stdout.decode())
+
     def test_a_doubtful_file_is_refused_with_the_cause(self):
         causes = {
             b"PK\3\4\0": b"save it as CSV",

@@ -29,8 +29,9 @@ def text_of(path: str) -> str:
 
 def number(text: str, delimiter: str, line: int) -> Decimal:
     """Refuses what may have a thousands separator: 1,200 anywhere, and 1.200 unless commas separate the columns."""
-    match = re.fullmatch(r"-?\d+(?:([.,])(\d+))?", text)
-    if not match or (len(match[2] or "") == 3 and (match[1], delimiter) != (".", ",")):
+    is_number = re.fullmatch(r"-?(\d*[.,])?\d+([eE][-+]?\d{1,2})?", text)
+    grouped = re.fullmatch(r"-?[1-9]\d{0,2}([.,])\d{3}", text)
+    if not is_number or (grouped and (grouped[1], delimiter) != (".", ",")):
         raise ValueError(f"line {line} has {text!r}; write a number without a currency or a thousands separator")
     return Decimal(text.replace(",", "."))
 
