@@ -305,3 +305,20 @@ let package = Package(
 )
 
 if let area { package.targets.removeAll { $0.isTest && $0.name != area + "Tests" } }
+
+// SwiftPM compiles a module again only if a direct dependency has changed. But its code also contains the layout of types
+// from indirect ones, so an incremental build could link two layouts of one type. Those of our own are made direct here.
+for target in package.targets {
+    let modules = package.targets.filter { $0.name.hasPrefix("Mesh") }
+    func ownModules(of target: Target) -> [Target] {
+        target.dependencies.compactMap { dependency in
+            guard case .byNameItem(let name, _) = dependency else { return nil }
+            return modules.first { $0.name == name }
+        }
+    }
+    while case let direct = ownModules(of: target),
+        let indirect = direct.flatMap(ownModules).first(where: { module in !direct.contains { $0 === module } })
+    {
+        target.dependencies.append(.byName(name: indirect.name))
+    }
+}
