@@ -340,6 +340,9 @@ class Execution:
         return await self.passed_on(asyncio.wait_for(self.block(block), self.limit(number, 0.002 * 2**choice)), number)
 
     async def do_timeout(self, number, choice, block):
+        if sys.version_info < (3, 11, 3) and asyncio.current_task().cancelling():
+            # After a failed TaskGroup, these versions raise CancelledError for a timeout (CPython's issue 102780).
+            return await asyncio.create_task(self.do_timeout(number, choice, block))
         async with asyncio.timeout(self.limit(number, 0.02 * (1 + choice))):
             return await self.block(block)
 

@@ -23,7 +23,9 @@ def cancel_count(task: asyncio.Task[Any] | None = None) -> int:
     """How often the task, by default the current one, was canceled from outside."""
     task = task or asyncio.current_task()
     cancelling = getattr(task, "cancelling", None)
-    return int(cancelling() if cancelling else getattr(task, "cancels", 0))
+    if cancelling is None:
+        return int(getattr(task, "cancels", 0))
+    return int(cancelling() - getattr(task, "stale_cancels", 0))
 
 
 def is_leaked_cancel(execution: Execution, scope: Scope, cancels: int) -> bool:

@@ -58,11 +58,21 @@ def _probe(loop: asyncio.AbstractEventLoop) -> tuple[bool, bool]:
     return bool(reached), not (is_kept or is_changed)
 
 
+def _leaves_stale_cancel(task: asyncio.Task[Any], caller: FrameType) -> bool:
+    """Before Python 3.13, a TaskGroup that cancels its parent at the end of its block never calls `uncancel`."""
+    if sys.version_info >= (3, 13) or caller.f_globals.get("__name__") != "asyncio.taskgroups":
+        return False
+    group = caller.f_locals["self"]
+    return bool(group._exiting and group._parent_task is task)
+
+
 class _Task(asyncio.Task[Any]):
     """Its hash does not come from its address, so a set of tasks has the same order in every execution."""
 
     cancels = 0
     """Python 3.10 has no `cancelling`."""
+    stale_cancels = 0
+    """Those that `cancelling` keeps counting, although a TaskGroup has caught them."""
 
     def __init__(self, coroutine: Any, place: str, **options: Any) -> None:
         self._hash, self._creation_number = zlib.crc32(place.encode()), next(_numbers)
@@ -73,6 +83,7 @@ class _Task(asyncio.Task[Any]):
 
     def cancel(self, msg: Any = None) -> bool:
         self.cancels += 1
+        self.stale_cancels += _leaves_stale_cancel(self, sys._getframe(1))
         detached = self._detach_wakeups() if is_in_delivery(sys._getframe(1)) else []
         try:
             return super().cancel(msg)
