@@ -351,7 +351,7 @@ class Commands(FilesCase):
                 (top / name).write_text(mine[name])
             elif action == "revise":
                 theirs[name] = f"theirs {number}"
-                self.put(self.name, {name: theirs[name]})
+                self.cli("put", self.directory({name: theirs[name]}), *self.session)
             elif action == "put elsewhere":
                 self.cli("put", top, *self.session[:-1], "elsewhere")
             elif action == "put":
@@ -366,6 +366,14 @@ class Commands(FilesCase):
                 result = self.command("get", target, *self.session, *(["--path", part] if part else []))
                 self.assertEqual({each: (top / each).read_text() for each in names}, mine, actions)
                 self.assertEqual(result.returncode, 1 if kept else 0, actions)
+
+    def test_get_never_replaces_a_file_with_an_older_one(self):
+        for options in (), ("--path", "backup"):
+            top = self.directory({"a": "mine"})
+            self.cli("put", top, *self.session, *options)
+            self.put(self.name, {"a": "from 1970"}, replace="true")
+            self.refuse(self.command("get", top, *self.session), 1, "kept 1 file")
+            self.assertEqual((top / "a").read_text(), "mine")
 
     def test_a_put_hides_no_change_of_a_run_from_the_diff(self):
         self.put(self.name, {"a": "1\n"})

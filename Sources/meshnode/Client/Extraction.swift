@@ -8,7 +8,7 @@ struct Extraction {
     private let replacesAll: Bool
     private var lastCopy: LastCopy
     private(set) var count = 0
-    /// The files that were kept, because they differ both from the archive's and from the last copy.
+    /// The files that were kept, because they differ from the archive's and may hold their user's work.
     private(set) var kept: [WorkPath] = []
     /// Each `.git` that was there already. It stays as it is, since it has its user's commits, and git would execute the
     /// hooks and the settings that a model has written.
@@ -64,7 +64,9 @@ struct Extraction {
         } else {
             try await Self.copy(member, from: archive, to: parent.createFile(partial))
         }
-        if let old, old.kind == .file, !self.lastCopy.isUnchanged(path, old), !self.replacesAll,
+        if let old, old.kind == .file, !self.replacesAll,
+            // An older file cannot have been made from this one, even if this one was put into the workspace.
+            !self.lastCopy.isUnchanged(path, old) || old.modified > member.modified,
             try member.kind != .file(size: old.size) || !Self.isEqual(partial, path.name, size: old.size, in: parent)
         {
             return self.kept.append(path)

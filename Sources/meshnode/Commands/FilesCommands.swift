@@ -103,9 +103,10 @@ struct FilesGetCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "Copy the files of a workspace into a directory.",
         discussion: """
-            It keeps a file that you have changed since the last put or get, and one that was never copied to or \
-            from this workspace. It removes none. It leaves a .git that is there as it is. It \
-            follows no link, and so never writes outside the directory.
+            It keeps a file that you have changed since the last put or get, one that was never copied to or \
+            from this workspace, and one that is newer than the workspace's. It removes none. It leaves a .git \
+            that is there as it is. It replaces a link instead of following it, and so never writes outside the \
+            directory.
             """)
 
     @OptionGroup var client: ClientOptions
