@@ -23,7 +23,8 @@ async def fail_a_group():
             group.create_task(fail())
 
 
-async def test_a_task_that_outlives_its_branch_gets_each_signal_once():
+@pytest.mark.parametrize("uncancels", [False, True])
+async def test_a_task_that_outlives_its_branch_gets_each_signal_once(uncancels):
     mesh = Mesh()
 
     @mesh.agent
@@ -33,6 +34,8 @@ async def test_a_task_that_outlives_its_branch_gets_each_signal_once():
         async def listen():
             first = await ctx.receive("number")
             await fail_a_group()
+            if uncancels:
+                asyncio.current_task().uncancel()
             has_first.set()
             await is_decided.wait()
             return [first, await ctx.receive("number")]

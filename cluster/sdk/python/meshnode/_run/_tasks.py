@@ -83,6 +83,8 @@ class _Task(asyncio.Task[Any]):
 
     def cancel(self, msg: Any = None) -> bool:
         self.cancels += 1
+        if sys.version_info >= (3, 11):  # The program may have called `uncancel` itself.
+            self.stale_cancels = min(self.stale_cancels, self.cancelling())
         self.stale_cancels += _leaves_stale_cancel(self, sys._getframe(1))
         detached = self._detach_wakeups() if is_in_delivery(sys._getframe(1)) else []
         try:
