@@ -24,9 +24,6 @@ struct KnownRefusal {
             verdict: .lasts, codes: ["insufficient_quota"],
             source: "OpenAI's empty account; developers.openai.com/api/docs/guides/error-codes"),
         Self(
-            verdict: .lasts, codes: ["enforced_spend_limit_reached"],
-            source: "Anthropic's monthly cap; platform.claude.com/docs/en/api/rate-limits"),
-        Self(
             verdict: .passes(.unavailable), codes: ["server_is_overloaded"],
             source: "OpenAI's overload, also inside a stream; anomalyco/opencode#26129"),
         Self(
@@ -39,15 +36,15 @@ struct KnownRefusal {
             verdict: .lasts, statuses: [429], words: ["credits are depleted"],
             source: "Gemini's empty prepaid account; discuss.ai.google.dev, topic 170539"),
         Self(
-            verdict: .lasts, statuses: [429],
-            words: [
-                "insufficient_quota", "insufficient balance", "credit balance", "spend limit", "spending limit",
-                "spending cap",
-            ],
+            verdict: .lasts, statuses: [429], words: ["insufficient_quota", "insufficient balance", "credit balance"],
             source: "Empty accounts, as the error messages of several providers word them"),
         Self(
             verdict: .lasts, statuses: [429], words: ["per day", "perday", "per-day"],
             source: "Daily quotas that name no wait, as the error messages of Gemini and OpenRouter word them"),
+        Self(
+            verdict: .lasts, statuses: [429],
+            words: ["daily token budget", "monthly token", "monthly quota", "monthly limit", "daily free allocation"],
+            source: "Gateways' allowances of tokens or requests that name no wait; diegosouzapw/OmniRoute#6980"),
         Self(
             verdict: .lasts, statuses: [500], words: ["more system memory"],
             source: "A model that does not fit Ollama's machine; continuedev/continue#12795"),
@@ -59,8 +56,10 @@ struct KnownRefusal {
     /// A named wait outranks a known refusal, which outranks what the status usually means.
     ///
     /// A request that can never be served lasts in any case. A limit of tokens per minute may be worded like one.
+    /// A spent budget lasts too: the wait that it names is the rest of its period, or only the gateway's default.
     static func verdict(status: UInt, _ error: ServerError, wait: Duration?) -> Verdict {
         if error.exceedsRate || status != 429 && error.isAboutRequest { return .lasts }
+        if SpentBudget.isReported(by: error) { return .lasts }
         let usual: Verdict =
             switch status {
             case 429: .passes(.limited)

@@ -25,7 +25,7 @@ struct BatchRefusal: Error {
     private let error: ServerError
 
     init?(_ failure: ModelFailure) {
-        guard case .status(let status, let error, _) = failure, !failure.isTransient,
+        guard case .status(let status, let error, _) = failure, !failure.isTransient, !failure.isOverBudget,
             [400, 413, 422].contains(status) || error.exceedsRate || error.isContextLength
         else { return nil }
         self.error = error

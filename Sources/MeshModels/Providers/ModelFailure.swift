@@ -45,6 +45,7 @@ enum ModelFailure: Error {
     /// The error, if it may be about something that the request can change. Local servers use 500 for that too.
     var refusal: ServerError? {
         switch self {
+        case _ where self.isOverBudget: nil
         case .status(let status, let error, _) where [400, 404, 415, 422, 500].contains(status): error
         case .reported(let error) where [400, 404, 415, 422, 500].contains(error.status ?? 0) || error.isInvalidCall:
             error
@@ -52,6 +53,8 @@ enum ModelFailure: Error {
         default: nil
         }
     }
+
+    var isOverBudget: Bool { self.serverError.map(SpentBudget.isReported) ?? false }
 
     /// That of the response, or the one that an error inside it implies.
     var status: UInt? {
@@ -178,6 +181,9 @@ enum ModelFailure: Error {
                 hint: "shorten the input, lower memory.conversational.max_turns, or give the model a larger context"
                     + (candidate.provider.api == .ollama ? " with context_tokens" : ""))
         }
+        if SpentBudget.isReported(by: error) {
+            return AgentError(.modelRateLimited, "the budget is spent: \(message)", hint: SpentBudget.hint)
+        }
         let lasts = KnownRefusal.verdict(status: status, error, wait: nil) == .lasts
         let (code, hint): (AgentError.Code, String)
         switch status {
@@ -187,6 +193,10 @@ enum ModelFailure: Error {
         case 401, 403:
             code = .modelAuthenticationFailed
             hint = candidate.access.hint ?? "name a key with api_key_env or api_key_file"
+        // Portkey answers 412 for a spent budget.
+        case 402, 412:
+            code = .modelRequestRejected
+            hint = "check the account's credit and the key's budget"
         case 404: return candidate.provider.notFound(message, model: candidate.model)
         case 429 where lasts:
             code = .modelRateLimited
