@@ -198,9 +198,24 @@ struct ModelCandidate: Sendable, Decodable {
     }
 
     /// Other servers may refuse `prompt_cache_key`. For a served model it selects the replica.
-    var takesCacheKey: Bool {
-        guard let host = self.endpoint?.host else { return true }
-        return self.providerName.hasPrefix("azure") || ".\(host)".hasSuffix(".api.openai.com")
+    var takesCacheKey: Bool { self.endpoint == nil || self.isAtOpenAI }
+
+    /// The server is OpenAI's or Azure's, and not a gateway or another provider.
+    var isAtOpenAI: Bool {
+        self.providerName.hasPrefix("azure") || ".\(self.endpoint?.host ?? "")".hasSuffix(".api.openai.com")
+    }
+
+    /// Whether requests get cache breakpoints without a parameter that asks for them.
+    var getsCacheBreakpoints: Bool {
+        // In explicit mode, a request without breakpoints turns the cache off.
+        guard self.parameters[CacheBreakpoints.field] == nil,
+            self.parameters["prompt_cache_options"]?["mode"] != "explicit"
+        else { return false }
+        switch self.provider.api {
+        case .chatCompletions(let server) where !server.isHosted: return false
+        case .chatCompletions, .responses: return CacheBreakpoints.areTaken(byModel: self.model) ?? self.isAtOpenAI
+        case .ollama, .anthropic: return false
+        }
     }
 
     /// How messages name this model.

@@ -90,6 +90,9 @@ struct ModelCall: Sendable {
         if provider.api == .ollama, parameters["num_ctx"] ?? parameters["options"]?["num_ctx"] == nil {
             parameters["num_ctx"] = self.candidate.windowTokens.map(JSONValue.integer)
         }
+        if self.candidate.getsCacheBreakpoints, provider.api != .ollama, parameters[CacheBreakpoints.field] == nil {
+            parameters[CacheBreakpoints.field] = CacheBreakpoints.standard
+        }
         var body = provider.body(of: chat, model: self.candidate.model, parameters: parameters, quirks: quirks)
         if self.candidate.takesCacheKey, parameters["prompt_cache_key"] == nil {
             body["prompt_cache_key"] = chat.cacheKey.map(JSONValue.string)
@@ -185,7 +188,9 @@ struct ModelCall: Sendable {
             self = changed
             return request
         }
-        guard !sent.files.isEmpty, failure.refusesFiles else { return nil }
+        guard !sent.files.isEmpty, failure.refusesFiles else {
+            return try self.request(withoutBreakpointsAfter: failure, of: sent)
+        }
         var unsupported = self.unsupported(sent.files, because: error.message)
         if error.takesNoFiles {
             if let request = try? self.request(with: .textOnly) { return request }
@@ -199,6 +204,17 @@ struct ModelCall: Sendable {
     mutating func request(with quirk: Quirk) throws(AgentError) -> Request {
         self.dialect.quirks.insert(quirk)
         return try self.request()
+    }
+
+    /// A gateway may refuse cache breakpoints without naming them, so a refusal gets one try without them.
+    private mutating func request(withoutBreakpointsAfter failure: ModelFailure, of sent: Request) throws(AgentError)
+        -> Request?
+    {
+        guard self.candidate.getsCacheBreakpoints, !self.candidate.isAtOpenAI, [400, 422].contains(failure.status),
+            failure.refusal?.isAboutRequest == false, self.dialect.omitted.insert(CacheBreakpoints.field).inserted
+        else { return nil }
+        let request = try self.request()
+        return request.body == sent.body ? nil : request
     }
 
     /// What the refusal may ask for, the most likely first.

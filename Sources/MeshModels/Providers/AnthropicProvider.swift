@@ -77,7 +77,7 @@ struct AnthropicProvider: Provider {
     /// Tool results are blocks of a user's turn, and the results of parallel calls must share one turn.
     private static func turns(of request: ChatRequest, cache: JSONValue) -> [JSONValue] {
         var turns: [(role: String, blocks: [JSONValue])] = []
-        let marked = cache == .null ? [] : self.endsOfHistory(in: request.messages)
+        let marked = cache == .null ? [] : request.messages.endsOfHistory
         for (index, message) in request.messages.enumerated() where message.role != .system {
             let role = message.role == .assistant ? "assistant" : "user"
             var blocks = self.blocks(of: message, hasTools: !request.tools.isEmpty)
@@ -96,14 +96,6 @@ struct AnthropicProvider: Provider {
             }
         }
         return turns.map { ["role": .string($0.role), "content": .array($0.blocks)] }
-    }
-
-    /// The next turn repeats only what precedes a recalled message, so that needs a cache entry of its own.
-    ///
-    /// The previous turn's end is marked too, because the API looks for an entry only 20 blocks back from a mark.
-    private static func endsOfHistory(in messages: [ChatMessage]) -> [Int] {
-        guard let recalled = messages.lastIndex(where: \.isRecalled) else { return [] }
-        return [recalled - 1, (messages[..<recalled].lastIndex { $0.role == .user } ?? 0) - 1]
     }
 
     /// The API refuses blank text blocks. It may refuse tool blocks in a request without tools, so those become text.

@@ -4,15 +4,17 @@ internal import MeshRuns
 /// OpenAI's chat completions API, and the dialects of the servers that imitate it.
 struct OpenAIProvider: Provider, Equatable {
     var api: ProviderAPI { .chatCompletions(self) }
-    static let openAI = Self(defaultEndpoint: "https://api.openai.com/v1", defaultModel: "gpt-4o-mini")
-    static let azure = Self(keyHeader: "api-key", defaultDirectory: "/openai/v1")
+    static let openAI = Self(defaultEndpoint: "https://api.openai.com/v1", defaultModel: "gpt-4o-mini", isHosted: true)
+    static let azure = Self(keyHeader: "api-key", defaultDirectory: "/openai/v1", isHosted: true)
 
     var defaultEndpoint: String?
     var defaultModel: String?
     var keyHeader = "Authorization"
     /// The path of an endpoint that has none.
     var defaultDirectory = "/v1"
-    var optionalFields: [String] { ["stream_options", "response_format", "prompt_cache_key"] }
+    /// The server may be OpenAI or a gateway to it, as opposed to an engine.
+    var isHosted = false
+    var optionalFields: [String] { ["stream_options", "response_format", "prompt_cache_key", CacheBreakpoints.field] }
     var fileKinds: [ChatFile.Kind] { [.image, .pdf, .audio] }
     var hasThinkTags: Bool { true }
 
@@ -25,11 +27,18 @@ struct OpenAIProvider: Provider, Equatable {
             ? directory : (directory.isEmpty ? self.defaultDirectory : directory) + suffix
     }
 
+    func cacheRates(with parameters: [String: JSONValue]) -> (read: Double, write: Double) {
+        (1, self.isHosted ? CacheBreakpoints.writeRate(with: parameters) : 1)
+    }
+
     func body(of request: ChatRequest, model: String, parameters: [String: JSONValue], quirks: Set<Quirk>)
         -> [String: JSONValue]
     {
+        let messages = Self.messages(of: request, quirks)
+        let breakpoints = CacheBreakpoints(in: messages, parameters: parameters)
+        let written = messages.enumerated().map { breakpoints.marking(Self.json($1, quirks), at: $0, textType: "text") }
         var body: [String: JSONValue] = [
-            "model": .string(model), "messages": .array(Self.messages(of: request, quirks)), "stream": true,
+            "model": .string(model), "messages": .array(written), "stream": true,
             "stream_options": ["include_usage": true],
         ]
         if !request.tools.isEmpty {
@@ -37,11 +46,12 @@ struct OpenAIProvider: Provider, Equatable {
         } else if let schema = request.responseSchema {
             body["response_format"] = ["type": "json_schema", "json_schema": ["name": "answer", "schema": schema]]
         }
-        return body.merging(parameters) { _, configured in configured }.filter { $0.value != .null }
+        body.merge(parameters) { _, configured in configured }
+        return body.filter { $0.value != .null && $0.key != CacheBreakpoints.field }
     }
 
     /// A tool's result can hold only text, so the files of a round of calls follow it in a user's message.
-    private static func messages(of request: ChatRequest, _ quirks: Set<Quirk>) -> [JSONValue] {
+    private static func messages(of request: ChatRequest, _ quirks: Set<Quirk>) -> [ChatMessage] {
         var messages = [ChatMessage]()
         var files = [ChatFile]()
         let alternates = quirks.contains(.alternatingRoles)
@@ -67,7 +77,7 @@ struct OpenAIProvider: Provider, Equatable {
             add(ChatMessage(.user, "The tools returned \(files.map(\.label).joined(separator: ", ")).", files: files))
             files = []
         }
-        return messages.map { self.json($0, quirks) }
+        return messages
     }
 
     private static func json(_ message: ChatMessage, _ quirks: Set<Quirk>) -> JSONValue {

@@ -16,7 +16,7 @@ struct ResponsesProvider: Provider {
 
     var defaultEndpoint: String? { self.server.defaultEndpoint }
     var defaultModel: String? { nil }
-    var optionalFields: [String] { ["include", "response_format", "prompt_cache_key"] }
+    var optionalFields: [String] { ["include", "response_format", "prompt_cache_key", CacheBreakpoints.field] }
     var keyHeader: String { self.server.keyHeader }
     var fileKinds: [ChatFile.Kind] { [.image, .pdf] }
 
@@ -35,11 +35,19 @@ struct ResponsesProvider: Provider {
         return chat.replacingPath(chat.directory[..<deployment.lowerBound] + "/openai/v1/responses").withoutQuery
     }
 
+    func cacheRates(with parameters: [String: JSONValue]) -> (read: Double, write: Double) {
+        self.server.cacheRates(with: parameters)
+    }
+
     func body(of request: ChatRequest, model: String, parameters: [String: JSONValue], quirks: Set<Quirk>)
         -> [String: JSONValue]
     {
+        let breakpoints = CacheBreakpoints(in: request.messages, parameters: parameters)
+        let input = request.messages.enumerated().flatMap { index, message in
+            Self.items(of: message).map { breakpoints.marking($0, at: index, textType: "input_text") }
+        }
         var body: [String: JSONValue] = [
-            "model": .string(model), "input": .array(request.messages.flatMap(Self.items)), "stream": true,
+            "model": .string(model), "input": .array(input), "stream": true,
             "store": false, "include": ["reasoning.encrypted_content"],
         ]
         if !request.tools.isEmpty {
@@ -55,6 +63,7 @@ struct ResponsesProvider: Provider {
             body["response_format"] = ["type": "json_schema", "name": "answer", "schema": schema, "strict": false]
         }
         body = body.merging(parameters) { _, configured in configured }.filter { $0.value != .null }
+        body[CacheBreakpoints.field] = nil
         for name in ["response_format", "tool_choice"] { body[name] = body[name].map(Self.flattened) }
         for (name, object, key) in Self.moved {
             guard let value = body.removeValue(forKey: name) else { continue }
