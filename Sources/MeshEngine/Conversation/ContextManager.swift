@@ -97,7 +97,7 @@ package struct ContextManager: Sendable {
                     self.model, template, about: transcript, in: view, step)
                 var reply = try ModelStep.Reply(checking: answer)
                 if let repair { self.turn.apply(repair, to: &transcript) }
-                if self.turn.recordsRepairs { reply.repair = repair }
+                if self.turn.recordsRepairs { reply.repair = repair } else { reply.reasoning?.binding = nil }
                 reply.calls = reply.calls.map {
                     transcript.withUniqueIDs($0, step: step.key, run: self.turn.attempt.id)
                 }

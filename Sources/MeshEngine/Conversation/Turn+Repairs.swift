@@ -31,6 +31,10 @@ extension Turn {
             do {
                 let answer = try await step.ask(model, request)
                 if let cause { await self.warn(about: omissions, in: transcript, after: cause) }
+                if answer.hasLostReasoning, answer.staleReasoningEnd == nil {
+                    await self.warn(
+                        "the conversation has changed, so the model's reasoning since that place is left out")
+                }
                 omissions += await self.staleReasoning(in: repaired, view: view, before: answer.staleReasoningEnd)
                 let repair = Repair(omissions: omissions, sessionEnd: transcript.session.upperBound)
                 return (request, answer, omissions.isEmpty ? nil : repair)

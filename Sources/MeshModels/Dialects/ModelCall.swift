@@ -13,12 +13,15 @@ struct ModelCall: Sendable {
         /// Names the model and its API in `Reasoning`.
         let origin: String
         let messages: [ChatMessage]
+        let tools: [ToolDescription]
         /// If Ollama answers, the request is sent again to its own API.
         let avoidsOllama: Bool
         /// What the request lacks of the definition or the conversation.
         let warnings: [String]
         /// The server has called the reasoning of the messages before this index stale.
         let staleReasoningEnd: Int?
+        /// As in `ChatReply`.
+        let hasLostReasoning: Bool
 
         /// The images, documents and recordings in the body.
         var files: [ChatFile] { self.messages.flatMap { $0.files ?? [] } }
@@ -34,11 +37,13 @@ struct ModelCall: Sendable {
     /// Holds for this conversation only, which leaves little room for the answer.
     private var tokensLeft: Int?
     private var corrections = 0
+    private let knewOfBinding: Bool
 
     init(_ chat: ChatRequest, to candidate: ModelCandidate) {
         self.candidate = candidate
         self.chat = chat
         self.dialect = candidate.dialect.current
+        self.knewOfBinding = self.dialect.quirks.contains(.boundReasoning)
         if self.namesLimit { self.dialect.quirks.remove(.otherLimitName) }
     }
 
@@ -79,6 +84,10 @@ struct ModelCall: Sendable {
         let origin = String(sipHash24(place.utf8, key: (0, 0)), radix: 16)
         var chat = self.chat
         chat.messages = try self.messages(for: provider, origin: origin, warnings: &warnings)
+        let lost =
+            quirks.contains(.boundReasoning) ? BoundReasoning.removeStale(from: &chat.messages, tools: chat.tools) : nil
+        // With recalled memory every turn loses the thinking of the previous one, which is worth only one warning.
+        let isLossNew = lost.map { $0 > self.question || !self.knewOfBinding } ?? false
         if chat.requiresTool, !self.dialect.omitted.contains("tool_choice"), provider.api != .ollama {
             // Anthropic refuses a forced call together with thinking.
             let isAnthropic = provider.api == .anthropic
@@ -100,8 +109,9 @@ struct ModelCall: Sendable {
         if !streams { (body["stream"], body["stream_options"]) = (false, nil) }
         return Request(
             provider: provider, endpoint: endpoint, body: body, origin: origin, messages: chat.messages,
-            avoidsOllama: endpoint != nil && !quirks.contains(.ollamaBehindProxy), warnings: warnings,
-            staleReasoningEnd: self.staleReasoningEnd)
+            tools: chat.tools, avoidsOllama: endpoint != nil && !quirks.contains(.ollamaBehindProxy),
+            warnings: warnings,
+            staleReasoningEnd: self.staleReasoningEnd, hasLostReasoning: isLossNew)
     }
 
     /// The index of the last user's message.

@@ -26,6 +26,8 @@ enum Quirk: Sendable {
     case documentsAsImages
     /// The server refuses the reasoning fields that it has sent.
     case reasoningRefused
+    /// Thinking is valid only after the conversation that it was written for, so other thinking is left out.
+    case boundReasoning
     /// The reasoning from before the last user's message is left out, or all of it.
     case withoutEarlierReasoning, withoutReasoning
     /// The parameter `thinking` is left out, because the turn began without thinking blocks.
@@ -93,6 +95,7 @@ extension Quirk {
         Sign(
             quirk: .documentsAsImages, phrases: ["invalid content part type: file"],
             hosts: ["generativelanguage.googleapis.com"]),
+        Sign(quirk: .boundReasoning, phrases: ["bound to a different conversation"]),
         Sign(quirk: .withoutEarlierReasoning, phrases: staleReasoning, isLasting: false),
         Sign(quirk: .withoutReasoning, phrases: staleReasoning, isLasting: false),
         Sign(

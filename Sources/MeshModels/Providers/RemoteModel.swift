@@ -303,6 +303,10 @@ final class RemoteModel: ChatModel {
             text: redactor.redact(reader.reply.text), toolCalls: calls, usage: reader.reply.usage,
             provider: self.candidate.providerName, model: self.candidate.model, isTruncated: reader.reply.isTruncated)
         reply.reasoning = reader.reply.reasoning(from: sent.origin)
+        if reply.reasoning?.isSigned == true {
+            reply.reasoning?.binding = BoundReasoning.binding(after: sent.messages, tools: sent.tools)
+        }
+        reply.hasLostReasoning = sent.hasLostReasoning
         reply.warnings = sent.warnings + reader.warnings
         reply.staleReasoningEnd = sent.staleReasoningEnd
         if let parts = reply.reasoning?.parts { reply.reasoning?.parts = parts.map { redactor.redact($0) } }

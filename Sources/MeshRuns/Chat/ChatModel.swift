@@ -69,6 +69,8 @@ public struct ChatReply: Hashable, Sendable {
     public var warnings: [String] = []
     /// The model has answered only once the request's messages before this index had no reasoning.
     package var staleReasoningEnd: Int?
+    /// The model's newest reasoning was left out, because the conversation before it has changed.
+    package var hasLostReasoning = false
 
     public init(
         text: String, toolCalls: [ToolCall], usage: Usage, provider: String, model: String, isTruncated: Bool = false
@@ -125,14 +127,27 @@ public struct ChatMessage: Hashable, Sendable, Codable {
 ///
 /// This is a stored format.
 public struct Reasoning: Hashable, Sendable, Codable {
+    /// The request that signed thinking was written for.
+    package struct Binding: Hashable, Sendable, Codable {
+        /// A digest of its tools and messages, without their reasoning.
+        package var prefix: String
+        /// The index of its last message with signed thinking.
+        package var follows: Int?
+
+        package init(prefix: String, follows: Int?) { (self.prefix, self.follows) = (prefix, follows) }
+
+        private enum CodingKeys: String, CodingKey { case prefix, follows }
+    }
+
     /// A hash of the model's name and URL.
     package var origin: String
     /// In the provider's own form. A part with a `place` stands for the message's text or its next call.
     package var parts: [JSONValue]
+    package var binding: Binding?
 
     package init(origin: String, parts: [JSONValue]) { (self.origin, self.parts) = (origin, parts) }
 
-    private enum CodingKeys: String, CodingKey { case origin, parts }
+    private enum CodingKeys: String, CodingKey { case origin, parts, binding }
 }
 
 /// An image, a document or a recording in a message. Its stored form has the reference and never the bytes.
