@@ -85,6 +85,26 @@ class Postgres(Server):
                 rows |= grouped(kind, agent, json.loads(table))
         return rows
 
+    def inserts(self) -> int:
+        self.ask("""
+            CREATE TABLE IF NOT EXISTS inserts ();
+            CREATE OR REPLACE FUNCTION counting() RETURNS trigger LANGUAGE plpgsql
+            AS 'BEGIN INSERT INTO inserts DEFAULT VALUES; RETURN new; END';
+            CREATE OR REPLACE TRIGGER counting BEFORE INSERT ON meshnode_messages
+            FOR EACH ROW EXECUTE FUNCTION counting()""")
+        return int(self.ask("SELECT count(*) FROM inserts"))
+
+    def lose_first_message(self, agent: str) -> None:
+        self.ask(f"DELETE FROM meshnode_messages WHERE agent = '{agent}' AND position = 0")
+
+    def add_writer(self) -> str:
+        self.inserts()
+        self.ask(f"""
+            CREATE ROLE writer LOGIN PASSWORD '{PASSWORD}';
+            GRANT INSERT, DELETE, SELECT (agent, owner, session) ON meshnode_messages, meshnode_episodes TO writer;
+            GRANT INSERT ON inserts TO writer""")
+        return "writer"
+
 
 class Redis(Server):
     has_nul, probe = True, "DBSIZE"
@@ -95,6 +115,7 @@ class Redis(Server):
     def __init__(self, directory: Path) -> None:
         super().__init__()
         program = Path(real_model.from_conda("redis-server", "8.8.0", "redis-server", build="*"))
+        self.directory = directory
         users = ["user default off", f"user test on >{PASSWORD} ~* +@all"]
         settings = ["bind 127.0.0.1", f"port {self.port}", f"dir {directory}", "appendonly yes", *users]
         (directory / "redis.conf").write_text("\n".join(settings))
@@ -108,6 +129,17 @@ class Redis(Server):
             _, kind, _, owner, session = key.split(":", 4)
             rows[kind, unquote(owner), session] = [json.loads(item) for item in items]
         return rows
+
+    def inserts(self) -> int:
+        """The append-only file has each command. Only the row of a message has a role."""
+        return sum(each.read_bytes().count(b'"role":') for each in self.directory.glob("appendonlydir/*.incr.aof"))
+
+    def lose_first_message(self, agent: str) -> None:
+        self.ask("LPOP", f"meshnode:messages:{agent}::ann")
+
+    def add_writer(self) -> str:
+        self.ask("ACL", "SETUSER", "writer", "on", f">{PASSWORD}", "~*", "+@all", "-@read")
+        return "writer"
 
 
 class ServerChecks(Search):
@@ -144,6 +176,20 @@ class ServerChecks(Search):
         copied.model.replies = [[Call("lookup", {"order": order}) for order in range(52)]] * 2 + [["x" * 100_000]]
         copied.say("hello")
         self.assertEqual(len(copied.wait_equal()["messages", "", "ann"]), 108)
+        before = self.store.inserts()
+        copied.say("again")
+        self.assertEqual((len(copied.wait_equal()["messages", "", "ann"]), self.store.inserts() - before), (110, 2))
+
+    def test_a_user_that_may_not_read_the_rows_replaces_them(self) -> None:
+        copied = Copied(self, self.store)
+        copied.say("one")
+        copied.wait_equal()
+        self.store.copy_to["connection"]["user"] = self.store.add_writer()
+        self.agent(copied.model, copied.agent, memory={**copied.memory, "copy_to": self.store.copy_to})
+        before = self.store.inserts()
+        copied.say("two")
+        copied.wait_equal()
+        self.assertEqual((self.store.inserts() - before, copied.failures()), (4, 0))
 
     def test_many_sessions_begin_at_once_in_an_empty_store(self) -> None:
         copied = Copied(self, self.store)

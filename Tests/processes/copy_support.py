@@ -31,6 +31,11 @@ class Store(Protocol):
 
     def outage(self) -> contextlib.AbstractContextManager[None]: ...
 
+    def inserts(self) -> int:
+        """How many messages were written. It may begin to count at its first call."""
+
+    def lose_first_message(self, agent: str) -> None: ...
+
 
 def grouped(kind: str, agent: str, table: list[Row]) -> Rows:
     rows: Rows = {}
@@ -65,6 +70,18 @@ class SQLite:
                 table = connection.execute(f'SELECT * FROM "{name}"') if name in tables else []
                 rows |= grouped(kind, agent, [{**row, column: json.loads(row[column] or "null")} for row in table])
         return rows
+
+    def inserts(self) -> int:
+        with self.connection() as connection:
+            connection.executescript("""
+                CREATE TABLE IF NOT EXISTS inserts (position);
+                CREATE TRIGGER IF NOT EXISTS counting BEFORE INSERT ON meshnode_messages
+                BEGIN INSERT INTO inserts VALUES (new.position); END""")
+            return connection.execute("SELECT count(*) FROM inserts").fetchone()[0]
+
+    def lose_first_message(self, agent: str) -> None:
+        with self.connection() as connection:
+            connection.execute("DELETE FROM meshnode_messages WHERE agent = ? AND position = 0", [agent])
 
     @contextlib.contextmanager
     def outage(self) -> Iterator[None]:
@@ -198,6 +215,29 @@ class StoreChecks:
         self.assertEqual(list(copied.wait_equal()), [("messages", "", "ann")])
         copied.fetch("", "DELETE", copied.path("ann"), status=204)
         self.assertEqual((copied.wait_equal(), copied.failures()), ({}, 0))
+
+    def test_a_turn_writes_only_its_own_rows(self) -> None:
+        copied = Copied(self, self.store)
+        copied.say(f"look {TEXTS[1]}")
+        copied.wait_equal()
+        before = self.store.inserts()
+        for text in TEXTS:
+            copied.say(f"look {text}")
+            rows = copied.wait_equal()
+        copied.rewind(rows["messages", "", "ann"][8]["id"])
+        copied.wait_equal()
+        copied.say("hello")
+        copied.wait_equal()
+        self.assertEqual(self.store.inserts() - before, 4 * len(TEXTS) + 2)
+
+    def test_a_store_that_has_lost_rows_gets_them_with_the_next_turn(self) -> None:
+        copied = Copied(self, self.store)
+        for _ in range(2):
+            copied.say("hello")
+            copied.wait_equal()
+            self.store.lose_first_message(copied.agent)
+        copied.say("hello")
+        self.assertEqual(len(copied.wait_equal()["messages", "", "ann"]), 6)
 
     def test_a_prefix_names_other_tables(self) -> None:
         copied = Copied(self, self.store, prefix=f"Shop_{next(NUMBERS)}")

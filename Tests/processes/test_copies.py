@@ -3,6 +3,7 @@
 import asyncio
 import select
 import socket
+import subprocess
 import unittest
 
 from access_support import AccessCase
@@ -28,7 +29,7 @@ class Copies(StoreChecks, AccessCase):
             "DELETE FROM meshnode_episodes",
             "UPDATE meshnode_messages SET session = 'deleted' WHERE position = 0",
         ]:
-            # This also repairs the previous mistake, since the mesh never reads the copy.
+            # This also repairs the previous mistake.
             copied.say("hello")
             copied.wait_equal()
             with self.store.connection() as connection:
@@ -82,7 +83,42 @@ class Copies(StoreChecks, AccessCase):
         self.request("DELETE", f"/v1/definitions/{copied.agent}?kind=agent", status=204)
         self.erase("bob")
         self.node.wait_until("the copy is empty", lambda: not copied.stored())
-        self.assertNotIn(b"secret", self.store.file.read_bytes())
+        self.node.wait_until("no file has the text", lambda: not self.has_text(b"secret"))
+
+    def has_text(self, text: bytes) -> bool:
+        # Closing a file in this process would release the locks of its connections.
+        return subprocess.run(["grep", "-rqa", text, self.store.file.parent], check=False).returncode == 0
+
+    def test_a_new_file_is_private_and_a_long_reader_blocks_nobody(self) -> None:
+        copied = Copied(self, self.store)
+        copied.say("a secret")
+        copied.wait_equal()
+        with self.store.connection() as reader:
+            reader.execute("BEGIN")
+            reader.execute("SELECT * FROM meshnode_messages").fetchall()
+            copied.say("hello")
+            copied.wait_equal()
+            modes = {each.name: each.stat().st_mode & 0o777 for each in self.store.file.parent.iterdir()}
+            self.assertEqual(modes, {"copy.db": 0o600, "copy.db-wal": 0o600, "copy.db-shm": 0o600})
+            self.assertEqual(copied.failures(), 0)
+
+            copied.fetch("", "DELETE", copied.path("ann"), status=204)
+            self.assertEqual(copied.wait_equal(), {})
+            self.node.wait_until("the reader's old pages are reported", copied.failures)
+            self.assertTrue(self.has_text(b"secret"))
+            reader.execute("COMMIT")
+            self.node.wait_until("no file has the text", lambda: not self.has_text(b"secret"))
+
+    def test_a_file_that_exists_keeps_its_mode_and_its_journal(self) -> None:
+        with self.store.connection() as connection:
+            connection.execute("CREATE TABLE notes (text)")
+        self.store.file.chmod(0o640)
+        copied = Copied(self, self.store)
+        copied.say("hello")
+        copied.wait_equal()
+        with self.store.connection() as connection:
+            self.assertEqual(connection.execute("PRAGMA journal_mode").fetchone()[0], "delete")
+        self.assertEqual(self.store.file.stat().st_mode & 0o777, 0o640)
 
     def test_a_rewind_reaches_the_episodes_of_a_child(self) -> None:
         copied = Copied(self, self.store)

@@ -50,6 +50,17 @@ package struct PostgresDatabase: Sendable {
     package func run(_ statements: [SQLStatement], readOnly: Bool, rowsMax: Int, timeout: Duration) async throws
         -> SQLResult
     {
+        try await self.transaction(readOnly: readOnly, timeout: timeout) { execute in
+            var result = SQLResult()
+            for statement in statements { result = try execute(statement, rowsMax) }
+            return result
+        }
+    }
+
+    /// Runs `body` in one transaction on a new connection.
+    func transaction<Value: Sendable>(
+        readOnly: Bool, timeout: Duration, _ body: @escaping @Sendable (SQLExecutor) throws -> Value
+    ) async throws -> Value {
         // The URL comes first, so that it cannot replace the later settings.
         await SecretVault.fetchKeys(for: self.secrets.values.compactMap(\.reference))
         let named = try self.settings.merging(self.secrets.mapValues { try $0.read().revealSecret() }) { $1 }
@@ -63,10 +74,10 @@ package struct PostgresDatabase: Sendable {
             return try await withTimeout(timeout) {
                 try await BlockingWork.run { work in
                     let connection = try PostgresConnection(settings, work: work)
-                    var result = SQLResult()
-                    for statement in preamble.map({ SQLStatement($0) }) + statements {
-                        result = try connection.execute(statement, rowsMax: rowsMax, stopsEarly: readOnly)
+                    for text in preamble {
+                        _ = try connection.execute(SQLStatement(text), rowsMax: 0, stopsEarly: false)
                     }
+                    let result = try body { try connection.execute($0, rowsMax: $1, stopsEarly: readOnly) }
                     if !readOnly { _ = try connection.execute(SQLStatement("COMMIT"), rowsMax: 0, stopsEarly: false) }
                     return result
                 }

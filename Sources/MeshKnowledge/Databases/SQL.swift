@@ -9,6 +9,9 @@ package struct SQLStatement: Sendable {
     package init(_ text: String, _ parameters: [JSONValue] = []) { (self.text, self.parameters) = (text, parameters) }
 }
 
+/// Executes a statement in an open transaction.
+typealias SQLExecutor = (_ statement: SQLStatement, _ rowsMax: Int) throws -> SQLResult
+
 /// The first rows of a statement's result.
 package struct SQLResult: Sendable {
     private static let bytesMax = 4 << 20

@@ -14,38 +14,35 @@ package struct SQLiteDatabase: Sendable {
 
     /// The file must exist.
     package func run(_ statement: SQLStatement, readOnly: Bool, rowsMax: Int) async throws -> SQLResult {
-        // SQLITE_OPEN_READONLY or SQLITE_OPEN_READWRITE.
-        try await self.run([statement], flags: readOnly ? 1 : 2, rowsMax: rowsMax)
-    }
-
-    /// Runs the statements in one transaction, and creates the file if necessary.
-    package func write(_ statements: [SQLStatement]) async throws {
-        let opening = ["PRAGMA secure_delete = ON", "BEGIN IMMEDIATE"].map { SQLStatement($0) }
-        // SQLITE_OPEN_READWRITE and SQLITE_OPEN_CREATE.
-        _ = try await self.run(opening + statements + [SQLStatement("COMMIT")], flags: 6, rowsMax: 1)
-    }
-
-    /// Returns the result of the last.
-    private func run(_ statements: [SQLStatement], flags: Int32, rowsMax: Int) async throws -> SQLResult {
         try await BlockingWork.run { work in
-            let library = try SharedLibrary("libsqlite3.so.0", package: "libsqlite3-0")
-            let open: @convention(c) (Text, Output, Int32, Text?) -> Int32 = try unsafe library.function(
-                "sqlite3_open_v2")
-            let close: Status = try unsafe library.function("sqlite3_close")
-            var database: OpaquePointer? = nil
-            defer { _ = unsafe close(database) }
-            guard unsafe open(self.path, &database, flags, nil) == 0 else {
-                throw AgentError(
-                    .databaseFailed, "SQLite cannot open \(self.path)",
-                    hint: "check that it exists on this node; for a copy, its directory must exist and be writable")
-            }
-            try unsafe Self.restrict(database, library, work)
-            var result = SQLResult()
-            for statement in statements {
-                result = try unsafe Self.execute(statement, in: database, library, rowsMax: rowsMax)
-            }
-            return result
+            try self.withConnection(readOnly: readOnly, work: work) { try $0(statement, rowsMax) }
         }
+    }
+
+    /// The file must exist. `keepsLog` leaves the files of its write-ahead log in place when the connection closes.
+    func withConnection<Value>(
+        readOnly: Bool, keepsLog: Bool = false, work: BlockingWork, _ body: (SQLExecutor) throws -> Value
+    ) throws -> Value {
+        let library = try SharedLibrary("libsqlite3.so.0", package: "libsqlite3-0")
+        let open: @convention(c) (Text, Output, Int32, Text?) -> Int32 = try unsafe library.function("sqlite3_open_v2")
+        let close: Status = try unsafe library.function("sqlite3_close")
+        var database: OpaquePointer? = nil
+        defer { _ = unsafe close(database) }
+        // SQLITE_OPEN_READONLY or SQLITE_OPEN_READWRITE.
+        guard unsafe open(self.path, &database, readOnly ? 1 : 2, nil) == 0 else {
+            throw AgentError(
+                .databaseFailed, "SQLite cannot open \(self.path)",
+                hint: "check that it exists on this node; for a copy, its directory must exist and be writable")
+        }
+        try unsafe Self.restrict(database, library, work)
+        if keepsLog {
+            let control: @convention(c) (OpaquePointer?, Text?, Int32, UnsafeMutablePointer<Int32>) -> Int32 =
+                try unsafe library.function("sqlite3_file_control")
+            var isOn: Int32 = 1
+            // SQLITE_FCNTL_PERSIST_WAL, which reads the number only during the call.
+            _ = unsafe control(database, nil, 10, &isOn)
+        }
+        return try body { try unsafe Self.execute($0, in: database, library, rowsMax: $1) }
     }
 
     /// A statement cannot reach other files, build huge values, or outlive its caller.

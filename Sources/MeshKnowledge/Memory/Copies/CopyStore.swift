@@ -19,16 +19,15 @@ struct SessionCopy: Sendable {
     var episodes: [JSONValue] = []
 }
 
-/// An agent's `memory.copy_to`: a database in which other programs read its sessions. The mesh never reads it.
+/// An agent's `memory.copy_to`: a database in which other programs read its sessions. No run depends on it.
 struct CopyStore: Sendable, Decodable {
     private enum Backend: Sendable {
         case postgres(PostgresDatabase)
-        case sqlite(SQLiteDatabase)
+        case sqlite(SQLiteCopyFile)
         case redis(RedisServer)
     }
 
     private static let timeout = Duration.seconds(30)
-    private static let rowsPerStatement = 100
 
     private let backend: Backend
     /// Begins the names of its tables or keys. It has only letters, digits and `_`.
@@ -54,96 +53,48 @@ struct CopyStore: Sendable, Decodable {
                 throw fields.error(
                     "node", "must name the node that has the file", hint: "'meshnode members' lists the names")
             }
-            self.backend = .sqlite(SQLiteDatabase(path: path))
+            self.backend = .sqlite(SQLiteCopyFile(path: path))
             self.node = node
         }
     }
 
-    /// In one transaction, so that a reader never sees a part.
-    func replace(_ copy: SessionCopy) async throws {
+    /// Keeps the rows up to the first that differs, and replaces the rest in one transaction.
+    ///
+    /// The store itself says what it has, so a store that has lost rows gets them again.
+    func update(to copy: SessionCopy) async throws {
         switch self.backend {
         case .postgres(let database):
-            // IF NOT EXISTS alone fails when two writers create a table at once.
-            let lock = SQLStatement("SELECT pg_advisory_xact_lock(hashtext('meshnode'))")
-            let changes = self.changes(for: copy, isPostgres: true)
-            do { _ = try await database.run(changes, readOnly: false, rowsMax: 1, timeout: Self.timeout) } catch let
-                error
-                as AgentError where error.details?["sqlstate"] == "42P01"
-            {
-                _ = try await database.run(
-                    [lock] + self.creations(isPostgres: true) + changes, readOnly: false, rowsMax: 1,
-                    timeout: Self.timeout)
+            try await self.update(SQLCopy(copy, prefix: self.prefix, isPostgres: true), in: database)
+        case .sqlite(let file):
+            let tables = SQLCopy(copy, prefix: self.prefix, isPostgres: false)
+            try await file.write(erases: copy.messages.isEmpty) { execute in
+                try tables.create(execute)
+                try tables.update(execute)
             }
-        case .sqlite(let database):
-            try await database.write(self.creations(isPostgres: false) + self.changes(for: copy, isPostgres: false))
-        case .redis(let server): try await server.transaction(self.commands(for: copy), timeout: Self.timeout)
+        case .redis(let server):
+            let lists = RedisCopy(copy, prefix: self.prefix)
+            try await server.withConnection(timeout: Self.timeout) { try await lists.update(&$0) }
         }
     }
 
-    // MARK: SQL
-
-    private var tables: [(name: String, columns: [String], rows: KeyPath<SessionCopy, [JSONValue]>)] {
-        [
-            (self.prefix + "_messages", SessionCopy.messageColumns, \.messages),
-            (self.prefix + "_episodes", SessionCopy.episodeColumns, \.episodes),
-        ]
-    }
-
-    private static func type(of column: String, isPostgres: Bool) -> String {
-        let special = isPostgres ? ["time": "timestamptz", "tool_calls": "jsonb", "tools": "jsonb"] : [:]
-        return column == "position" ? "integer" : special[column] ?? "text"
-    }
-
-    private func creations(isPostgres: Bool) -> [SQLStatement] {
-        self.tables.map { table in
-            let columns = (["agent", "owner", "session"] + table.columns).map {
-                "\"\($0)\" \(Self.type(of: $0, isPostgres: isPostgres))"
-            }
-            return SQLStatement(
-                "CREATE TABLE IF NOT EXISTS \"\(table.name)\" (\(columns.joined(separator: ", ")), "
-                    + "PRIMARY KEY (agent, owner, session, \"position\"))")
+    private func update(_ tables: SQLCopy, in database: PostgresDatabase) async throws {
+        func write(_ body: @escaping @Sendable (SQLExecutor) throws -> Void) async throws {
+            try await database.transaction(readOnly: false, timeout: Self.timeout, body)
         }
-    }
-
-    private func changes(for copy: SessionCopy, isPostgres: Bool) -> [SQLStatement] {
-        let key = [copy.agent, copy.owner, copy.session].map { Self.storable(.string($0)) }
-        let mark = isPostgres ? "$" : "?"
-        return self.tables.flatMap { table -> [SQLStatement] in
-            let removal =
-                "DELETE FROM \"\(table.name)\" WHERE agent = \(mark)1 AND owner = \(mark)2 AND session = \(mark)3"
-            let rows = copy[keyPath: table.rows]
-            let names = table.columns.map { "\"\($0)\"" }.joined(separator: ", ")
-            let insertions = stride(from: 0, to: rows.count, by: Self.rowsPerStatement).map { start in
-                var parameters = key
-                var tuples = [String]()
-                for row in rows[start...].prefix(Self.rowsPerStatement) {
-                    let numbers = [1, 2, 3] + table.columns.indices.map { parameters.count + 1 + $0 }
-                    tuples.append("(" + numbers.map { "\(mark)\($0)" }.joined(separator: ", ") + ")")
-                    parameters += table.columns.map { Self.storable(row[$0] ?? .null) }
+        do { try await write { try tables.update($0) } } catch let error as AgentError {
+            switch error.details?["sqlstate"]?.string {
+            // There are no tables yet.
+            case "42P01":
+                try await write { execute in
+                    // IF NOT EXISTS alone fails when two writers create a table at once.
+                    _ = try execute(SQLStatement("SELECT pg_advisory_xact_lock(hashtext('meshnode'))"), 1)
+                    try tables.create(execute)
+                    try tables.update(execute)
                 }
-                return SQLStatement(
-                    "INSERT INTO \"\(table.name)\" (agent, owner, session, \(names)) VALUES \(tuples.joined(separator: ", "))",
-                    parameters)
+            // The role may write the rows without being allowed to read them.
+            case "42501": try await write { try tables.update($0, compares: false) }
+            default: throw error
             }
-            return [SQLStatement(removal, key)] + insertions
-        }
-    }
-
-    /// A text in SQL cannot hold NUL.
-    private static func storable(_ value: JSONValue) -> JSONValue {
-        if let text = value.string, text.utf8.contains(0) { return .string(text.replacing("\0", with: "\u{FFFD}")) }
-        return value.array.map { .array($0.map(self.storable)) }
-            ?? value.object.map { .object($0.mapValues(self.storable)) } ?? value
-    }
-
-    // MARK: Redis
-
-    private func commands(for copy: SessionCopy) -> [[String]] {
-        // An owner may have colons. The session comes last, so it needs no escapes.
-        let owner = copy.owner.replacing("%", with: "%25").replacing(":", with: "%3A")
-        return [("messages", copy.messages), ("episodes", copy.episodes)].flatMap { kind, rows -> [[String]] in
-            let key = [self.prefix, kind, copy.agent, owner, copy.session].joined(separator: ":")
-            return [["DEL", key]] + (rows.isEmpty ? [] : [["RPUSH", key] + rows.map(\.json)])
         }
     }
 }

@@ -11,7 +11,7 @@ internal import Synchronization
 
 /// The actor that brings one session's copy up to date. No run waits for it.
 ///
-/// Each turn writes the session as it is then, so a copy never goes back, and one success covers all earlier changes.
+/// Each turn reads the session as it is then, so a copy never goes back, and one success covers all earlier changes.
 package struct SessionCopier: Sendable {
     /// The keys of its state.
     private enum Key {
@@ -114,7 +114,7 @@ package struct SessionCopier: Sendable {
             sendings = [TurnAnswer.Sending(to: session.copy(on: node), JSON.encode(passed))]
         } else {
             let copy = try await self.read(session, conversation, of: change.owner)
-            try await self.hanging.write(to: written) { try await store.replace(copy) }
+            try await self.hanging.write(to: written) { try await store.update(to: copy) }
         }
         if isGone { state[Key.store] = nil }
         return sendings
