@@ -121,7 +121,7 @@ import Testing
         }
     }
 
-    @Test("thinking blocks keep their places, and are left out only of the request that they no longer fit")
+    @Test("thinking blocks keep their places, and after one refusal are left out wherever they no longer fit")
     func thinkingBlocks() async throws {
         let stale = Self.refusal(
             "Invalid `signature` in `thinking` block. The block is bound to a different conversation.")
@@ -133,7 +133,8 @@ import Testing
                 ["type": "redacted_thinking", "data": "d"], ["type": "text", "text": "b"],
             ]
             let sent = model.server.requests.dropFirst().map { $0.body?["messages"]?.array?[1]["content"] }
-            #expect(sent == [whole, [["type": "text", "text": "éb"]], whole])
+            let texts: JSONValue = [["type": "text", "text": "é"], ["type": "text", "text": "b"]]
+            #expect(sent == [whole, texts, texts])
         }
     }
 

@@ -54,6 +54,9 @@ class OfficialTypes(AgentCase):
         values = self.exchanges(chat, provider="openai") + self.exchanges(gemini)
         values += self.exchanges(responses, provider="openai_responses", parameters={"reasoning_effort": "low"})
         values += self.exchanges(claude, provider="anthropic")
+        # These requests have cache breakpoints.
+        values += self.exchanges(chat, provider="openai", model="gpt-6-sol")
+        values += self.exchanges(responses, provider="openai_responses", model="gpt-6-sol")
         self.assertEqual(self.violations(values), [])
 
     def test_the_check_finds_mistakes(self) -> None:

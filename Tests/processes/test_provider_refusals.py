@@ -48,6 +48,10 @@ PASSING = [
     Status(429, error("Too fast; see /errors#token-limit", code="insufficient_quota")),
     Status(429, error("The quota is used up.", code="insufficient_quota"), SOON),
     Status(403, error("You are throttled."), SOON),
+    Status(402, error("Over budget for now.", metadata={"reason": "in_flight_budget_exhausted"}), SOON),
+    Status(429, error("Token budget exceeded for this window.")),
+    Status(429, error("The spend limit per minute is reached.")),
+    Status(503, error("Retry budget exhausted.")),
     Status(498, error("The flex tier is full.")),
     Status(500, error("The runner has crashed.")),
 ]
@@ -68,6 +72,17 @@ LASTING = [
     Status(500, error("unable to load model: /models/blobs/sha256-0a")),
     Status(500, error("error loading model: unknown model architecture: 'novel'")),
     Status(400, error("The prompt was filtered, try again in 1s.", code="content_filter"), SOON),
+]
+SPENT = [
+    # LiteLLM has used each of these statuses.
+    *(Status(code, error("Key is over.", type="budget_exceeded", code=str(code))) for code in (400, 422, 429)),
+    Status(429, error("No deployments available - crossed budget: Exceeded budget for provider", code="429")),
+    Status(400, error("ExceededBudget: End User=ann over budget.", type="auth_error")),
+    Status(429, error("Ask your admin.", code="key_budget_exceeded"), {"Retry-After": 600}),
+    Status(402, error("Add more.", type="quota_for_entity_exceeded")),
+    Status(403, error("Budget limit exceeded (monthly limit).", code=403)),
+    Status(429, error("See your settings.", code="organization_spend_limit_exceeded")),
+    Status(429, {"detail": "Budget limit exceeded for policy 'team'. Limit: $5.00 per 1 day."}),
 ]
 
 
@@ -107,6 +122,20 @@ class Refusals(ProviderCase):
                 self.assertIn(refusal.body["error"]["message"], self.wait_run(run, "failed")["error"]["message"])
                 self.assertEqual(len(server.requests), 1)
 
+    def test_a_spent_budget_fails_at_once_whatever_its_status(self) -> None:
+        replies = [[each] for each in SPENT] + [stream([SPENT[2].body])]
+        for reply, (server, run) in zip(replies, [self.after(each) for each in replies], strict=True):
+            with self.subTest(reply):
+                failure = self.wait_run(run, "failed")["error"]
+                self.assertEqual((failure["code"], len(server.requests)), ("model_rate_limited", 1))
+                self.assertIn("raise the budget", failure["hint"])
+
+    def test_a_spent_budget_is_not_blamed_on_the_conversation(self) -> None:
+        agent = self.asking(server := self.model(["Hi."], [SPENT[1]]))
+        for status in "completed", "failed", "failed", "failed":
+            self.ask(agent, status=status, session="s")
+        self.assertEqual(len(server.requests), 4)
+
     def test_an_error_inside_a_stream_is_waited_for_like_its_status(self) -> None:
         failed = {"type": "response.failed", "response": {"status": "failed", **error("Oops.", code="server_error")}}
         cases = [
@@ -135,6 +164,7 @@ class Refusals(ProviderCase):
             (Status(200, error("Busy.", code=503)), "completed"),
             (Status(429, error("Tokens per day; try again in 20ms.")), "completed"),
             (Status(200, error("Add funds.", code="insufficient_quota")), "failed"),
+            (SPENT[2], "failed"),
             (Status(500, error("it requires more system memory")), "failed"),
         ]:
             with self.subTest(refusal):
@@ -169,6 +199,13 @@ class Refusals(ProviderCase):
         [request] = server.requests
         self.assertEqual((request.path, request.headers["Authorization"]), (path, "Bearer ya29.abcdef"))
         self.assertEqual((request.body["anthropic_version"], "model" in request.body), ("vertex-2023-10-16", False))
+
+    def test_claude_on_bedrock_is_below_its_own_path(self) -> None:
+        server = self.model(stream(claude("Hi.")))
+        agent = self.asking(server, provider="anthropic", endpoint=f"{server.url}/anthropic", api_key_env="MODEL_KEY")
+        self.assertEqual(self.ask(agent)["output"], "Hi.")
+        [request] = server.requests
+        self.assertEqual((request.path, request.headers["x-api-key"]), ("/anthropic/v1/messages", API_KEY))
 
     def test_a_waiting_run_shows_the_last_words_but_no_key(self) -> None:
         server = self.model([Status(503, error(f"no GPU is free for {API_KEY}"), {"Retry-After": 2})])
