@@ -63,6 +63,12 @@ package struct WorkPath: Hashable, Comparable, Sendable, CustomStringConvertible
     /// Whether it belongs to the data of a git repository, which people and models seldom want to see.
     package var isOfGit: Bool { self.text.names.contains(".git") }
 
+    /// The directory in which the node saves the output of commands.
+    package static let savedOutputs = WorkPath(unchecked: ".meshnode/outputs")
+
+    /// Whether it is `savedOutputs`, or below it. No diff has such a path.
+    package var isSavedOutput: Bool { self.isWithin(Self.savedOutputs) }
+
     package static func == (left: WorkPath, right: WorkPath) -> Bool {
         left.text.utf8.count == right.text.utf8.count && left.text.utf8.elementsEqual(right.text.utf8)
     }
