@@ -1754,8 +1754,14 @@ paths:
       operationId: getSessionWorkspaceDiff
       tags: [Workspaces]
       summary: Read how the files differ from those that were put.
-      description: 'It leaves out directories, changes of times, and .git unless `path` names that.'
-      parameters: [{$ref: '#/components/parameters/Owner'}, {$ref: '#/components/parameters/WorkspacePath'}, {$ref: '#/components/parameters/WorkspaceFrom'}]
+      description: 'It leaves out directories, changes of times, and .meshnode/outputs. It also leaves out .git and what git ignores,
+        unless `path` names that. A later page gets 409 if the diff has changed since the first.'
+      parameters:
+        - {$ref: '#/components/parameters/Owner'}
+        - {$ref: '#/components/parameters/WorkspacePath'}
+        - {$ref: '#/components/parameters/WorkspaceFrom'}
+        - {$ref: '#/components/parameters/DiffIgnored'}
+        - {$ref: '#/components/parameters/DiffBrief'}
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkspaceDiff'}}}}, default: *error}
   /v1/agents/{name}/sessions/{session}/workspace/versions:
     parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Session'}]
@@ -1809,8 +1815,14 @@ paths:
       operationId: getRunWorkspaceDiff
       tags: [Workspaces]
       summary: Read what a run or one of its steps has changed.
-      description: 'It leaves out directories, changes of times, and .git unless `path` names that.'
-      parameters: [{$ref: '#/components/parameters/WorkspaceStep'}, {$ref: '#/components/parameters/WorkspacePath'}, {$ref: '#/components/parameters/WorkspaceFrom'}]
+      description: 'It leaves out directories, changes of times, and .meshnode/outputs. It also leaves out .git and what git ignores,
+        unless `path` names that. A later page gets 409 if the diff has changed since the first.'
+      parameters:
+        - {$ref: '#/components/parameters/WorkspaceStep'}
+        - {$ref: '#/components/parameters/WorkspacePath'}
+        - {$ref: '#/components/parameters/WorkspaceFrom'}
+        - {$ref: '#/components/parameters/DiffIgnored'}
+        - {$ref: '#/components/parameters/DiffBrief'}
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkspaceDiff'}}}}, default: *error}
   /v1/send/{path}:
     parameters: [{$ref: '#/components/parameters/Rest'}]
@@ -3200,6 +3212,8 @@ components:
       schema: {type: string}
       description: For admins and observers, the caller whose runs, sessions or memory are meant.
     WorkspacePath: {name: path, in: query, schema: {type: string}, description: A directory or a file. The default is the whole workspace.}
+    DiffIgnored: {name: ignored, in: query, schema: {type: boolean}, description: Includes the files that git ignores.}
+    DiffBrief: {name: brief, in: query, schema: {type: boolean}, description: 'For display: a binary file, or one of more than 1 MiB, is only named.'}
     WorkspaceFrom: {name: from, in: query, schema: {type: string}, description: The `next` of the previous page.}
     WorkspaceStep: {name: step, in: query, schema: {type: string}, description: 'The key of a step that has ended, for the files after it.'}
     FilesStep: {name: step, in: query, schema: {type: string}, description: "With `run`, the key of a step: the own files are the run's workspace after it."}
@@ -3515,7 +3529,19 @@ components:
             type: object
             required: [path, change, patch]
             properties:
-              {path: {type: string}, change: {enum: [added, modified, deleted]}, patch: {type: string, description: In the format of git diff.}}
+              path: {type: string}
+              change: {enum: [added, modified, deleted]}
+              patch:
+                type: string
+                description: 'In the format of git diff --binary. For a file of more than 32 MiB it only has the line "Binary files … differ",
+                  which git apply refuses. It is empty if only permissions differ that git does not record.'
+        ignored:
+          type: object
+          description: 'On the first page, the changed files that were left out because git ignores them.'
+          required: [count, paths]
+          properties:
+            count: {type: integer}
+            paths: {type: array, items: {type: string}, description: 'The first 20. A directory that is ignored as a whole ends with a slash.'}
         next: {type: string}
         open_run: {type: string, description: The session's run whose changes it does not have yet.}
     InputFiles:

@@ -11,6 +11,7 @@ import subprocess
 import tarfile
 import unittest
 
+from git_support import edited, random_content
 from sandbox_support import FILE_LIMITS, rounds, shell
 from workspace_support import (
     REDACTING,
@@ -452,13 +453,28 @@ class Diffs(FilesCase):
         self.check_applies(self.directory(old), self.directory(new))
         self.assertIn("next", self.get(f"{self.workspace}/diff"))
 
+    def test_git_applies_the_diff_of_binary_and_large_files(self):
+        chance, old, new = random.Random(89), {}, {}
+        for number in range(300):
+            before = old[str(number)] = random_content(chance)
+            new[str(number)] = edited(before, chance) if chance.random() < 0.7 else random_content(chance)
+        old["lock"] = "".join(chance.choices(LINES, k=300_000)).encode()
+        new["lock"] = edited(edited(old["lock"], chance), chance)
+        old["removed"], new["added"] = chance.randbytes(1_100_000), chance.randbytes(1_100_000)
+        old["many lines"], new["many lines"] = "\n" * 600_000, "a" + "\n" * 600_000 + "b"
+        self.check_applies(self.directory(old), self.directory(new))
+        (lock,) = self.get(f"{self.workspace}/diff?path=lock")["changes"]
+        self.assertLess(len(lock["patch"]), 3000)
+        self.assertIn("\n@@ ", lock["patch"])
+
     def test_git_applies_the_diff_of_every_kind_of_change(self):
         kinds = {"none": {}, "empty": {"": ""}, "text": {"": "1\n"}, "tool": {"": "2\n"}, "script": {"": "1\n"}}
         kinds |= {"link": {"": Link("x")}, "other": {"": Link("y z")}, "directory": {"/inner": "1\n"}}
+        kinds |= {"binary": {"": b"\0\1"}, "latin": {"": b"\xe9\n"}}
         old, new = self.directory(), self.directory()
         pairs = [(before, after) for before in kinds for after in kinds]
         for number, (before, after) in enumerate(pairs):
-            for name in ODD_NAMES:
+            for name in [*ODD_NAMES, 'mark"\u0301 \u0301x']:
                 for top, kind in (old, before), (new, after):
                     fill(top, {f"{name}{number}{name[-1]}{rest}": content for rest, content in kinds[kind].items()})
                     if kind in ("tool", "script"):
@@ -467,11 +483,11 @@ class Diffs(FilesCase):
         fill(old, {"long": "".join(numbers)}), fill(new, {"long": "".join(reversed(numbers))})
         self.check_applies(old, new)
 
-    def test_a_binary_file_is_only_named(self):
+    def test_a_brief_diff_only_names_a_binary_file(self):
         self.put(self.name, {"a": b"\0", "b": "1\n"})
         self.assertIn("[no changes]", self.succeed(self.command("diff", *self.session)).stderr)
         self.results(self.name, shell("echo 1 >>a; touch b"), session="s")
-        (change,) = json.loads(self.cli("diff", *self.session, "-o", "json"))["changes"]
+        (change,) = self.get(f"{self.workspace}/diff?brief=true")["changes"]
         self.assertEqual(change["patch"], "diff --git a/a b/a\nBinary files a/a and b/a differ\n")
 
 

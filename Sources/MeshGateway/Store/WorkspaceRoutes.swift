@@ -68,8 +68,11 @@ public struct WorkspaceRoutes: RouteGroup {
             let view = try await find(request, false)
             return .json(try view.list(within: Self.path(in: request), from: request.value("from") ?? "", limit: limit))
         }
-        add("/diff", ["path", "from"]) {
-            .json(try await find($0, true).diff(within: Self.path(in: $0), from: $0.value("from") ?? ""))
+        add("/diff", ["path", "from", "ignored", "brief"]) { request in
+            let diff = try await find(request, true).diff(
+                within: Self.path(in: request), from: request.value("from") ?? "",
+                includesIgnored: request.flag("ignored"), detail: request.flag("brief") ? .brief : .whole)
+            return .json(diff)
         }
         add("/archive", ["path"]) { request in
             let view = try await find(request, false)

@@ -34,16 +34,18 @@ package struct WorkspaceView: Sendable {
             package var path: String
             /// `added`, `modified` or `deleted`.
             package var change: String
-            /// In the format of `git diff`.
+            /// In the format of `git diff --binary`.
             package var patch: String
         }
 
         package var changes: [Change] = []
+        /// Only on the first page, and only if something was left out.
+        package var ignored: ChangedFiles.Ignored?
         package var next: String?
         package var openRun: String?
 
         private enum CodingKeys: String, CodingKey {
-            case changes, next
+            case changes, ignored, next
             case openRun = "open_run"
         }
     }
@@ -84,7 +86,8 @@ package struct WorkspaceView: Sendable {
         }
     }
 
-    private static let diffPageMax = (changes: 1_000, bytes: 4 << 20)
+    /// With the largest patch as its last, a page still stays below the 64 MiB that the command line reads.
+    private static let diffPageMax = (changes: 1_000, bytes: 3 << 20)
 
     /// The run whose changes the session does not have yet.
     var openRun: String?
@@ -138,30 +141,41 @@ package struct WorkspaceView: Sendable {
         return Download(ordered, end: TarHeader.archiveEnd, using: self.actors)
     }
 
-    /// It leaves out directories, changes of times, and the data of git unless `top` names that.
-    package func diff(within top: WorkPath?, from first: String) async throws -> Diff {
+    /// One page of the patches for `ChangedFiles`. `position` is empty, the `next` of a page, or a path.
+    package func diff(within top: WorkPath?, from position: String, includesIgnored: Bool, detail: Patch.Detail)
+        async throws -> Diff
+    {
         let earlier = try await Manifest(loading: self.earlier, using: self.actors)
         let reader = PackReader(self.actors)
         if let top, earlier[top] == nil { try self.checkExists(top) }
+        let changed = try await ChangedFiles(
+            from: earlier, to: self.manifest, within: top, includesIgnored: includesIgnored, reading: reader)
+        let first = try Self.firstPath(at: position, of: changed)
         var diff = Diff(openRun: self.openRun)
+        if position.isEmpty, changed.ignored.count > 0 { diff.ignored = changed.ignored }
         var bytes = 0
-        for path in self.manifest.changes(since: earlier)
-        where path.isWithin(top) && (!path.isOfGit || top?.isOfGit == true)
-            && !path.text.utf8.lexicographicallyPrecedes(first.utf8)
-        {
-            func file(in manifest: Manifest) -> FileEntry? { manifest[path].flatMap { $0.isDirectory ? nil : $0 } }
-            let old = file(in: earlier)
-            let new = file(in: self.manifest)
-            guard !FileEntry.isSame(old, new) else { continue }
+        for file in changed.files where !file.path.text.utf8.lexicographicallyPrecedes(first) {
             guard diff.changes.count < Self.diffPageMax.changes, bytes < Self.diffPageMax.bytes else {
-                diff.next = path.text
+                diff.next = "/\(changed.digest)/\(file.path)"
                 break
             }
-            let patch = try await Patch.text(of: path, from: old, to: new, reading: reader)
-            let change = old == nil ? "added" : new == nil ? "deleted" : "modified"
-            diff.changes.append(Diff.Change(path: path.text, change: change, patch: patch))
+            let patch = try await Patch.text(
+                of: file.path, from: file.old, to: file.new, detail: detail, reading: reader)
+            let change = file.old == nil ? "added" : file.new == nil ? "deleted" : "modified"
+            diff.changes.append(Diff.Change(path: file.path.text, change: change, patch: patch))
             bytes += patch.utf8.count
         }
         return diff
+    }
+
+    /// A page's `next` has the digest of the whole diff, since pages of two diffs would add up to a change that nobody made.
+    private static func firstPath(at position: String, of changed: ChangedFiles) throws(MeshError) -> [UInt8] {
+        guard position.utf8.first == UInt8(ascii: "/") else { return Array(position.utf8) }
+        let prefix = "/\(changed.digest)/".utf8
+        guard position.utf8.starts(with: prefix) else {
+            throw MeshError(
+                .conflict, "the files have changed since the first page of the diff", hint: "read the diff again")
+        }
+        return Array(position.utf8.dropFirst(prefix.count))
     }
 }

@@ -40,8 +40,10 @@ struct WorkspaceSelection: ParsableArguments {
         return (self.run.map(NodeAPI.path) ?? session) + "/workspace"
     }
 
-    func parameters(from first: String? = nil) -> String {
-        query(["owner": self.owner, "step": self.step, "path": self.path, "from": first])
+    func parameters(from first: String? = nil, ignored: Bool = false) -> String {
+        query([
+            "owner": self.owner, "step": self.step, "path": self.path, "from": first, "ignored": ignored ? "true" : nil,
+        ])
     }
 }
 
@@ -218,36 +220,65 @@ struct FilesDiffCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "diff",
         abstract: "Print what a run or a step has changed, or how a session differs from what was put.",
-        discussion: "The output is a patch that 'git apply' takes. It leaves out .git, and binary or large files.")
+        discussion: """
+            The output is a patch with which 'git apply' reproduces the change, also of binary files, modes and links. \
+            It leaves out .git. It also leaves out what git ignores, unless --path names that, and says so. If a file \
+            is too large for a patch, the command prints no patch and exits with 1.
+            """)
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var selection: WorkspaceSelection
+    @Flag(help: "Include the files that git ignores.") var ignored = false
 
     func run() async throws {
-        let root = self.selection.root
-        var changes = [WorkspaceView.Diff.Change]()
-        var next = String?.none
-        try await self.withNode { node in
-            repeat {
-                let route = root + "/diff" + self.selection.parameters(from: next)
-                let page = try await node.decoded(WorkspaceView.Diff.self, route, timeout: .seconds(120)).value
-                if next == nil { noteOpenRun(page.openRun) }
-                changes += page.changes
-                next = page.next
-            } while next != nil
-        }
-        try self.output.show(["changes": changes]) {
-            // A patch needs its exact bytes, and a terminal must not obey them.
-            for change in changes {
-                guard !change.patch.contains("\nBinary files ") else {
-                    warn(
-                        raw: printable("[\(change.path) was \(change.change), and is binary or too large for a patch]"))
-                    continue
-                }
-                printRaw(Array((Terminal.isInteractive ? printableText(change.patch) : change.patch).utf8))
+        var diff = try await self.withNode { node in
+            var diff = try await self.page(from: nil, of: node)
+            while let next = diff.next {
+                let page = try await self.page(from: next, of: node)
+                diff.changes += page.changes
+                diff.next = page.next
             }
-            if changes.isEmpty { warn(raw: "[no changes]") }
+            return diff
+        }
+        noteOpenRun(exchange(&diff.openRun, with: nil))
+        let missing = diff.changes.filter { Patch.lacksContent($0.patch) }.map(\.path)
+        guard missing.isEmpty else {
+            throw CommandFailure(
+                "the node cannot make a patch for \(counted(missing.count, "file")): "
+                    + missing.joined(separator: ", "),
+                hint:
+                    "a file in a patch has at most \(Patch.fileBytesMax >> 20) MiB, and a node of 0.4.0 makes patches "
+                    + "only for small texts; use 'meshnode files get', or limit the diff with --path")
+        }
+        try self.output.show(diff) {
+            for change in diff.changes { Self.show(change) }
+            if let ignored = diff.ignored {
+                let names = ignored.paths.joined(separator: ", ")
+                let text = "left out \(counted(ignored.count, "changed file")) that git ignores"
+                warn(raw: printable("[\(text): \(names); --ignored includes them]"))
+            } else if diff.changes.isEmpty {
+                warn(raw: "[no changes]")
+            }
+        }
+    }
+
+    private func page(from next: String?, of node: NodeAPI) async throws -> WorkspaceView.Diff {
+        let route = self.selection.root + "/diff" + self.selection.parameters(from: next, ignored: self.ignored)
+        return try await node.decoded(WorkspaceView.Diff.self, route, timeout: .seconds(120)).value
+    }
+
+    /// A patch needs its exact bytes, and a terminal must not obey them.
+    private static func show(_ change: WorkspaceView.Diff.Change) {
+        if change.patch.isEmpty {
+            warn(raw: printable("[\(change.path) has other permissions, which git does not record]"))
+        } else if !Terminal.isInteractive {
+            printRaw(Array(change.patch.utf8))
+        } else if Patch.isBinary(change.patch) {
+            printLine(
+                printable("[\(change.path) was \(change.change); its binary patch goes only to a pipe or a file]"))
+        } else {
+            printRaw(Array(printableText(change.patch).utf8))
         }
     }
 }
