@@ -78,6 +78,13 @@ class Story(BrowserCase):
         expect(page.get_by_role("dialog")).to_contain_text(re.compile("a.pymodified.*-two"))
         expect(page.locator("main, dialog").locator("img, b")).to_have_count(0)
 
+    def test_the_changes_of_a_run_name_what_git_ignores(self):
+        calls = Call(*write(".gitignore", "*.log\n")), Call(*write("<b>a.log", "1"))
+        page = self.visit(f"runs/{self.start(self.coder(self.model(list(calls), ['Done.'])))}")
+        expect(page.locator(".outcome")).to_have_text("Done.")
+        self.button("Show changes").click()
+        expect(page.get_by_role("dialog")).to_contain_text("Left out 1 changed file that git ignores: <b>a.log.")
+
     def test_a_long_run_folds_into_chapters_and_holds_still_for_its_reader(self):
         first, second = self.gate(), self.gate()
 

@@ -67,7 +67,7 @@ export const diffLines = (lines, limit) => lines.length > 0 && h("pre.excerpt",
   lines.length > limit && h("div.hunk", `… ${format.counted(lines.length - limit, "more line")}`));
 
 /** A page of a workspace's diff. Beyond a limit of lines, files are only named. */
-export function patches({ changes, next }) {
+export function patches({ changes, ignored, next }) {
   let room = PATCH_LINES_MAX;
   return [
     changes.map(({ path, change, patch }) => {
@@ -78,6 +78,8 @@ export function patches({ changes, next }) {
       return h("div.patch", h("div.row", h("code", path), h("span.tag", change)), shown);
     }),
     (next || room < 0) && h("p.muted", "This is not the whole diff. ", h("code", "meshnode files diff"), " prints all of it."),
+    ignored && h("p.muted", `Left out ${format.counted(ignored.count, "changed file")} that git ignores: ${ignored.paths.join(", ")}. `,
+      h("code", "meshnode files diff --ignored"), " includes them."),
   ];
 }
 

@@ -68,10 +68,10 @@ export const filesOf = (run) =>
   (run.files ?? []).map(({ name, size, step }, index) => ({ path: name, size, run: run.id, index, note: step ? null : "input" }));
 
 async function showChanges(run, signal) {
-  const diff = await api(url`/v1/runs/${run}/workspace/diff`, { signal });
+  const diff = await api(url`/v1/runs/${run}/workspace/diff?brief=true`, { signal });
   const dialog = h("dialog.stack.review", { "aria-label": "Changes", onclose: () => dialog.remove() },
     h("div.row.apart", h("h2", "Changes of this run"), h("button", { onclick: () => dialog.close() }, "Close")),
-    diff.changes.length > 0 ? patches(diff) : h("p.muted", "The files are as they were before it."));
+    diff.changes.length > 0 || diff.ignored ? patches(diff) : h("p.muted", "The files are as they were before it."));
   document.body.appendChild(dialog).showModal();
 }
 

@@ -112,7 +112,7 @@ export class StepViews {
     api(url`/v1/runs/${step.run}/steps/${step.key}`, { signal: this.signal })
       .then((detail) => { entry.detail = detail; }, (error) => { entry.error = error; }).then(this.redraw);
     if (step.ended && (step.kind === "tool" || step.kind === "agent") && !this.trace.runs.get(step.run)?.rows) {
-      api(url`/v1/runs/${step.run}/workspace/diff?step=${step.key}`, { signal: this.signal }).catch(absent)
+      api(url`/v1/runs/${step.run}/workspace/diff?brief=true&step=${step.key}`, { signal: this.signal }).catch(absent)
         .then((diff) => { entry.diff = diff; }, (error) => { entry.diffError = error; }).then(this.redraw);
     }
     return entry;
@@ -177,7 +177,7 @@ export class StepViews {
       [...step.warnings ?? [], step.truncated && "The answer ended at the model's token limit"].filter(Boolean)
         .map((warning) => notice("warn", format.sentence(warning))),
       showsTries && section("Tries", tryList(tries)),
-      diff?.changes.length > 0 && section("Changed files", patches(diff)), problem(diffError),
+      (diff?.changes.length > 0 || diff?.ignored) && section("Changed files", patches(diff)), problem(diffError),
       error ? [problem(error), h("div.row", h("button", { onclick: change(forget) }, "Load again"))]
         : detail ? this.#values(step, detail) : loading(),
       calls.length > 0 && section("Calls", this.#calls(step, calls)),

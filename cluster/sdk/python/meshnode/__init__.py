@@ -10,7 +10,7 @@ from ._client._runs import ChildCounts, Question, Run, RunEvent, RunInfo, RunWar
 from ._client._schedules import ScheduleInfo
 from ._client._sessions import BrowserToken, Rewind, SessionEntry, SessionInfo, SessionMessage
 from ._client._subjects import MeshMessage
-from ._client._workspaces import FileChange, Workspace, WorkspaceEntry
+from ._client._workspaces import Diff, FileChange, IgnoredChanges, Workspace, WorkspaceEntry
 from ._errors import (
     AgentDied,
     BudgetExceeded,
@@ -80,9 +80,11 @@ __all__ = [
     "ConnectionDenied",
     "ConnectionFailed",
     "Context",
+    "Diff",
     "FileChange",
     "Handler",
     "HandlerError",
+    "IgnoredChanges",
     "Ingested",
     "InputFile",
     "InputRequired",

@@ -17,6 +17,14 @@ export type { Session } from "./client/session.ts";
 export type { PublishOptions, SubscribeOptions } from "./client/subjects.ts";
 export type { TokenSource } from "./client/token.ts";
 export type * from "./client/types.ts";
-export type { PathOptions, PutOptions, PutVersion, SessionWorkspace, Versions, Workspace } from "./client/workspace.ts";
+export type {
+  DiffOptions,
+  PathOptions,
+  PutOptions,
+  PutVersion,
+  SessionWorkspace,
+  Versions,
+  Workspace,
+} from "./client/workspace.ts";
 export { type ErrorCode, MeshError } from "./errors.ts";
 export type { NodeOptions } from "./nodes.ts";

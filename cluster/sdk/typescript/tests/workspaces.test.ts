@@ -246,3 +246,15 @@ test("a rewind can keep the files", async () => {
     assert.equal(await (await session.workspace().read("note")).text(), "true");
   }
 });
+
+test("a diff tells what git ignores, and can include it", async () => {
+  const workspace = mesh.session(coder, "built").workspace();
+  await workspace.put({ ".gitignore": "build/\n" });
+  replies.push([write("main", "1"), write("build/out", "1")]);
+  await mesh.call(coder, "Build.", { session: "built" });
+  const told: unknown[] = [];
+  const onIgnored = (ignored: unknown) => told.push(ignored);
+  assert.deepEqual(await pathsOf(workspace.diff({ onIgnored })), ["main"]);
+  assert.deepEqual(await pathsOf(workspace.diff({ onIgnored, ignored: true })), ["build/out", "main"]);
+  assert.deepEqual(told, [{ count: 1, paths: ["build/"] }]);
+});

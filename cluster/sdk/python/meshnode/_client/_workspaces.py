@@ -34,7 +34,26 @@ class FileChange(BaseModel):
     path: str
     change: Literal["added", "modified", "deleted"]
     patch: str
-    """In the format of `git diff`."""
+    """In the format of `git diff --binary`. For a file of more than 32 MiB, it only says that the file differs."""
+
+
+class IgnoredChanges(BaseModel):
+    """The changed files that a diff has left out, because git ignores them."""
+
+    count: int
+    paths: list[str]
+    """The first 20. A directory that is ignored as a whole stands for its files, and ends with a slash."""
+
+
+class Diff(list[FileChange]):
+    """A list of `FileChange`. `git apply` takes its patches, joined in this order.
+
+    diff = await run.workspace().diff()
+    patch = "".join(change.patch for change in diff)
+    """
+
+    ignored: IgnoredChanges | None = None
+    """What it has left out, if anything."""
 
 
 class Workspace:
@@ -130,28 +149,36 @@ class Workspace:
 
     async def list(self, path: str = "") -> builtins.list[WorkspaceEntry]:
         """All entries at any depth, in the order of their paths."""
-        return [WorkspaceEntry.model_validate(each) async for each in self._rows("", "files", path, limit=10_000)]
+        pages = self._pages("", path, limit=10_000)
+        return [WorkspaceEntry.model_validate(each) async for page in pages for each in page["files"]]
 
     async def read(self, path: str, *, timeout: float | None = 300) -> bytes:
         """One file's content. Raises `NotFound` if there is no such path."""
         query = {**self._scope, "path": path}
         return (await self._transport.request("GET", f"{self._route}/file", query=query, timeout=timeout)).body
 
-    async def diff(self, path: str = "") -> builtins.list[FileChange]:
-        """What the run or the step has changed, or in a session what has changed since the last `put`."""
-        return [FileChange.model_validate(each) async for each in self._rows("/diff", "changes", path)]
+    async def diff(self, path: str = "", *, ignored: bool = False) -> Diff:
+        """What the run or the step has changed, or in a session what has changed since the last `put`.
+
+        It leaves out what git ignores, unless `ignored` is set or `path` names that.
+        """
+        diff = Diff()
+        async for page in self._pages("/diff", path, ignored="true" if ignored else None):
+            diff.extend(FileChange.model_validate(each) for each in page["changes"])
+            if "ignored" in page:
+                diff.ignored = IgnoredChanges.model_validate(page["ignored"])
+        return diff
 
     async def _versions(self, path: str, timeout: float | None) -> dict[str, Any]:
         query = {**self._scope, "path": path or None}
         response = await self._transport.request("GET", f"{self._route}/versions", query=query, timeout=timeout)
         return dict(response.json())
 
-    async def _rows(self, route: str, field: str, path: str, limit: int | None = None) -> AsyncIterator[Any]:
-        query = {**self._scope, "path": path or None, "limit": limit}
+    async def _pages(self, route: str, path: str, **more: str | int | None) -> AsyncIterator[Any]:
+        query = {**self._scope, "path": path or None, **more}
         while True:
             page = (await self._transport.request("GET", self._route + route, query=query)).json()
-            for row in page[field]:
-                yield row
+            yield page
             if not page.get("next"):
                 return
             query["from"] = page["next"]

@@ -174,8 +174,15 @@ export interface WorkspaceEntry {
 export interface FileChange {
   path: string;
   change: "added" | "modified" | "deleted";
-  /** In the format of `git diff`. */
+  /** In the format of `git diff --binary`. For a file of more than 32 MiB, it only says that the file differs. */
   patch: string;
+}
+
+/** The changed files that a diff has left out, because git ignores them. */
+export interface IgnoredChanges {
+  count: number;
+  /** The first 20. A directory that is ignored as a whole stands for its files, and ends with a slash. */
+  paths: string[];
 }
 
 /** How many files and links a put has stored, and their size. */

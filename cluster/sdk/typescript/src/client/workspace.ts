@@ -4,11 +4,18 @@ import { Deadline, type WaitOptions } from "./deadline.ts";
 import { isStream } from "./fetch.ts";
 import { type Member, writeArchive } from "./tar.ts";
 import { type Transport, withQuery } from "./transport.ts";
-import type { FileChange, PutResult, WorkspaceEntry } from "./types.ts";
+import type { FileChange, IgnoredChanges, PutResult, WorkspaceEntry } from "./types.ts";
 
 export interface PathOptions extends WaitOptions {
   /** A directory or a file of the workspace. The default is all of it. */
   path?: string;
+}
+
+export interface DiffOptions extends PathOptions {
+  /** Includes the files that git ignores. */
+  ignored?: boolean;
+  /** Is called before the first change, if the diff leaves out files that git ignores. */
+  onIgnored?: (ignored: IgnoredChanges) => void;
 }
 
 export interface PutOptions extends WaitOptions {
@@ -57,13 +64,21 @@ export class Workspace {
   }
 
   /** The files, directories and links, ordered by path. `timeoutMs` applies to each page. */
-  list(options: PathOptions = {}): AsyncGenerator<WorkspaceEntry> {
-    return this.#pages("", "files", options);
+  async *list(options: PathOptions = {}): AsyncGenerator<WorkspaceEntry> {
+    for await (const page of this.#pages<{ files: WorkspaceEntry[] }>("", options, " path")) yield* page.files;
   }
 
-  /** What the run or the step has changed, or the session since the last put. `timeoutMs` applies to each page. */
-  diff(options: PathOptions = {}): AsyncGenerator<FileChange> {
-    return this.#pages("/diff", "changes", options);
+  /**
+   * What the run or the step has changed, or the session since the last put. It leaves out what git ignores, unless
+   * `ignored` is set or `path` names that. `timeoutMs` applies to each page.
+   */
+  async *diff(options: DiffOptions = {}): AsyncGenerator<FileChange> {
+    type Page = { changes: FileChange[]; ignored?: IgnoredChanges };
+    const query = { ignored: options.ignored ? "true" : undefined };
+    for await (const page of this.#pages<Page>("/diff", options, " path ignored onIgnored", query)) {
+      if (page.ignored) options.onIgnored?.(page.ignored);
+      yield* page.changes;
+    }
   }
 
   /** The bytes of one file. It follows no link. */
@@ -86,14 +101,13 @@ export class Workspace {
     return this.#transport.json<Versions>(request, deadlineOf(options, " path", READ_MS));
   }
 
-  async *#pages<Item>(route: string, field: "files" | "changes", options: PathOptions): AsyncGenerator<Item> {
-    type Page = Record<typeof field, Item[]> & { next?: string };
+  async *#pages<Content>(route: string, options: PathOptions, known: string, query: Query = {}) {
     let from: string | undefined;
     do {
-      const deadline = deadlineOf(options, " path", READ_MS);
-      const request = { path: this.#route(route, { path: options.path, from }), waits: true };
-      const page = await this.#transport.json<Page>(request, deadline);
-      yield* page[field];
+      const deadline = deadlineOf(options, known, READ_MS);
+      const request = { path: this.#route(route, { ...query, path: options.path, from }), waits: true };
+      const page = await this.#transport.json<Content & { next?: string }>(request, deadline);
+      yield page;
       from = page.next;
     } while (from);
   }
