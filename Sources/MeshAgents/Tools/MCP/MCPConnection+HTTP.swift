@@ -185,6 +185,8 @@ extension MCPConnection {
             let failure = NetworkFailure(error, hiding: key)
             throw AgentError(.toolUnavailable, "at \(endpoint.url): \(failure.message)", hint: failure.hint)
                 .withUnknownOutcome(if: failure.mayHaveArrived || !position.isEmpty)
+                .temporary(if: failure.kind == .refused || failure.kind == .timeout)
+                .unsent(if: message != nil && !failure.mayHaveArrived)
         }
     }
 
@@ -214,6 +216,9 @@ extension MCPConnection {
             return AgentError(.toolFailed, text, hint: hint)
         default:
             return AgentError(.toolFailed, text).withUnknownOutcome(if: NetworkFailure.isUnanswered(status: status))
+                .temporary(
+                    if: MCPRetries.temporaryStatuses.contains(status),
+                    pause: response.headers.retryAfter(isLimited: false))
         }
     }
 }

@@ -68,7 +68,7 @@ final class MCPConnection: Sendable {
     }
 
     func request(_ method: String, _ parameters: JSONValue) async throws -> JSONValue {
-        try await self.wait { $0.isInitialized }
+        do { try await self.wait { $0.isInitialized } } catch let error as AgentError { throw error.unsent() }
         return try await self.exchange(method, parameters)
     }
 

@@ -29,16 +29,23 @@ final class MCPPool: Sendable {
     func request(_ method: String, _ parameters: JSONValue, of server: MCPServer, timeout: Duration) async throws
         -> JSONValue
     {
-        do {
-            do { return try await self.attempt(method, parameters, server, timeout) } catch let error as AgentError
-                where error.has(.mcpSessionExpired)
-            {
-                // The server has not executed the request.
-                return try await self.attempt(method, parameters, server, timeout)
+        var retries = MCPRetries(method: method, timeout: timeout)
+        while true {
+            do {
+                do { return try await self.attempt(method, parameters, server, timeout) } catch let error as AgentError
+                    where error.has(.mcpSessionExpired)
+                {
+                    // The server has not executed the request.
+                    return try await self.attempt(method, parameters, server, timeout)
+                }
+            } catch var error as AgentError {
+                guard let pause = retries.pause(after: error) else {
+                    error.message = "\(server.subject) \(error.message)"
+                    if retries.retries > 0 { error.message += " (\(retries.retries + 1) attempts)" }
+                    throw error.withoutRetryMarks
+                }
+                try await Task.sleep(for: pause)
             }
-        } catch var error as AgentError {
-            error.message = "\(server.subject) \(error.message)"
-            throw error
         }
     }
 
