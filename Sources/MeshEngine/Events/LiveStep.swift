@@ -79,9 +79,9 @@ final class LiveStep: Sendable {
         }
     }
 
-    /// The position after the last progress, if there is any.
+    /// The position after the last progress or reasoning, if there is any. The journal has neither.
     var progressEnd: Int? {
-        self.state.withLock { state in state.items.lastIndex { $0.progress != nil }.map { state.first + $0 + 1 } }
+        self.state.withLock { state in state.items.lastIndex { $0.text == nil }.map { state.first + $0 + 1 } }
     }
 
     var isEmpty: Bool { self.state.withLock { $0.items.isEmpty && $0.first == 0 } }

@@ -38,7 +38,7 @@ package struct StepEnd: Codable, Sendable {
     package var text: String?
     /// The position in the live buffer at which `text` begins, if chunks were withdrawn before it.
     package var firstItem: Int?
-    /// The position there after the last progress, which a reader fetches before it passes this end.
+    /// The position there after the last progress or reasoning, which a reader fetches before it passes this end.
     var progressEnd: Int?
     @Boxed package var usage: Usage? = nil
     /// The model that `usage` belongs to, if it is known.
