@@ -9,8 +9,8 @@ internal import MeshRuns
 package struct ClientRequest: Codable, Sendable {
     package struct Tool: Codable, Sendable {
         package var name: String
-        var description: String
-        var parameters: JSONValue
+        package var description: String
+        package var parameters: JSONValue
         /// The arguments must match `parameters`.
         var isStrict: Bool
 
@@ -26,6 +26,9 @@ package struct ClientRequest: Codable, Sendable {
             case isStrict = "strict"
         }
     }
+
+    /// What the caller wants for a conversation that exceeds the model's context, as the Responses API names it.
+    package enum Truncation: String, Codable, Sendable { case auto, disabled }
 
     /// The key and the kind of the step with which a run ends in calls. Its result is the messages that led to them.
     package static let step = "client_tools"
@@ -44,9 +47,11 @@ package struct ClientRequest: Codable, Sendable {
     package var turnCount = 0
     /// The supplied conversation replaces that of the session.
     package var hasHistory: Bool?
+    /// Nil if the agent cuts and summarizes as it does for a session.
+    package var truncation: Truncation?
 
     private enum CodingKeys: String, CodingKey {
-        case agent, tools, format
+        case agent, tools, format, truncation
         case requiresCall = "requires_call"
         case allowsParallelCalls = "parallel_calls"
         case turnCount = "turn"
@@ -63,7 +68,8 @@ package struct ClientRequest: Codable, Sendable {
 
     /// For `RunStart`.
     package var variables: [String: JSONValue] {
-        self.isEmpty && self.hasHistory == nil ? [:] : [Self.variable: JSONValue(encoding: self)]
+        let isPlain = self.isEmpty && self.hasHistory == nil && self.truncation == nil
+        return isPlain ? [:] : [Self.variable: JSONValue(encoding: self)]
     }
 
     package var isEmpty: Bool { self.tools.isEmpty && self.format == nil && self.turnCount == 0 }

@@ -71,11 +71,25 @@ extension Pattern {
     ) async throws -> [ChatMessage] {
         try await self.each(of: calls, step: reply.key, in: run) { call, key, branch -> ChatMessage? in
             guard self.client.has(call.name) else {
-                return try await self.result(of: call, for: reply.value, in: dialog, key: key, branch)
+                var result = try await self.result(of: call, for: reply.value, in: dialog, key: key, branch)
+                if let error = self.error(ifUnknown: call, in: reply.value) { result.content = "Error: \(error)" }
+                return result
             }
             guard case .failure(let error) = self.client.arguments(of: call) else { return nil }
             return ChatMessage(.tool, "Error: \(error)", toolCallID: call.id, toolName: call.name)
         }.compactMap(\.self)
+    }
+
+    /// The toolbox's own error lacks the caller's tools, so a model that has misspelled one would give up.
+    private func error(ifUnknown call: ToolCall, in reply: Reply) -> AgentError? {
+        guard !self.client.tools.isEmpty, reply.recall != true || call.name != RecallTool.name,
+            !self.toolbox.tools.contains(where: { $0.name == call.name })
+        else { return nil }
+        let names = self.client.tools.map(\.name) + self.toolbox.offered.map(\.name)
+        guard !names.contains(call.name) else { return nil }
+        return AgentError(
+            .unknownTool, "there is no tool '\(call.name.prefix(64))'",
+            hint: "the tools are: \(names.joined(separator: ", "))")
     }
 
     /// Records this run's messages for the next run. The calls without a result go to the caller.

@@ -21,6 +21,10 @@ extension Pattern {
         let turn = try Turn(of: run)
         var manager = ContextManager(self.model, in: turn)
         manager.mayRecall = self.toolbox.permitsRecall && !self.client.requiresCall
+        if let truncation = self.client.truncation {
+            manager.overflow = truncation == .auto ? .drop : .fail
+            manager.mayRecall = false
+        }
         if steers { manager.steering = { try await self.spec.guardrails.steering($0, key: $1, in: run) } }
         let recorded = try await run.step("model", name: role == "reasoner" ? nil : role) { step -> Reply in
             try await self.spec.guardrails.checkCost(of: run)

@@ -8,6 +8,15 @@ package struct ContextManager: Sendable {
     /// Returns a steering message as the input guardrails let it pass. It gets the start of the keys for its steps.
     package typealias SteeringCheck = @Sendable (_ input: JSONValue, _ key: String) async throws -> JSONValue
 
+    /// What happens to a conversation that exceeds the model's context.
+    package enum Overflow: Sendable {
+        case summarize
+        /// The oldest parts are left out without a summary, which a caller that sends them again would pay for each time.
+        case drop
+        /// The step fails, so that the caller can shorten the conversation.
+        case fail
+    }
+
     /// Each refusal leaves less than half of the rounds.
     private static let refusalsMax = 12
     private static let toolsMax = 128
@@ -25,6 +34,7 @@ package struct ContextManager: Sendable {
     private let turn: Turn
     /// The caller lets the node execute the tool `recall`.
     package var mayRecall = false
+    package var overflow = Overflow.summarize
     /// Nil unless the model's steps take steering messages.
     package var steering: SteeringCheck?
 
@@ -78,6 +88,7 @@ package struct ContextManager: Sendable {
             && !template.tools.contains { $0.name == RecallTool.name }
         let learned = transcript.refusedWeight.map { Self.room(afterRefusalOf: $0) }
         var view = Transcript.View(room: self.model.room(for: template) ?? learned, mayRecall: mayRecall)
+        if self.overflow == .fail { view.room = nil }
         var refusal: AgentError?
         for _ in 0...Self.refusalsMax {
             if let need = Self.need(of: transcript, template, in: view, wasRefused: refusal != nil) {
@@ -104,6 +115,11 @@ package struct ContextManager: Sendable {
                 if request.tools.count > template.tools.count, reply.calls != nil { reply.recall = true }
                 return (answer, reply)
             } catch let error as AgentError where error.has(.modelContextLength) {
+                guard self.overflow != .fail else {
+                    throw AgentError(
+                        .modelContextLength, error.message,
+                        hint: "compact or shorten the conversation, or give the model a larger context")
+                }
                 refusal = error
                 transcript.refusedWeight = weight
                 view.room = min(self.model.room(for: template) ?? .max, Self.room(afterRefusalOf: weight))
@@ -149,7 +165,7 @@ package struct ContextManager: Sendable {
             var cut = before.cut(toFit: need.free, in: view)
             let covered = before.covered(by: cut)
             let bytesMax = min(Transcript.summaryBytesMax, need.free * Transcript.Share.summary / 100)
-            if !covered.isEmpty, bytesMax >= Self.summaryBytesMin {
+            if self.overflow == .summarize, !covered.isEmpty, bytesMax >= Self.summaryBytesMin {
                 let summary = try await self.summary(of: covered, in: before, bytesMax: bytesMax, room: view.room, step)
                 guard summary != nil || need.isUrgent else { return nil }
                 cut.summary = summary ?? cut.summary

@@ -52,6 +52,7 @@ package enum MeshFeature: String {
     case callRecords
     case repairs
     case uninvitedNames
+    case clientConversations
     case lentWorkspaces, sessionTraces, appliedWrites
 
     fileprivate var needsThirdRunFormat: Bool {
@@ -69,6 +70,7 @@ extension MeshClient {
     package func supports(_ feature: MeshFeature) -> Bool {
         switch feature {
         case .uninvitedNames: self.usesFifthRunFormat
+        case .clientConversations: self.usesFifthRunFormat
         case .callRecords, .repairs, .rewoundPuts: self.usesFifthRunFormat
         case .lentWorkspaces, .sessionTraces, .appliedWrites: self.usesFifthRunFormat
         case .conversations, .workspaces, .patientWebhooks, .browsers, .keyUpdates, .summaries, .currentLimits,
