@@ -7,39 +7,23 @@ internal import MeshGateway
 
 // Client-side tools and formats. Chat completions nest a definition below its type's name, and the others do not.
 extension ChatCall {
-    private static let toolsMax = 128
-
-    mutating func readTools(_ parameters: inout Parameters) throws(MeshError) {
-        var tools: [ClientRequest.Tool] = []
-        for (index, entry) in (try parameters.take("tools", as: "a list", \.array) ?? []).enumerated() {
-            let place = "tools[\(index)]"
-            let tool = entry["function"] ?? entry
-            let schema = tool["parameters"].flatMap { $0 == .null ? nil : $0 } ?? [:]
-            if entry["type"] ?? "function" != "function" {
-                parameters.passOver(place)
-            } else if let name = tool["name"]?.string, Self.isToolName(name), schema.object != nil,
-                index < Self.toolsMax, !tools.contains(where: { $0.name == name })
-            {
-                tools.append(
-                    ClientRequest.Tool(
-                        name: name, description: tool["description"]?.string ?? "", parameters: schema,
-                        isStrict: tool["strict"] == true))
-            } else {
-                try parameters.refuse(
-                    place,
-                    "needs a unique name of up to 64 letters, digits, '_' and '-', and an object as its parameters; "
-                        + "a request has at most \(Self.toolsMax) tools")
-            }
+    /// - Parameters:
+    ///   - empty: says which tools the protocol takes.
+    ///   - added: the tools that the conversation adds to the request's.
+    mutating func readTools(
+        _ parameters: inout Parameters, into empty: ClientTools = ClientTools(of: [.function]),
+        adding added: [ClientTools.List] = []
+    ) throws(MeshError) {
+        let declared = try parameters.take("tools", as: "a list", \.array) ?? []
+        self.tools = empty
+        for list in [ClientTools.List(entries: declared, place: "tools")] + added {
+            try self.tools.read(list, &parameters)
         }
         if self.clientObstacle == nil {
-            self.client.tools = tools
-        } else if !tools.isEmpty {
+            self.client.tools = self.tools.functions
+        } else if !self.tools.functions.isEmpty {
             parameters.passOver("tools")
         }
-    }
-
-    private static func isToolName(_ name: String) -> Bool {
-        1...64 ~= name.utf8.count && name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "_-".contains($0)) }
     }
 
     /// It chooses among the request's tools. The agent's own are its private matter.
@@ -51,14 +35,16 @@ extension ChatCall {
             if parameters.body["tool_choice"] == "none" { return }
         }
         guard let choice = try parameters.take("tool_choice") else { return }
-        func name(_ tool: JSONValue) -> String { (tool["function"] ?? tool)["name"]?.string ?? "" }
         let allowed = choice["allowed_tools"] ?? choice
-        let (mode, names): (String?, [String]?) =
-            switch choice["type"]?.string {
-            case "function"?: ("required", [name(choice)])
-            case "allowed_tools"?: (allowed["mode"]?.string, (allowed["tools"]?.array ?? []).map(name))
-            default: (choice.string, nil)
-            }
+        var mode = choice.string
+        var names: Set<String>?
+        if choice["type"] == "allowed_tools" {
+            mode = allowed["mode"]?.string
+            names = Set((allowed["tools"]?.array ?? []).flatMap(self.tools.functionNames))
+        } else if ClientTool.Kind(rawValue: choice["type"]?.string ?? "") != nil {
+            mode = "required"
+            names = Set(self.tools.functionNames(chosenBy: choice))
+        }
         let tools = self.client.tools.filter { names?.contains($0.name) ?? true }
         switch mode {
         case "none"?: self.client.tools = []

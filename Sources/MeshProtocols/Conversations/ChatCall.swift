@@ -12,6 +12,8 @@ struct ChatCall: Sendable {
     let agent: AgentContract
     var start: RunStart
     var client = ClientRequest()
+    /// What the functions of `client` stand for.
+    var tools = ClientTools()
     /// Whether the conversation may end with an answer, as when a client hands it to the next agent.
     var mayEndWithAnswer = false
     /// The question that the last message answers.

@@ -17,9 +17,7 @@ extension ChatMessage {
         }
         try self.init(role, content: json["content"] ?? .null, at: place + ".content", isLast: isLast)
         if role == .tool { self.toolCallID = (json["tool_call_id"] ?? json["toolCallId"])?.string }
-        let calls = ((json["tool_calls"] ?? json["toolCalls"])?.array ?? []).compactMap {
-            ToolCall(id: $0["id"], function: $0["function"] ?? .null)
-        }
+        let calls = ((json["tool_calls"] ?? json["toolCalls"])?.array ?? []).compactMap(ToolCall.init(inCompletion:))
         if role == .assistant, !calls.isEmpty { self.toolCalls = calls }
     }
 
@@ -83,6 +81,17 @@ extension ToolCall {
     init?(id: JSONValue?, function: JSONValue) {
         guard let id = id?.string, let name = function["name"]?.string else { return nil }
         self.init(id: id, name: name, arguments: function["arguments"]?.string ?? "{}")
+    }
+
+    /// A call of a custom tool becomes one of the function that stands for it.
+    init?(inCompletion json: JSONValue) {
+        guard json["type"] == "custom" else {
+            self.init(id: json["id"], function: json["function"] ?? .null)
+            return
+        }
+        let tool = ClientTool(.custom, in: json)
+        guard let id = json["id"]?.string, !tool.name.isEmpty else { return nil }
+        self = tool.call(id, in: json)
     }
 
     /// As chat completions and AG-UI write it.

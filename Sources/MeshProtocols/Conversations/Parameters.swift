@@ -23,6 +23,13 @@ struct Parameters {
         self.unused = Set(members.filter { ![.null, [], [:]].contains($0.value) }.keys)
     }
 
+    /// For values that an earlier request has had checked.
+    init() {
+        self.body = [:]
+        self.isLenient = true
+        self.unused = []
+    }
+
     /// Names the parameters that nobody has taken, and those that were passed over.
     var headers: HTTPFields {
         let names = self.unused.sorted().prefix(Self.namesMax).map { name in
@@ -60,6 +67,9 @@ struct Parameters {
         for other in members?.keys ?? [] where other != member { self.passOver("\(name).\(other)") }
         return members?[member]
     }
+
+    /// Notes that a member which `take(_:of:)` has passed over has an effect.
+    mutating func use(_ name: String) { self.unused.remove(name) }
 
     mutating func passOver(_ name: String) { self.unused.insert(name) }
 

@@ -14,9 +14,11 @@ struct RunPart: Sendable {
 
     /// Passes on the events of the run itself and of its successors, from its start. Those before the part are not new.
     ///
-    /// - Parameter skipsAnswered: the part continues past a question that is no longer open.
-    func read(
-        from service: AgentService, skipsAnswered: Bool, _ body: (RunEvent, _ isNew: Bool) async throws -> Void
+    /// - Parameters:
+    ///   - skipsAnswered: the part continues past a question that is no longer open.
+    ///   - body: gets nil after each batch of events, which is at least every few seconds.
+    func readWithPauses(
+        from service: AgentService, skipsAnswered: Bool, _ body: (RunEvent?, _ isNew: Bool) async throws -> Void
     ) async throws {
         var isNew = self.after == nil
         // What a function yields is one text across its questions, with no record of where they were. Each part has
@@ -53,7 +55,17 @@ struct RunPart: Sendable {
                     try await body(event, true)
                     throw Enough()
                 }
+                try await body(nil, isNew)
             }
         } catch is Enough {}
+    }
+
+    /// Like `readWithPauses`, with only the events.
+    func read(
+        from service: AgentService, skipsAnswered: Bool, _ body: (RunEvent, _ isNew: Bool) async throws -> Void
+    ) async throws {
+        try await self.readWithPauses(from: service, skipsAnswered: skipsAnswered) { event, isNew in
+            if let event { try await body(event, isNew) }
+        }
     }
 }

@@ -31,7 +31,7 @@ struct AgentCompletion: Sendable {
         self.includesUsage = try parameters.take("include_usage", of: "stream_options") == true
         try call.readUser(&parameters)
         try call.readSession(of: request, &parameters)
-        try call.readTools(&parameters)
+        try call.readTools(&parameters, into: ClientTools(of: [.function, .custom]))
         try call.readToolChoice(&parameters)
         try call.read(format: parameters.take("response_format"), named: "response_format", &parameters)
         let list = try parameters.take("messages")?.array ?? []
@@ -66,7 +66,7 @@ struct AgentCompletion: Sendable {
         let (end, usage) = try await self.follow(part, streams: false) { _ in }
         var message: JSONObject = ["role": "assistant", "content": .string(end.text), "refusal": .null]
         if !end.calls.isEmpty {
-            message["tool_calls"] = .array(end.calls.map(\.functionCall))
+            message["tool_calls"] = .array(end.calls.map { .object(self.call.tools[$0.name].completionCall($0)) })
             if end.text.isEmpty { message["content"] = .null }
         }
         let choice: JSONValue = [
@@ -83,14 +83,20 @@ struct AgentCompletion: Sendable {
                 choices: [["index": 0, "delta": delta, "finish_reason": finish]])
         }
         var hasBegun = false
-        let (end, usage) = try await self.follow(part, streams: self.call.hasTextOutput) { text in
+        let (end, usage) = try await self.follow(part, streams: self.call.hasTextOutput) { piece in
             if !hasBegun { try await stream.send(data: chunk(["role": "assistant", "content": ""])) }
             hasBegun = true
-            if !text.isEmpty { try await stream.send(data: chunk(["content": .string(text)])) }
+            switch piece {
+            case .text(""): break
+            case .text(let text): try await stream.send(data: chunk(["content": .string(text)]))
+            case .reasoning(let text):
+                try await stream.send(data: chunk(["content": "", "reasoning_content": .string(text)]))
+            case .silence: try await stream.send(data: chunk(["content": ""]))
+            }
         }
         if !end.text.isEmpty { try await stream.send(data: chunk(["content": .string(end.text)])) }
         for (index, call) in end.calls.enumerated() {
-            var members = call.functionCall.object ?? [:]
+            var members = self.call.tools[call.name].completionCall(call)
             members["index"] = .integer(index)
             try await stream.send(data: chunk(["tool_calls": [.object(members)]]))
         }
@@ -103,13 +109,14 @@ struct AgentCompletion: Sendable {
 
     /// Reads the part to its end. If this call ends first, the run is canceled, unless it waits for a person.
     private func follow(
-        _ part: RunPart, streams: Bool, send: (String) async throws -> Void
+        _ part: RunPart, streams: Bool, send: (RunAnswer.Piece) async throws -> Void
     ) async throws -> (end: RunAnswer.End, usage: JSONValue) {
         var answer = RunAnswer(run: part.run, streams: streams)
         answer.asksInProse = !self.call.needsStructure
         answer.isShaped = self.call.shapesModelRequest
+        answer.showsReasoning = self.isStreamed
         do {
-            try await send("")
+            try await send(.text(""))
             let end = try await answer.read(part, from: self.call.service, skipsAnswered: true, send: send)
             let usage = answer.usage
             return (

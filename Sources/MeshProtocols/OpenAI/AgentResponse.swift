@@ -18,17 +18,33 @@ struct AgentResponse: Sendable {
         var streams: Bool
         /// See `HTTPFailure.init(ended:isShaped:)`.
         var isShaped: Bool
+        /// The declarations of the tools that the conversation has added to those in `echo`.
+        var addedTools: [JSONValue]?
+        /// The model is a served one, and not an agent.
+        var isServed: Bool?
 
         var isBackground: Bool { self.echo["background"] == true }
 
         private enum CodingKeys: String, CodingKey {
             case echo, streams
             case isShaped = "shaped"
+            case addedTools = "added_tools"
+            case isServed = "served"
+        }
+
+        var tools: ClientTools {
+            var tools = ClientTools(limit: ClientTools.servedLimit)
+            var parameters = Parameters()
+            let entries = (self.echo["tools"]?.array ?? []) + (self.addedTools ?? [])
+            try? tools.read(ClientTools.List(entries: entries, place: "", replaces: true), &parameters)
+            return tools
         }
     }
 
     /// How a response has ended.
     struct Outcome {
+        /// Nil if the response shows none.
+        var reasoning: ResponseReasoning?
         var text = ""
         var calls: [ToolCall] = []
         var isTruncated = false
@@ -49,6 +65,8 @@ struct AgentResponse: Sendable {
     let created: Int
     /// Otherwise a question is an error, as for a caller that waits for JSON.
     var asksInProse = true
+    /// The journal has no reasoning, so only the request that starts a response can show it.
+    var reasoningForm: ResponseReasoning.Form?
 
     /// Ends the ids of the response and of its items.
     var suffix: String { self.part.run + (self.part.after.map { "_" + $0 } ?? "") }
@@ -77,24 +95,37 @@ struct AgentResponse: Sendable {
         return (response, run, current.status.isFinal || questions.last != part.after)
     }
 
+    /// Without text yet. Nil if the response shows no reasoning.
+    var emptyReasoning: ResponseReasoning? {
+        self.reasoningForm.map { ResponseReasoning(form: $0, id: ResponseReasoning.idPrefix + self.suffix) }
+    }
+
     /// Waits for the end, and passes on the text as it comes. The run's own failure is an outcome.
     ///
     /// - Parameter owns: the run is canceled if this call ends first.
-    func outcome(owns: Bool = false, send: (String) async throws -> Void = { _ in }) async throws -> Outcome {
+    func outcome(owns: Bool = false, send: (RunAnswer.Piece) async throws -> Void = { _ in }) async throws -> Outcome {
         var answer = RunAnswer(run: self.part.run, streams: self.settings.streams)
         var outcome = Outcome()
         answer.isShaped = self.settings.isShaped
         answer.asksInProse = self.asksInProse
+        answer.showsReasoning = self.reasoningForm != nil
+        var reasoning = self.emptyReasoning
         do {
-            try await send("")
-            let end = try await answer.read(self.part, from: self.service, skipsAnswered: false) { text in
-                outcome.text += text
-                try await send(text)
+            try await send(.text(""))
+            let end = try await answer.read(self.part, from: self.service, skipsAnswered: false) { piece in
+                switch piece {
+                case .text(let text): outcome.text += text
+                // Items follow each other, so reasoning that comes after the message has begun has no place.
+                case .reasoning where !outcome.text.isEmpty: return try await send(.silence)
+                case .reasoning(let text): reasoning?.text += text
+                case .silence: break
+                }
+                try await send(piece)
             }
             outcome.text += end.text
             outcome.calls = end.calls
             outcome.isTruncated = end.isTruncated
-            try await send(end.text)
+            try await send(.text(end.text))
         } catch let failure as HTTPFailure where !answer.needsCancel {
             outcome.failure = failure
         } catch {
@@ -104,7 +135,14 @@ struct AgentResponse: Sendable {
             }
             throw error
         }
+        if reasoning?.text.isEmpty == false { outcome.reasoning = reasoning }
         outcome.usage = answer.usage
+        // Clients compact by the input's size, which a repeated request, as after an invalid call, must not multiply.
+        if self.settings.isServed == true {
+            outcome.usage.tokensIn = answer.lastUsage.tokensIn
+            outcome.usage.tokensCached = answer.lastUsage.tokensCached
+            outcome.usage.tokensCacheWrite = answer.lastUsage.tokensCacheWrite
+        }
         return outcome
     }
 
@@ -133,9 +171,11 @@ struct AgentResponse: Sendable {
         if outcome.status == "incomplete" { json["incomplete_details"] = ["reason": "max_output_tokens"] }
         if let failure = outcome.failure, outcome.status == "failed" {
             // OpenAI's codes are a closed set, so the run's own is the type.
-            let code: JSONValue =
+            var code: JSONValue =
                 failure.status.code == 429
                 ? "rate_limit_exceeded" : failure.status.code < 500 ? "invalid_prompt" : "server_error"
+            // OpenAI sends this one too, and clients compact their conversation only for it.
+            if failure.code == "context_length_exceeded" { code = .string(failure.code) }
             json["error"] = [
                 "code": code, "type": .string(failure.code), "message": failure.openAIBody["error"]?["message"] ?? "",
             ]
@@ -145,13 +185,18 @@ struct AgentResponse: Sendable {
 
     func items(of outcome: Outcome) -> [JSONValue] {
         let status = outcome.status == "completed" ? "completed" : "incomplete"
+        let tools = outcome.calls.isEmpty ? ClientTools() : self.settings.tools
         let calls = outcome.calls.enumerated().map { index, call -> JSONValue in
-            [
-                "type": "function_call", "id": .string("fc_\(self.suffix)-\(index)"), "call_id": .string(call.id),
-                "name": .string(call.name), "arguments": .string(call.arguments), "status": "completed",
+            let tool = tools[call.name]
+            let own: JSONObject = [
+                "type": .string(tool.kind.callType), "id": .string("fc_\(self.suffix)-\(index)"),
+                "call_id": .string(call.id), "status": "completed",
             ]
+            return .object(own.merging(tool.members(of: call)) { own, _ in own })
         }
-        return (outcome.hasMessage ? [self.message([Self.textPart(outcome.text)], status: status)] : []) + calls
+        let reasoning = outcome.reasoning.map { [$0.item(status: "completed")] } ?? []
+        let message = outcome.hasMessage ? [self.message([Self.textPart(outcome.text)], status: status)] : []
+        return reasoning + message + calls
     }
 
     func message(_ content: [JSONValue], status: String) -> JSONValue {

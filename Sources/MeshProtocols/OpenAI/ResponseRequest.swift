@@ -15,6 +15,7 @@ struct ResponseRequest: Sendable {
     private var call: ChatCall
     private var settings = AgentResponse.Settings(echo: [:], streams: false, isShaped: false)
     private var isStreamed = false
+    private var reasoningForm: ResponseReasoning.Form?
     private var headers: HTTPFields = [:]
 
     /// - Parameter agent: nil if `model` is a served model.
@@ -27,30 +28,83 @@ struct ResponseRequest: Sendable {
         try self.call.readUser(&parameters)
         let conversation = try parameters.take("conversation", as: "an id") { ($0["id"] ?? $0).string }
         try self.call.readSession(of: request, besides: conversation, &parameters)
-        try self.call.readTools(&parameters)
-        try self.call.readToolChoice(&parameters)
-        try self.call.read(format: parameters.take("format", of: "text"), named: "text.format", &parameters)
+        let format = try Self.setting("format", of: "text", &parameters)
+        try self.call.read(format: format, named: "text.format", &parameters)
         if agent == nil {
             try self.serve(model, &parameters)
             self.call.start.priority = try ServedCall.priority(of: request)
         }
         try self.readEcho(&parameters)
+        try self.readTruncation(&parameters)
+        self.readReasoning(&parameters)
 
         let instructions = self.settings.echo["instructions"]?.string ?? ""
-        var input = try await self.messages(in: parameters.take("input") ?? .null, &parameters)
+        let items = try await self.input(parameters.take("input") ?? .null, &parameters)
+        var input = items.messages
         var stored = [ChatMessage]()
         var output = [ChatMessage]()
         var previous = self.settings.echo["previous_response_id"]?.string
         if previous == nil { previous = try await self.responseOfSession(answeredBy: input) }
         if let previous { (stored, output) = try await self.previous(previous) }
+        try self.readTools(adding: items.toolLists, &parameters)
         if self.call.start.session != nil { input = Self.forSession(input, &parameters) }
         // A session already has the previous response's exchange, and would get it twice.
         self.call.mayEndWithAnswer = self.call.start.session == nil || input.contains { $0.role == .user }
         try await self.call.read(output + input, after: [ChatMessage(.system, instructions)] + stored)
         self.settings.streams = self.isStreamed && self.call.hasTextOutput
         self.settings.isShaped = self.call.shapesModelRequest
-        self.call.start.variables[AgentResponse.Settings.variable] = JSONValue(encoding: self.settings)
+        var kept = self.settings
+        if !service.engine.mesh.supports(.clientConversations) { (kept.addedTools, kept.isServed) = (nil, nil) }
+        self.call.start.variables[AgentResponse.Settings.variable] = JSONValue(encoding: kept)
         self.headers = parameters.headers
+    }
+
+    /// A member of one of the request's objects, unless an item of the type `configuration_update` replaces it.
+    private static func setting(_ member: String, of name: String, _ parameters: inout Parameters) throws(MeshError)
+        -> JSONValue?
+    {
+        let own = try parameters.take(member, of: name)
+        let updates = try parameters.take("input")?.array?.filter { $0["type"] == "configuration_update" } ?? []
+        return updates.compactMap { $0[name]?.member(member) }.last ?? own
+    }
+
+    /// Call it once the previous response has passed on the tools that its conversation has added.
+    private mutating func readTools(adding lists: [ClientTools.List], _ parameters: inout Parameters) throws(MeshError)
+    {
+        let inherited = ClientTools.List(
+            entries: self.settings.addedTools ?? [], place: "previous_response_id.tools", replaces: true)
+        let limit = self.settings.isServed == true ? ClientTools.servedLimit : ClientTools.agentLimit
+        try self.call.readTools(&parameters, into: ClientTools(limit: limit), adding: [inherited] + lists)
+        try self.call.readToolChoice(&parameters)
+        let added = inherited.entries + lists.flatMap(\.entries)
+        self.settings.addedTools = added.isEmpty ? nil : added
+    }
+
+    /// A served model has the API's default. An agent manages its context itself, unless the request forbids that.
+    private mutating func readTruncation(_ parameters: inout Parameters) throws(MeshError) {
+        let asked = try parameters.take("truncation", as: "auto or disabled") {
+            $0.string.flatMap(ClientRequest.Truncation.init(rawValue:))
+        }
+        guard self.settings.isServed == true || asked == .disabled else { return }
+        guard self.call.clientObstacle == nil, self.call.service.engine.mesh.supports(.clientConversations) else {
+            if asked == .disabled { parameters.passOver("truncation") }
+            return
+        }
+        self.call.client.truncation = asked ?? .disabled
+    }
+
+    /// The item precedes the message, where a program may not expect it. So only a served model's stream has it unasked.
+    private mutating func readReasoning(_ parameters: inout Parameters) {
+        guard !self.settings.isBackground else { return }
+        if let reasoning = parameters.body["reasoning"]?.object, let summary = reasoning["summary"]?.string,
+            summary != "none"
+        {
+            self.reasoningForm = .summary
+            parameters.use("reasoning.summary")
+            if reasoning.count == 1 { parameters.use("reasoning") }
+        } else if self.isStreamed, self.settings.isServed == true {
+            self.reasoningForm = .content
+        }
     }
 
     private mutating func readEcho(_ parameters: inout Parameters) throws(MeshError) {
@@ -90,7 +144,7 @@ struct ResponseRequest: Sendable {
         }
         self.settings.echo = sampling.merging(["max_output_tokens": limit ?? .null]) { $1 }
         sampling["max_tokens"] = limit
-        sampling["reasoning_effort"] = try parameters.take("effort", of: "reasoning")
+        sampling["reasoning_effort"] = try Self.setting("effort", of: "reasoning", &parameters)
         let spec: JSONValue = [
             "model": ["primary": ["provider": "mesh", "model": .string(model), "parameters": .object(sampling)]],
             "memory": ["conversational": ["max_turns": 10_000]],
@@ -99,6 +153,7 @@ struct ResponseRequest: Sendable {
             "apiVersion": "meshnode/v1", "kind": "Agent", "metadata": ["name": "model"], "spec": spec,
         ]
         self.call.start.spec = definition.json
+        self.settings.isServed = true
     }
 
     // MARK: The conversation
@@ -146,6 +201,7 @@ struct ResponseRequest: Sendable {
             throw MeshError(.invalidArgument, "the response \(id) belongs to another user")
         }
         if run.agent == self.call.start.agent { self.call.start.session = self.call.start.session ?? run.session }
+        self.settings.addedTools = response.settings.addedTools
         let files = try await self.call.service.files.suppliedFiles(of: found.run)
         let supplied = SuppliedConversation(in: found.run.variables, files: files.earlier)
         let hadInstructions = response.settings.echo["instructions"]?.string?.isEmpty == false
@@ -155,59 +211,33 @@ struct ResponseRequest: Sendable {
         return (supplied.earlier.dropFirst(hadInstructions ? 1 : 0) + [question] + supplied.turn, [output])
     }
 
-    private func messages(in input: JSONValue, _ parameters: inout Parameters) async throws -> [ChatMessage] {
-        if let text = input.string { return [ChatMessage(.user, text)] }
-        guard let items = input.array else {
+    private func input(_ json: JSONValue, _ parameters: inout Parameters) async throws -> ResponseInput {
+        let question: JSONValue = ["role": "user", "content": json]
+        guard let items = json.string == nil ? json.array : [question] else {
             throw MeshError(.invalidArgument, "'input' must be a string or a list of items")
         }
-        var messages = [ChatMessage]()
+        var input = ResponseInput()
         var references = 0
         for (index, var item) in items.enumerated() {
-            let place = "input[\(index)]"
-            let isLast = index == items.count - 1
             if item["role"] == nil, item["type"] ?? "item_reference" == "item_reference", let id = item["id"]?.string,
                 references < Self.referencesMax
             {
                 references += 1
-                item = try await self.item(id, at: place)
+                item = try await self.item(id, at: "input[\(index)]")
             }
-            switch item["type"]?.string ?? "message" {
-            case "message": messages.append(try ChatMessage(item, at: place, isLast: isLast))
-            case "custom_tool_call":
-                let arguments: JSONValue = ["input": item["input"] ?? ""]
-                item = JSONValue(present: [
-                    "call_id": item["call_id"], "name": item["name"], "arguments": .string(arguments.json),
-                ])
-                fallthrough
-            case "function_call":
-                guard let call = ToolCall(id: item["call_id"], function: item) else {
-                    throw MeshError(.invalidArgument, "\(place) needs 'call_id' and 'name'")
-                }
-                messages.append(ChatMessage(.assistant, "", toolCalls: [call]))
-            case "function_call_output", "custom_tool_call_output":
-                var result = try ChatMessage(
-                    .tool, content: item["output"] ?? .null, at: place + ".output", isLast: isLast)
-                result.toolCallID = item["call_id"]?.string
-                messages.append(result)
-            // Only the model that wrote it can read it. An empty message keeps the positions of the others.
-            case "reasoning": messages.append(ChatMessage(.system, ""))
-            case let type:
-                // The work of OpenAI's own tools can be left out of a history, but not if it is what needs an answer.
-                let isOfTool = type.hasSuffix("_call") || type.hasSuffix("_output") || type.hasPrefix("mcp_")
-                guard isOfTool, !isLast || index > 0 && type.hasSuffix("_call") else {
-                    throw MeshError(
-                        .invalidArgument, "\(place).type cannot be '\(type.prefix(64))'",
-                        hint: "send a message, or the call or output of a function or a custom tool")
-                }
-                parameters.passOver(place)
-                messages.append(ChatMessage(.system, ""))
+            // Only a served model takes the effort.
+            if item["type"] == "configuration_update", item["reasoning"] != nil, self.settings.isServed != true {
+                parameters.passOver("input[\(index)].reasoning")
             }
+            try input.add(item, at: index, isLast: index == items.count - 1, &parameters)
         }
-        return messages
+        return input
     }
 
     /// An item of an earlier response's output.
     private func item(_ id: String, at place: String) async throws -> JSONValue {
+        // Reasoning is not stored as an item, and the model gets none from the input.
+        if id.hasPrefix(ResponseReasoning.idPrefix) { return ["type": "reasoning"] }
         let suffix = id.drop { $0 != "_" }.prefix { $0 != "-" }
         let (response, _, hasEnded) = try await AgentResponse.find("resp" + suffix, self.call.service)
         guard hasEnded,
@@ -248,6 +278,6 @@ struct ResponseRequest: Sendable {
         AgentResponse(
             service: self.call.service, part: try await self.call.begin(unless: known), settings: self.settings,
             created: Int(clamping: wallClock() / 1_000),
-            asksInProse: self.settings.isBackground || !self.call.needsStructure)
+            asksInProse: self.settings.isBackground || !self.call.needsStructure, reasoningForm: self.reasoningForm)
     }
 }

@@ -18,20 +18,36 @@ struct RunAnswer {
         var question: QuestionName?
     }
 
+    /// What a reader gets before the end.
+    enum Piece {
+        case text(String)
+        case reasoning(String)
+        /// Nothing has come for a while. Clients give up a stream that has only comments, so it needs an event.
+        case silence
+    }
+
+    private static let silenceMax = Duration.seconds(5)
+
     private let run: String
     private let streams: Bool
     /// Otherwise a question is an error.
     var asksInProse = true
     /// See `HTTPFailure.init(ended:isShaped:)`.
     var isShaped = false
+    /// Otherwise the reader gets no reasoning.
+    var showsReasoning = false
     /// The step whose chunks are being forwarded. Those of concurrent steps would interleave, and are skipped.
     private var current: String?
     private var forwarded: Set<String> = []
     private var skipped: Set<String> = []
     /// The text of the last step that was forwarded.
     private var lastText = ""
+    /// The step whose reasoning was forwarded last. That of others is skipped while it is open.
+    private var thinker: (step: String, isOpen: Bool)?
     private var callsClient = false
     private(set) var usage = Usage()
+    /// That of the last step which has read tokens.
+    private(set) var lastUsage = Usage()
     private(set) var end: End?
     /// False once the run has ended or waits for a person.
     private(set) var needsCancel = true
@@ -41,13 +57,22 @@ struct RunAnswer {
         self.streams = streams
     }
 
-    /// Reads a part to its end, and passes on the text that comes before that.
+    /// Reads a part to its end, and passes on what comes before that.
     mutating func read(
-        _ part: RunPart, from service: AgentService, skipsAnswered: Bool, send: (String) async throws -> Void
+        _ part: RunPart, from service: AgentService, skipsAnswered: Bool, send: (Piece) async throws -> Void
     ) async throws -> End {
-        try await part.read(from: service, skipsAnswered: skipsAnswered) { event, isNew in
-            guard isNew, !part.isRepeated || ![.chunk, .step].contains(event.kind) else { return }
-            if let text = try self.add(event) { try await send(text) }
+        var sent = ContinuousClock.now
+        try await part.readWithPauses(from: service, skipsAnswered: skipsAnswered) { event, isNew in
+            var piece: Piece?
+            if let event {
+                guard isNew, !part.isRepeated || ![.chunk, .reasoning, .step].contains(event.kind) else { return }
+                piece = try self.add(event).map(Piece.text) ?? self.reasoning(in: event).map(Piece.reasoning)
+            } else if self.needsCancel, ContinuousClock.now - sent >= Self.silenceMax {
+                piece = .silence
+            }
+            guard let piece else { return }
+            try await send(piece)
+            sent = .now
         }
         guard let end = self.end else { throw CancellationError() }
         if let question = end.question { await service.questions.noteShown(question) }
@@ -67,7 +92,10 @@ struct RunAnswer {
         case .step where data["ended"]?.string != nil:
             if step == self.current { self.current = nil }
             if step == ClientRequest.step { self.callsClient = true }
-            self.usage = self.usage + ((try? JSON.decode(from: JSON.encode(data["usage"] ?? .null))) ?? Usage())
+            if step == self.thinker?.step { self.thinker?.isOpen = false }
+            let usage = (try? JSON.decode(Usage.self, from: JSON.encode(data["usage"] ?? .null))) ?? Usage()
+            self.usage = self.usage + usage
+            if usage.tokensIn > 0 { self.lastUsage = usage }
         case .inputRequired:
             self.needsCancel = false
             guard self.asksInProse else { throw .inputRequired(run: self.run, prompt: data["prompt"]?.string) }
@@ -82,6 +110,18 @@ struct RunAnswer {
         default: break
         }
         return nil
+    }
+
+    private mutating func reasoning(in event: RunEvent) -> String? {
+        guard self.showsReasoning, event.kind == .reasoning, let step = event.body.step,
+            let text = event.body.data.string,
+            !text.isEmpty
+        else { return nil }
+        if step == self.thinker?.step { return text }
+        guard self.thinker?.isOpen != true else { return nil }
+        let separator = self.thinker == nil ? "" : "\n\n"
+        self.thinker = (step, true)
+        return separator + text
     }
 
     private var separator: String { self.forwarded.isEmpty ? "" : "\n\n" }

@@ -6,9 +6,10 @@ internal import MeshEngine
 internal import MeshGateway
 internal import MeshModels
 internal import MeshRuns
+internal import MeshSupport
 internal import NIOCore
 
-/// Passes a request to a served model, and its response back. Only errors and the usage are parsed.
+/// Passes a request to a served model, and its response back. Only errors, the usage and custom tools are parsed.
 struct ServedCall: Sendable {
     /// Keeps `ServedModels.post` open after the route's handler has returned, since the body is written later.
     ///
@@ -65,8 +66,9 @@ struct ServedCall: Sendable {
         try await self.service.budgets.checkBudget(of: user)
         let payer = ModelCaller(caller, priority: try Self.priority(of: request))
         let type = (request.isForm ? request.headers[.contentType] : nil) ?? "application/json"
+        let adapter = path == "/v1/chat/completions" ? CustomToolAdapter(request: json) : nil
         let loan = ModelCaller.$current.withValue(payer) {
-            Loan(self, path: path, body: request.body, contentType: type)
+            Loan(self, path: path, body: adapter?.request ?? request.body, contentType: type)
         }
         let response = try await loan.response()
         let isSuccess = (200..<300).contains(response.status)
@@ -74,7 +76,11 @@ struct ServedCall: Sendable {
             return .eventStream { stream in
                 var meter = TokenMeter(request: json)
                 var failure = (any Error)?.none
-                do { try await loan.reading { try await self.forward(response, to: &stream, &meter) } } catch {
+                do {
+                    try await loan.reading {
+                        try await self.forward(response, at: path, through: adapter, to: &stream, &meter)
+                    }
+                } catch {
                     failure = error
                 }
                 // Also for a caller that has hung up.
@@ -91,6 +97,7 @@ struct ServedCall: Sendable {
         let isSpeech = path == "/v1/audio/speech"
         if !isSpeech { meter.add(response: bytes) }
         if path != AnthropicDialect.countingPath { await self.count(meter.usage, for: payer, user: user) }
+        if let adapter { bytes = adapter.completion(bytes) }
         // A transcript may be plain text. No engine may serve a page at the node's origin.
         let isMedia = ["audio/", "text/plain", "text/vtt"].contains(where: response.contentType.hasPrefix)
         let shown =
@@ -124,9 +131,11 @@ struct ServedCall: Sendable {
     }
 
     /// Writes whole events only, because a keep-alive comment or an error may follow any write.
-    private func forward(_ response: ServedResponse, to stream: inout EventStream, _ meter: inout TokenMeter)
-        async throws
-    {
+    private func forward(
+        _ response: ServedResponse, at path: String, through adapter: CustomToolAdapter?, to stream: inout EventStream,
+        _ meter: inout TokenMeter
+    ) async throws {
+        var adapter = adapter
         let lineFeed = UInt8(ascii: "\n")
         let carriageReturn = UInt8(ascii: "\r")
         var pending: [UInt8] = []
@@ -138,10 +147,27 @@ struct ServedCall: Sendable {
             }
             guard let end else { continue }
             meter.add(events: pending[...end])
-            try await stream.write(String(decoding: pending[...end], as: UTF8.self))
+            try await stream.write(self.text(of: pending[...end], at: path, through: &adapter))
             pending.removeFirst(end + 1)
         }
-        if !pending.isEmpty { try await stream.write(String(decoding: pending, as: UTF8.self) + "\n\n") }
+        guard !pending.isEmpty else { return }
+        pending += [lineFeed, lineFeed]
+        try await stream.write(self.text(of: pending[...], at: path, through: &adapter))
+    }
+
+    /// What the client gets for whole events. Throws an overflow that the engine reports inside its stream.
+    private func text(of bytes: ArraySlice<UInt8>, at path: String, through adapter: inout CustomToolAdapter?) throws
+        -> String
+    {
+        let text = String(decoding: bytes, as: UTF8.self)
+        guard adapter != nil || bytes.firstRange(of: "\"error\"".utf8) != nil else { return text }
+        var parser = EventParser(bytesMax: bytes.count)
+        let events = (try? parser.feed(bytes)) ?? []
+        for event in events where (try? JSON.decode(JSONValue.self, from: event.data))?.member("error") != nil {
+            guard ContextOverflow(in: event.data) != nil else { continue }
+            throw self.failure(status: 400, body: event.data, at: path)
+        }
+        return try events.isEmpty ? text : adapter?.events(events) ?? text
     }
 
     private func append(_ bytes: [UInt8], to buffer: inout [UInt8]) throws(HTTPFailure) {
@@ -158,11 +184,24 @@ struct ServedCall: Sendable {
     private func failure(status: Int, body: [UInt8], at path: String) -> HTTPFailure {
         let error = (try? JSON.decode(JSONValue.self, from: body)).map { $0["error"] ?? $0 }
         let message = excerpt(of: error.map { Array(($0["message"] ?? $0).text.utf8) } ?? body, hiding: nil)
+        if status != 429, let overflow = ContextOverflow(in: body) {
+            return Self.failure(of: overflow, message: message, at: path)
+        }
         return HTTPFailure(
             (400..<600).contains(status) ? HTTPResponse.Status(code: status) : .badGateway,
             error?["code"]?.string ?? error?["type"]?.string ?? "engine_error",
             message.isEmpty ? "the engine of '\(self.model)' answered HTTP \(status)" : message,
             hint: status == 404 || status == 501 ? "check that the engine of '\(self.model)' has \(path)" : "",
             headers: status == 429 || status == 503 ? [.retryAfter: "1"] : [:])
+    }
+
+    /// Clients compact their conversation only for their own API's error: OpenAI's code, or Anthropic's words.
+    private static func failure(of overflow: ContextOverflow, message: String, at path: String) -> HTTPFailure {
+        var words = "prompt is too long"
+        if let tokens = overflow.tokens, let limit = overflow.tokensMax {
+            words += ": \(tokens) tokens > \(limit) maximum"
+        }
+        let needsWords = path.hasPrefix(AnthropicDialect.path) && !message.contains("prompt is too long")
+        return HTTPFailure(.badRequest, "context_length_exceeded", needsWords ? "\(words); \(message)" : message)
     }
 }
