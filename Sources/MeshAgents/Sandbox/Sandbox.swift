@@ -40,7 +40,7 @@ package struct Sandbox: Sendable {
     private static let nodePaths = Mutex<[String]>([])
     private static let offered = Mutex<[String]>([])
 
-    private(set) var memory = 512 << 20
+    var memory = 512 << 20
     private(set) var processes = 64
     private(set) var read: [String] = []
 

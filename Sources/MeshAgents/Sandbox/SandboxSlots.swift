@@ -3,16 +3,67 @@ internal import MeshEngine
 internal import MeshRuns
 internal import Synchronization
 
-/// Limits the sandboxes of a node, and those of each namespace to fewer, so that one team cannot hold them all.
+/// Limits the sandboxes of a node by their number and their memory. A namespace gets fewer, so that one team cannot hold
+/// them all.
 enum SandboxSlots {
+    /// The right to run one sandbox. It must be released exactly once.
+    struct Slot: Sendable {
+        /// Its memory is lower than was asked for if the node has no more to spare.
+        let sandbox: Sandbox
+        fileprivate let permits: [Permits.Permit]
+
+        func release() {
+            SandboxMemory.ofNode.release(self.sandbox.memory)
+            for permit in self.permits { permit.release() }
+        }
+    }
+
     private static let countMax = (node: 12, team: 8)
     private static let waitMax = Duration.seconds(600)
     private static let ofNode = Permits(countMax.node)
     /// Runs without a namespace count as one team.
     private static let ofTeams = Mutex<[String: Permits]>([:])
 
-    /// Callers take turns within a team, and teams within the node. The slot is free once the permits are released.
-    static func take(for step: RunStep, in workspace: Workspace, owner: String?) async throws -> [Permits.Permit] {
+    /// Callers take turns within a team, and teams within the node.
+    static func take(for sandbox: Sandbox, as step: RunStep, in workspace: Workspace, owner: String?) async throws
+        -> Slot
+    {
+        let permits = try await Self.permits(for: step, in: workspace, owner: owner)
+        var admitted = sandbox
+        admitted.memory = try await Self.memory(sandbox.memory, for: step, in: workspace)
+        if admitted.memory < sandbox.memory {
+            StepActivity.current?.warn(
+                "the sandbox has \(admitted.memory >> 20) MiB of memory instead of \(sandbox.memory >> 20) MiB, since "
+                    + "this node can spare no more")
+        }
+        return Slot(sandbox: admitted, permits: permits)
+    }
+
+    private static func memory(_ wanted: Int, for step: RunStep, in workspace: Workspace) async throws -> Int {
+        let memory = SandboxMemory.ofNode
+        if let granted = memory.take(wanted) { return granted }
+        let short = "this node has too little free memory for a sandbox of \(wanted >> 20) MiB"
+        var granted: Int?
+        do {
+            _ = try await workspace.waiting(because: short, at: "\(step.key)/wait-memory") {
+                granted = await memory.wait(for: wanted, in: workspace.namespace ?? "", timeout: Self.waitMax)
+                return granted
+            }
+            try Task.checkCancellation()
+        } catch {
+            memory.release(granted ?? 0)
+            throw error
+        }
+        guard let granted else {
+            throw AgentError(
+                .toolUnavailable, short, hint: "try again later, lower the tool's memory, or give the node more")
+        }
+        return granted
+    }
+
+    private static func permits(for step: RunStep, in workspace: Workspace, owner: String?) async throws
+        -> [Permits.Permit]
+    {
         let team = workspace.namespace ?? ""
         let own = Self.ofTeams.withLock { teams in
             teams[team] = teams[team] ?? Permits(Self.countMax.team)

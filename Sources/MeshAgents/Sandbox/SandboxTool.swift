@@ -39,8 +39,8 @@ public struct SandboxTool: Sendable {
     ) async throws -> StepResult<String> {
         guard let trees = TreeCache.ofNode else { throw AgentError(.toolUnavailable, "a sandbox needs a node") }
         var (job, input) = try self.job(for: arguments, key: step.idempotencyKey)
-        let slot = try await SandboxSlots.take(for: step, in: workspace, owner: owner)
-        defer { for permit in slot { permit.release() } }
+        let slot = try await SandboxSlots.take(for: self.confinement, as: step, in: workspace, owner: owner)
+        defer { slot.release() }
         let (changed, written) = try await workspace.changeKeepingSecrets { draft in
             // A program that was stopped, or has failed, leaves a tree that can be brought back, unless that is too large.
             try await trees.withTree(for: draft) { tree -> Result<(SandboxCall.Result, [String]), AgentError> in
@@ -48,7 +48,7 @@ public struct SandboxTool: Sendable {
                 job.use(tree, reserve: trees.reserve)
                 job.skills = skills != nil
                 tree.isDirty = true
-                let call = SandboxCall(self.confinement, job, timeout: timeout)
+                let call = SandboxCall(slot.sandbox, job, timeout: timeout)
                 let result = try await call.run(input: input, guardian: environment.guardian)
                 let last = result.errors.isEmpty ? result.output : result.errors
                 if let limit = result.limit, limit == .files || limit == .disk {

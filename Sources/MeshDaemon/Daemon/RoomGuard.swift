@@ -136,6 +136,9 @@ struct DiskRoom: Hashable, Sendable {
 extension HostReading.Room {
     /// The memory that is kept free for what arrives between two checks, and for the turns that finish waiting work.
     var reserve: UInt64 { min(self.totalBytes / 10, 256 << 20) }
+
+    /// What sandboxes may take without making the node warn that its memory is low.
+    var spareBytes: Int { Int(clamping: self.freeBytes) - 2 * Int(self.reserve) }
 }
 
 extension UInt64 {
