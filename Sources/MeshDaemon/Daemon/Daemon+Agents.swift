@@ -19,6 +19,7 @@ extension Daemon {
         self.followSecrets()
         Sandbox.hide(self.configuration.paths)
         Sandbox.offer(self.configuration.sandboxEnvironments)
+        SandboxMemory.ofNode.measure { MemoryReading().room?.spareBytes }
         // A sandbox is stopped before the node itself runs short of space.
         TreeCache.ofNode = TreeCache(
             at: URL(filePath: self.directory.path).absoluteURL.path + "/workspaces",
@@ -91,8 +92,10 @@ extension Daemon {
     }
 
     func troubles(_ engine: Engine) -> TroubleSurvey {
-        TroubleSurvey(engine: engine, runtime: self.runtime, room: self.room, tls: self.tls)
+        TroubleSurvey(engine: engine, runtime: self.runtime, room: self.room, tls: self.tls, sandboxes: self.sandboxes)
     }
+
+    var sandboxes: SandboxWarnings { SandboxWarnings(runtime: self.runtime, probe: self.sandbox) }
 
     /// Other programs share these variables, so a value that this one cannot use does not keep it from starting.
     private func traceSettings() -> TraceSettings? {

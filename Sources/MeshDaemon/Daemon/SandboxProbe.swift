@@ -4,16 +4,29 @@ internal import Synchronization
 
 /// Finds out whether the node may advertise a sandbox.
 final class SandboxProbe: Sendable {
-    private let hasWorked = Atomic(false)
+    private enum Outcome { case untried, failed, worked }
 
-    var works: Bool { self.hasWorked.load(ordering: .relaxed) }
+    private let outcome = Mutex(Outcome.untried)
+
+    var works: Bool { self.outcome.withLock { $0 == .worked } }
+    /// False until the first trial has ended.
+    var fails: Bool { self.outcome.withLock { $0 == .failed } }
+
+    /// Returns when the first trial has ended, or after a few seconds.
+    func awaitFirstTrial() async {
+        let deadline = ContinuousClock.now + .seconds(5)
+        while self.outcome.withLock({ $0 == .untried }), .now < deadline {
+            guard (try? await Task.sleep(for: .milliseconds(20))) != nil else { return }
+        }
+    }
 
     /// Tries until it works, so that a package that is installed later needs no restart.
     func run() async {
         while await Sandbox.obstacle(in: nil) != nil {
+            self.outcome.withLock { $0 = .failed }
             guard (try? await Task.sleep(for: .seconds(60))) != nil else { return }
         }
-        self.hasWorked.store(true, ordering: .relaxed)
+        self.outcome.withLock { $0 = .worked }
     }
 }
 

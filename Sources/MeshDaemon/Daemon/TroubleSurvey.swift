@@ -46,6 +46,7 @@ struct TroubleSurvey: MeshService {
     let runtime: Runtime
     let room: RoomGuard
     let tls: TLSCertificate?
+    let sandboxes: SandboxWarnings
 
     var name: String { "troubles" }
 
@@ -134,6 +135,7 @@ struct TroubleSurvey: MeshService {
         let paused = QueuePause.agents(in: self.runtime).prefix(Self.warningsMax).map {
             Warning("the queue of \($0) is paused", fix: "'meshnode queue resume \($0)' lets its runs begin")
         }
-        return unserved + failing + stalled + skipping + paused
+        let unconfined = Array(self.sandboxes.ofMesh.prefix(Self.warningsMax))
+        return unserved + failing + stalled + skipping + paused + unconfined
     }
 }

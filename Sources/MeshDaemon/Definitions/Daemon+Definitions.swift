@@ -11,7 +11,7 @@ extension Daemon {
     func definitions(_ engine: Engine) -> MeshDefinitions {
         MeshDefinitions(
             table: self.definitionTable, serving: self.serving,
-            schedules: ScheduleDefinitions(engine, runtime: self.runtime))
+            schedules: ScheduleDefinitions(engine, runtime: self.runtime), sandboxes: self.sandboxes)
     }
 
     /// For `--definitions`: applies the directory once the node is in its mesh, and again when files change.

@@ -13,6 +13,7 @@ struct MeshDefinitions: Sendable {
     let table: DefinitionTable
     let serving: ServingService
     let schedules: ScheduleDefinitions
+    let sandboxes: SandboxWarnings
 
     private var runtime: Runtime { self.table.runtime }
     var contracts: FunctionContracts { FunctionContracts(table: self.table, schedules: self.schedules) }
@@ -67,6 +68,7 @@ struct MeshDefinitions: Sendable {
         var warnings = try await self.schedules.check(definitions)
         for (index, definition) in definitions.enumerated() {
             warnings[index] += try await SecretUses.check(definition)
+            warnings[index] += await self.sandboxes.warnings(for: definition)
             if !isPreview { try await SkillSet.checkIsStored(for: definition, in: self.runtime) }
         }
         return warnings
