@@ -243,6 +243,11 @@ class Packages(unittest.TestCase):
         self.assertIn(r"meshnode runs show", self.shell("zcat /usr/share/man/man1/meshnode.1.gz"))
         self.assertIn("meshnode", self.shell(". /usr/share/bash-completion/completions/meshnode; complete -p meshnode"))
         self.assertIn("DeviceAllow", (self.root / "usr/share/meshnode/gpu.conf").read_text())
+        for source, installed in [
+            ("systemd/sandbox.conf", "lib/systemd/system/meshnode.service.d/10-sandbox.conf"),
+            ("apparmor/meshnode", "usr/share/meshnode/apparmor/meshnode"),
+        ]:
+            self.assertEqual(self.shell(f"cat /{installed}"), (ROOT / "cluster" / source).read_text())
 
         self.save_agent("etc/meshnode/definitions/support.json")
         self.assertEqual(self.ask_service("run support hello"), "re: hello\n")

@@ -33,7 +33,8 @@ def archive(directory: Path, target: Path) -> Path:
 def build_tarball(bundle: Bundle, scratch: Path) -> Path:
     top = scratch / f"meshnode-{bundle.version}"
     shutil.copytree(bundle.directory, top)
-    shutil.copytree(ROOT / "cluster/systemd", top / "systemd")
+    for name in "systemd", "apparmor":
+        shutil.copytree(ROOT / "cluster" / name, top / name)
     values = {"@MACHINE@": bundle.machine, "@GLIBC_MINOR@": str(bundle.glibc_minor)}
     copy_text(FILES / "launcher.sh", top / "bin/meshnode", values, mode=0o755)
     return archive(top, scratch / f"{top.name}-linux-{bundle.machine}.tar.gz")

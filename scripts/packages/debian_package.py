@@ -28,6 +28,9 @@ def build_deb(bundle: Bundle, scratch: Path) -> Path:
         copy_text(ROOT / "cluster/systemd" / unit, top / "lib/systemd/system" / unit, changes)
     for name in "gpu.conf", "sandbox.conf":
         copy_text(ROOT / "cluster/systemd" / name, top / "usr/share/meshnode" / name)
+    # Its name sorts before an operator's drop-ins, so that theirs prevail.
+    copy_text(ROOT / "cluster/systemd/sandbox.conf", top / "lib/systemd/system/meshnode.service.d/10-sandbox.conf")
+    copy_text(ROOT / "cluster/apparmor/meshnode", top / "usr/share/meshnode/apparmor/meshnode")
     copy_text(bundle.licences, top / "usr/share/doc/meshnode/copyright")
     write(top / "usr/share/man/man1/meshnode.1.gz", gzip.compress(man_page(bundle).encode(), mtime=0))
     for shell, path in COMPLETIONS.items():

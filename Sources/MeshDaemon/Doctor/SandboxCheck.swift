@@ -3,13 +3,37 @@ internal import MeshAgents
 
 /// Whether the node can confine a program.
 enum SandboxCheck {
+    private static let generalFix = """
+        install bubblewrap, python3 and libseccomp2, and allow user namespaces: under systemd with the drop-in \
+        sandbox.conf, and in a container as docs/reference/sandbox.md says
+        """
+    private static let versionFix = """
+        this bubblewrap is too old, as Ubuntu 22.04's 0.6.1 is; install 0.8 or later, from its source or from \
+        conda-forge, as /usr/local/bin/bwrap
+        """
+    private static let appArmorFix = """
+        AppArmor restricts user namespaces here, as on Ubuntu 24.04; load the profile meshnode: \
+        cp /usr/share/meshnode/apparmor/meshnode /etc/apparmor.d/ && apparmor_parser -r /etc/apparmor.d/meshnode, and \
+        restart the node. Outside the Debian package, see docs/reference/sandbox.md; Ubuntu's profile \
+        bwrap-userns-restrict also serves
+        """
+
     static func finding() async -> Finding {
         guard let reason = await Sandbox.obstacle(in: TreeCache.ofNode) else {
             return Finding(.fine, "sandbox", "bubblewrap", "has confined a program")
         }
         return Finding(
             .warning, "sandbox", "bubblewrap", "run_code and tools with a sandbox are refused, because \(reason)",
-            fix: "install bubblewrap, python3 and libseccomp2, and allow user namespaces: under systemd with the "
-                + "drop-in sandbox.conf, and in a container as docs/reference/sandbox.md says")
+            fix: self.fix(for: reason))
+    }
+
+    private static func fix(for reason: String) -> String {
+        if reason.contains("bwrap: Unknown option") { return self.versionFix }
+        return self.appArmorRestrictsNamespaces ? self.generalFix + ". " + self.appArmorFix : self.generalFix
+    }
+
+    private static var appArmorRestrictsNamespaces: Bool {
+        let setting = try? FileIO.read("/proc/sys/kernel/apparmor_restrict_unprivileged_userns", limit: 16)
+        return setting?.first == UInt8(ascii: "1")
     }
 }
