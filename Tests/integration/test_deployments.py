@@ -86,7 +86,7 @@ class Chart(unittest.TestCase):
     def test_it_lints_and_fits_the_schemas_of_kubernetes(self):
         self.assertEqual(ROOT / ARGO["path"], CHART)
         manifests = []
-        for values in ({}, EVERYTHING, ARGO["helm"]["valuesObject"]):
+        for values in ({}, EVERYTHING, {"sandbox": {"enabled": True, "proc": True}}, ARGO["helm"]["valuesObject"]):
             helm("lint", "--strict", values=values)
             # The Prometheus Operator's kind is not among the schemas.
             manifests += [manifest for manifest in render(values) if manifest["kind"] != "ServiceMonitor"]
@@ -138,11 +138,26 @@ class Chart(unittest.TestCase):
             self.assertEqual(ids & set(pod["securityContext"]), set())
             self.assertIn({"name": "USER", "value": "meshnode"}, pod["containers"][0]["env"])
 
+    def test_the_sandbox_lifts_only_the_default_profiles(self):
+        def profiles(values):
+            context = self.pod(values)["securityContext"]
+            return {name: context.get(name) for name in ("seccompProfile", "appArmorProfile")}
+
+        on = {"sandbox": {"enabled": True}}
+        self.assertEqual(profiles({}), {"seccompProfile": {"type": "RuntimeDefault"}, "appArmorProfile": None})
+        self.assertEqual(list(profiles(on).values()), [{"type": "Unconfined"}] * 2)
+        own = {name: EVERYTHING[name] for name in ("seccompProfile", "appArmorProfile")}
+        self.assertEqual(profiles(on | own), own)
+        for proc, wanted in (False, (None, None)), (True, (False, "Unmasked")):
+            pod = self.pod({"sandbox": {"enabled": True, "proc": proc}})
+            self.assertEqual((pod.get("hostUsers"), pod["containers"][0]["securityContext"].get("procMount")), wanted)
+
     def test_bad_values_are_named(self):
         for values, named in [
             ({"replicas": 2}, "replicas"),
             ({"gpu": {"replica": 1}}, "replica"),
             ({"secretName": ""}, "secretName"),
+            ({"sandbox": {"proc": True}}, "sandbox.enabled"),
             ({"backup": {"enabled": True, "image": "meshnode:backup"}}, "backup.bucket"),
             ({"backup": {"enabled": True, "bucket": "backups"}}, "backup.image"),
             ({"definitions": {"a/b.yaml": ""}}, "a/b.yaml"),
@@ -273,6 +288,13 @@ class Compose(NodeCase):
         node, worker = services["node"], services["worker"]
         self.assertIn("/agents", self.cli("config", *node["command"][1:]))
         self.assertTrue((self.mounted(worker, worker["working_dir"]) / worker["command"][1]).is_file())
+
+    def test_the_single_node_keeps_its_restrictions_with_the_sandbox(self):
+        services = self.services("single/docker-compose.yaml", "single/sandbox.yaml")
+        lifted = [f"{name}=unconfined" for name in ("seccomp", "apparmor", "systempaths")]
+        self.assertCountEqual(services["node"]["security_opt"], ["no-new-privileges:true", *lifted])
+        self.assertEqual(services["node"]["cap_drop"], ["ALL"])
+        self.assertEqual(services["worker"]["security_opt"], ["no-new-privileges:true"])
 
     def test_the_argo_cd_example_has_valid_definitions(self):
         for name, text in ARGO["helm"]["valuesObject"]["definitions"].items():

@@ -163,7 +163,7 @@ class Image(ChartCase):
 
         levels = [f"pod-security.kubernetes.io/{mode}-" for mode in ("enforce", "warn")]
         self.kubectl("label", "namespace", self.namespace, *levels)
-        self.install("upgrade", seccompProfile={"type": "Unconfined"})
+        self.install("upgrade", sandbox={"enabled": True})
         self.assertEqual(self.finding()["severity"], "fine", self.finding())
         code = "hostname; ls /data /etc/meshnode 2>/dev/null; env | grep MESHNODE; ulimit -u; python3 -c 'print(6 * 7)'"
         self.wait("the agent exists", lambda: "coder" in self.execute("meshnode", "agents"))

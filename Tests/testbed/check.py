@@ -138,6 +138,30 @@ def any_user(testbed):
     say(f"the image works as {', '.join(users)}")
 
 
+def sandbox(testbed):
+    """node1 has no sandbox, so its runs go to node3 or node5, whose containers have less memory than a sandbox may use."""
+    def finding(n):
+        found = json.loads(testbed.node(n, "meshnode", "doctor", "-o", "json", allow=(0, 1)).stdout)["findings"]
+        return next(each["what"] for each in found if each["check"] == "sandbox")
+
+    def result(script):
+        return testbed.node(1, "meshnode", "run", "coder", script).stdout
+
+    wait_until("the agents are defined", lambda: "coder" in testbed.node(1, "meshnode", "agents").stdout, PATIENCE)
+    wait_until("node1 knows of a sandbox", lambda: not any("sandbox" in w for w in testbed.status(1)["node"]["warnings"]),
+               PATIENCE, lambda: finding(3))
+    if "are refused" not in finding(1) or "/proc" not in finding(3):
+        raise Failure(f"doctor says on node1: {finding(1)}\nand on node3: {finding(3)}")
+    said = result("hostname; ls /data /mesh 2>/dev/null; env | grep MESHNODE; python3 -c 'print(6 * 7)'")
+    if said.split() != ["sandbox", "42"]:
+        raise Failure(f"run_code says: {said}")
+    said = result("for n in 1 2 3; do python3 -c 'import time; held = b\"x\" * (150 << 20); time.sleep(60)' & done; wait")
+    if "MiB of memory" not in said:
+        raise Failure(f"a program that would fill its container was not stopped: {said}")
+    testbed.wait_agreement()
+    say("run_code runs on the nodes that have a sandbox, and is stopped before it fills their memory")
+
+
 def start_runs(testbed):
     agents = ["clerk", "packer"] if testbed.workers else ["clerk"]
     if not testbed.workers:
@@ -325,6 +349,7 @@ def main():
         testbed.wait_agreement()
         hardened(testbed)
         any_user(testbed)
+        sandbox(testbed)
         runs = start_runs(testbed)
         try:
             for _ in range(1 if short else 3):

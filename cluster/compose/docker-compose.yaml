@@ -44,6 +44,11 @@ x-node: &node
     retries: 3
     start_period: 30s
 
+# What the sandbox of run_code needs. single/sandbox.yaml also gives it /proc, with an option that Compose 1.29 lacks.
+x-sandbox-node: &sandbox-node
+  <<: *node
+  security_opt: ["no-new-privileges:true", "seccomp=unconfined", "apparmor=${MESHNODE_APPARMOR:-unconfined}"]
+
 x-worker: &worker
   <<: *hardened
   image: ${MESHNODE_IMAGE:-meshnode:testbed}-python
@@ -76,7 +81,7 @@ services:
     volumes: ["token:/mesh:ro", "node2:/data", "../examples/wordcount:/handlers:ro"]
 
   node3:
-    <<: *node
+    <<: *sandbox-node
     hostname: node3
     environment: {<<: *environment, MESHNODE_NAME: node3, MESHNODE_ZONE: east}
     volumes: ["token:/mesh:ro", "node3:/data", "../examples/wordcount:/handlers:ro"]
@@ -88,12 +93,12 @@ services:
     volumes: ["token:/mesh:ro", "node4:/data", "../examples/wordcount:/handlers:ro"]
 
   node5:
-    <<: *node
+    <<: *sandbox-node
     hostname: node5
     environment: {<<: *environment, MESHNODE_NAME: node5, MESHNODE_ZONE: west, MESHNODE_CAPABILITY: "gpu.count=1,gpu.0.model=testbed"}
     volumes: ["token:/mesh:ro", "node5:/data", "../examples/wordcount:/handlers:ro"]
 
-  # The model and the tool of the agents `clerk` and `packer`.
+  # The model and the tool of the agents `clerk`, `packer` and `coder`.
   model:
     <<: *hardened
     entrypoint: [python3, /agents/model.py]

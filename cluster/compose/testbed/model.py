@@ -4,6 +4,7 @@ Each call takes a text and returns it with one more word, a random stamp. A run'
 that it was made from, and a repeated step shows as a second call with the same text.
 
     POST /v1/chat/completions   OpenAI's chat API; calls the tool `stamp` first, if it is offered
+                                the model `scripted-coder` instead gives the text to `run_code`, and returns its result
     POST /stamp                 {"text": TEXT}
     POST /hold, /release        while held, the third step of a text that starts with `held-` does not return
     GET  /calls                 the stamped texts, in order
@@ -33,11 +34,15 @@ def stamp(text: str) -> str:
 def chat(request: dict[str, Any]) -> tuple[str, str]:
     """The content type and the body of the reply."""
     last = request["messages"][-1]
-    text = stamp(last["content"])
+    if request["model"] == "scripted-coder":
+        text = last["content"]
+        function = {"name": "run_code", "arguments": json.dumps({"code": text, "language": "shell"})}
+    else:
+        text = stamp(last["content"])
+        function = {"name": "stamp", "arguments": json.dumps({"text": text})}
     message: dict[str, Any] = {"role": "assistant", "content": text}
     reason = "stop"
     if request.get("tools") and last["role"] == "user":
-        function = {"name": "stamp", "arguments": json.dumps({"text": text})}
         call = {"index": 0, "id": "call_1", "type": "function", "function": function}
         message, reason = {"role": "assistant", "tool_calls": [call]}, "tool_calls"
     choice = {"index": 0, "delta" if request.get("stream") else "message": message, "finish_reason": reason}

@@ -104,8 +104,14 @@ backup:
 userId: 7946
 # Leaves the user and group ids to the cluster. By default, `helm install` detects OpenShift; `false` keeps `userId` there.
 openShift: null
-# The runtime's default profiles forbid the namespaces that the sandbox for tools needs. For it, give each the type
-# Unconfined or Localhost; see docs/reference/sandbox.md.
+# The sandbox of run_code and other tools; see docs/reference/sandbox.md.
+sandbox:
+  # The runtime's default profiles forbid the sandbox's namespaces, so this makes both Unconfined, unless you name others
+  # below. The pod security levels `baseline` and `restricted` refuse Unconfined. It needs Kubernetes 1.30.
+  enabled: false
+  # Gives the sandbox /proc, which many compilers and runtimes need. The pods then get user namespaces of their own, which
+  # needs Kubernetes 1.33, Linux 6.3, and volumes that support id-mapped mounts.
+  proc: false
 seccompProfile: {type: RuntimeDefault}
 appArmorProfile: {}
 

@@ -5,6 +5,15 @@
 {{- $openShift := .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
 {{- if kindIs "bool" .Values.openShift }}{{ $openShift = .Values.openShift }}{{ end }}
 {{- $user := .Values.userId | default 7946 | int }}
+{{- $sandbox := .Values.sandbox | default dict }}
+{{- $seccomp := .Values.seccompProfile | default (dict "type" "RuntimeDefault") }}
+{{- $appArmor := .Values.appArmorProfile }}
+{{- if $sandbox.enabled }}
+{{- if eq $seccomp.type "RuntimeDefault" }}{{ $seccomp = dict "type" "Unconfined" }}{{ end }}
+{{- $appArmor = $appArmor | default (dict "type" "Unconfined") }}
+{{- else if $sandbox.proc }}
+{{- fail "sandbox.proc needs sandbox.enabled" }}
+{{- end }}
 {{- $pools := dict "main" $main }}
 {{- if .Values.gpu.replicas }}{{ $_ := set $pools "gpu" .Values.gpu }}{{ end }}
 {{- range $poolName, $pool := $pools }}
@@ -42,6 +51,10 @@ spec:
       {{- end }}
       # The daemon needs at most 30 s to hand over its work.
       terminationGracePeriodSeconds: 45
+      {{- if $sandbox.proc }}
+      # Kubernetes unmasks /proc only in a user namespace.
+      hostUsers: false
+      {{- end }}
       securityContext:
         runAsNonRoot: true
         {{- if not $openShift }}
@@ -51,8 +64,8 @@ spec:
         {{- end }}
         # Otherwise every start would make the node's keys accessible to the group.
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {{ toJson ($.Values.seccompProfile | default (dict "type" "RuntimeDefault")) }}
-        {{- with $.Values.appArmorProfile }}
+        seccompProfile: {{ toJson $seccomp }}
+        {{- with $appArmor }}
         appArmorProfile: {{ toJson . }}
         {{- end }}
       {{- with $.Values.imagePullSecrets }}
@@ -160,6 +173,9 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           securityContext: {{- include "meshnode.containerSecurity" $ | nindent 12 }}
+            {{- if $sandbox.proc }}
+            procMount: Unmasked
+            {{- end }}
           resources: {{- toYaml $pool.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}
