@@ -1,27 +1,107 @@
 internal import MeshAPI
 
 /// Recognizes a write that would destroy a secret: a model reads `[redacted]` in its place, and may write that back.
-package struct RedactedWrite {
-    /// Larger files are not examined.
-    package static let fileBytesMax = 16 << 20
+///
+/// It examines the text of the files, whatever their encodings, and takes them in parts, whatever their sizes.
+package enum RedactedWrite {
+    fileprivate static let placeholder = Array(Redactor.placeholder.utf8)
 
-    private static let placeholder = Array(Redactor.placeholder.utf8)
+    /// Looks for the placeholder without decoding, since most files do not have it and need no `Scan`.
+    package struct Search {
+        private var matched = 0
 
-    private let bytes: [UInt8]
-    private let lines: Set<ArraySlice<UInt8>>
+        package init() {}
 
-    /// Nil unless the new content has the placeholder.
-    package init?(_ bytes: [UInt8]) {
-        self.bytes = bytes
-        self.lines = Self.linesWithPlaceholder(in: bytes)
-        guard !self.lines.isEmpty else { return nil }
+        /// Takes the next part of a file, and returns whether the file has had the placeholder so far.
+        package mutating func finds(in bytes: [UInt8]) -> Bool {
+            let placeholder = RedactedWrite.placeholder
+            var matched = self.matched
+            // Without its zero bytes, ASCII in UTF-16 or UTF-32 is ASCII.
+            for byte in bytes where byte != 0 && matched < placeholder.count {
+                matched = byte == placeholder[matched] ? matched + 1 : byte == placeholder[0] ? 1 : 0
+            }
+            self.matched = matched
+            return matched == placeholder.count
+        }
     }
 
-    /// Whether the new content has a new line with the placeholder, and fewer secrets than the old one.
-    package func destroysSecret(in old: [UInt8], redacting redact: ([UInt8]) -> [UInt8]) -> Bool {
-        func secrets(in bytes: [UInt8]) -> Int { Self.places(in: redact(bytes)).count - Self.places(in: bytes).count }
-        return !self.lines.isSubset(of: Self.linesWithPlaceholder(in: old))
-            && secrets(in: self.bytes) < secrets(in: old)
+    /// The secrets and the placeholders in one version of a file.
+    package struct Scan {
+        private static let blockBytes = 1 << 20
+        /// A secret or a placeholder can begin this far before a block.
+        private static let overlapBytes = 64 << 10
+        private static let linesMax = 100_000
+
+        private let redact: ([UInt8]) -> [UInt8]
+        private var splitter: TextSplitter?
+        private var overlap: [UInt8] = []
+        private var secrets = 0
+        /// The digests of the lines with the placeholder.
+        private var lines: Set<String> = []
+
+        package init(redacting redact: @escaping ([UInt8]) -> [UInt8]) { self.redact = redact }
+
+        /// Takes the next part of the file. The first one decides the encoding.
+        package mutating func add(_ bytes: [UInt8], isAtEnd: Bool) {
+            let format = self.splitter?.format ?? TextFormat(ofFileStartingWith: bytes) ?? .plain
+            if self.splitter == nil {
+                self.splitter = TextSplitter(format, blockBytes: Self.blockBytes, lineBytesMax: Self.blockBytes)
+            }
+            guard let body = self.splitter?.add(bytes, isAtEnd: isAtEnd) else { return }
+            // Binary data, too, may have texts in UTF-16.
+            let text = self.overlap + format.decode(body: body, keepingLineEnds: true).text.filter { $0 != 0 }
+            self.secrets += self.countSecrets(in: text) - self.countSecrets(in: self.overlap)
+            self.noteLines(in: text)
+            self.overlap = Array(text.suffix(Self.overlapBytes))
+        }
+
+        /// Whether this version has a new line with the placeholder, and fewer secrets than the old one.
+        package func destroysSecret(in old: Scan) -> Bool {
+            self.secrets < old.secrets && (self.lines.count >= Self.linesMax || !self.lines.isSubset(of: old.lines))
+        }
+
+        private func countSecrets(in text: [UInt8]) -> Int {
+            Self.places(in: self.redact(text)).count - Self.places(in: text).count
+        }
+
+        private mutating func noteLines(in text: [UInt8]) {
+            func isLineEnd(_ byte: UInt8) -> Bool { byte == 0x0A || byte == 0x0D }
+            var end = self.overlap.count - RedactedWrite.placeholder.count + 1
+            for place in Self.places(in: text) where place >= end && self.lines.count < Self.linesMax {
+                let start = text[..<place].lastIndex(where: isLineEnd).map { $0 + 1 } ?? 0
+                end = text[place...].firstIndex(where: isLineEnd) ?? text.count
+                self.lines.insert(contentDigest(of: Array(text[start..<end])))
+            }
+        }
+
+        private static func places(in text: [UInt8]) -> [Int] {
+            let placeholder = RedactedWrite.placeholder
+            return text.indices.filter { text[$0] == placeholder[0] && text[$0...].starts(with: placeholder) }
+        }
+    }
+
+    /// Whether the stored file `new` would destroy a secret of one of its earlier versions.
+    package static func destroysSecret(
+        _ new: FileEntry, replacing earlier: some Sequence<FileEntry>, from reader: PackReader,
+        redacting redact: @escaping ([UInt8]) -> [UInt8]
+    ) async throws -> Bool {
+        func scan(_ entry: FileEntry) async throws -> Scan {
+            var scan = Scan(redacting: redact)
+            for piece in entry.pieces ?? [] {
+                try Task.checkCancellation()
+                scan.add(try await reader.read(piece), isAtEnd: false)
+            }
+            scan.add([], isAtEnd: true)
+            return scan
+        }
+        var search = Search()
+        for piece in new.pieces ?? [] {
+            guard search.finds(in: try await reader.read(piece)) else { continue }
+            let written = try await scan(new)
+            for old in earlier where written.destroysSecret(in: try await scan(old)) { return true }
+            break
+        }
+        return false
     }
 
     /// What the model is told.
@@ -31,21 +111,5 @@ package struct RedactedWrite {
                 + "secret with that text, so none of its changes were kept",
             "change only the other parts of the file, and leave the secret where it is"
         )
-    }
-
-    private static func linesWithPlaceholder(in bytes: [UInt8]) -> Set<ArraySlice<UInt8>> {
-        var lines = Set<ArraySlice<UInt8>>()
-        var end = 0
-        for place in Self.places(in: bytes) where place >= end {
-            let start = bytes[..<place].lastIndex(of: 0x0A).map { $0 + 1 } ?? 0
-            end = bytes[place...].firstIndex(of: 0x0A) ?? bytes.count
-            lines.insert(bytes[start..<end])
-        }
-        return lines
-    }
-
-    private static func places(in bytes: [UInt8]) -> [Int] {
-        let first = Self.placeholder[0]
-        return bytes.indices.filter { bytes[$0] == first && bytes[$0...].starts(with: Self.placeholder) }
     }
 }

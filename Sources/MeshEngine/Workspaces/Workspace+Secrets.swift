@@ -23,24 +23,20 @@ extension Workspace {
             !path.isOfGit && draft[path]?.pieces != nil && draft[path]?.hasContent(of: before[path]) == false
         }
         guard !written.isEmpty else { return }
+        let ofNode = Secrets.freshRedactor
+        let ofTeam = self.attempt.teamsRedactor(forStepOfKind: .tool)
+        guard !ofNode.isEmpty || !ofTeam.isEmpty else { return }
         // An earlier call of the run may have removed or emptied the file.
         let first = RecordedFiles(of: self.attempt.history).snapshot(before: 0)
         let start = try await self.attempt.actors.manifest(ifStored: first ?? self.shared.state.withLock { $0.start })
         for path in written {
-            let earlier = Set([before[path], start?[path]].compactMap(\.self)).filter(Self.isExamined)
-            guard !earlier.isEmpty, let entry = draft[path], Self.isExamined(entry),
-                let write = RedactedWrite(try await draft.reader.read(entry))
+            let earlier = Set([before[path], start?[path]].compactMap(\.self)).filter { $0.size > 0 }
+            guard !earlier.isEmpty, let entry = draft[path],
+                try await RedactedWrite.destroysSecret(
+                    entry, replacing: earlier, from: draft.reader, redacting: { ofTeam.redact(ofNode.redact($0)) })
             else { continue }
-            let ofNode = Secrets.freshRedactor
-            let ofTeam = self.attempt.teamsRedactor(forStepOfKind: .tool)
-            for old in earlier {
-                let bytes = try await draft.reader.read(old)
-                guard write.destroysSecret(in: bytes, redacting: { ofTeam.redact(ofNode.redact($0)) }) else { continue }
-                let refusal = RedactedWrite.refusal(for: path.text)
-                throw AgentError(.notPermitted, refusal.message, hint: refusal.hint)
-            }
+            let refusal = RedactedWrite.refusal(for: path.text)
+            throw AgentError(.notPermitted, refusal.message, hint: refusal.hint)
         }
     }
-
-    private static func isExamined(_ entry: FileEntry) -> Bool { 1...RedactedWrite.fileBytesMax ~= entry.size }
 }

@@ -63,21 +63,14 @@ struct FileAccess: Sendable {
         let file = try self.open(path, flags: O_RDONLY)
         defer { close(file) }
         var bytes = [UInt8]()
-        var piece = [UInt8](repeating: 0, count: 256 << 10)
-        while bytes.count <= DocumentFormat.bytesMax {
-            // The call gets the buffer's size.
-            let count = unsafe Glibc.read(file, &piece, piece.count)
-            guard count >= 0 else { throw Self.failure(path) }
-            guard count > 0 else { break }
-            bytes += piece[..<count]
+        while bytes.count <= DocumentFormat.bytesMax, let piece = try Self.nextPiece(of: file, at: path) {
+            bytes += piece
         }
         return bytes
     }
 
     func write(_ bytes: [UInt8], to path: String) throws {
-        if let write = RedactedWrite(bytes), let old = try? self.read(path),
-            write.destroysSecret(in: old, redacting: { Secrets.freshRedactor.redact($0) })
-        {
+        if try self.destroysSecret(bytes, at: path) {
             let refusal = RedactedWrite.refusal(for: path)
             throw AgentError(.notPermitted, refusal.message, hint: refusal.hint)
         }
@@ -87,6 +80,28 @@ struct FileAccess: Sendable {
         guard unsafe Glibc.write(file, bytes, bytes.count) == bytes.count, fsync(file) == 0 else {
             throw Self.failure(path)
         }
+    }
+
+    private func destroysSecret(_ bytes: [UInt8], at path: String) throws -> Bool {
+        var search = RedactedWrite.Search()
+        guard search.finds(in: bytes), let file = try? self.open(path, flags: O_RDONLY) else { return false }
+        defer { close(file) }
+        let redactor = Secrets.freshRedactor
+        var old = RedactedWrite.Scan { redactor.redact($0) }
+        var new = old
+        while let piece = try Self.nextPiece(of: file, at: path) { old.add(piece, isAtEnd: false) }
+        old.add([], isAtEnd: true)
+        new.add(bytes, isAtEnd: true)
+        return new.destroysSecret(in: old)
+    }
+
+    /// Nil at the end of the file.
+    private static func nextPiece(of file: Int32, at path: String) throws -> [UInt8]? {
+        var piece = [UInt8](repeating: 0, count: 256 << 10)
+        // The call gets the buffer's size.
+        let count = unsafe Glibc.read(file, &piece, piece.count)
+        guard count >= 0 else { throw Self.failure(path) }
+        return count == 0 ? nil : Array(piece[..<count])
     }
 
     /// Opens one name at a time and follows no link, so that no path and no concurrent change leads outside.
