@@ -17,6 +17,15 @@ extension RunContext {
     /// Notes the run's question or its answer for the session's conversation.
     package func remember(_ message: ChatMessage) { self.host.node?.remember(message) }
 
+    /// The error with which an earlier attempt has refused the arguments of the tool call with this key.
+    package func refusal(ofToolCall key: String) -> AgentError? {
+        guard let step = (self.host.node as? Attempt)?.history.steps[key],
+            step.start.kind == .tool, step.start.digest == nil, step.start.node == nil, step.start.copy != .optional,
+            let error = step.end?.error, error.has(.invalidArguments)
+        else { return nil }
+        return error
+    }
+
     /// What an earlier attempt has decided for a tool call. Nil if the journal does not show it.
     package func wasApprovalAsked(forCall key: String) -> Bool? {
         guard let attempt = self.host.node as? Attempt else { return nil }
