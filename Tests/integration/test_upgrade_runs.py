@@ -11,6 +11,7 @@ from run_load import RunLoad
 from sandbox_support import RUN_CODE, obey, require_namespaces, rounds, shell
 from scripted import ModelHandler, ScriptedServer
 from support import MeshCase, Node
+from workspace_support import WORKSPACE, edit, fill, search, write
 
 # Plans of Tests/fixtures/feature_agents.py, each with its output and the steps that it executes.
 PLANS = {
@@ -146,6 +147,42 @@ class UpgradeRuns(MeshCase):
         alpha.wait_until("the mesh is upgraded", lambda: send(alpha, "PUT", probe)[0] == 200)
         start(alpha, shell("mv show program; ln -s program show"))
         check(beta, start(beta, append(beta), show))
+
+    def test_a_run_of_daa9d75_continues_although_its_tools_now_accept_other_calls(self) -> None:
+        new, self.mesh.binary = self.mesh.binary, str(pathlib.Path(os.environ["MESHNODE_DAA9D75"]).resolve())
+        node = self.mesh.create("alpha")
+        self.mesh.wait_replicas()
+        model = ScriptedServer(ModelHandler, [obey])
+        self.addCleanup(model.close)
+        primary = {"provider": "openai_compat", "endpoint": f"{model.url}/v1", "model": "scripted"}
+        tools = [{**WORKSPACE, "requires_approval": "tool == 'edit'"}]
+        agent = document("Agent", "coder", {"model": {"primary": primary}, "tools": tools, "skills": "./skills"})
+        files = {
+            "agent.json": json.dumps(agent),
+            "skills/deploy/SKILL.md": "---\ndescription: Ships.\ndisable-model-invocation: true\n---\nShip.",
+            "skills/office/forms/SKILL.md": "---\nname: forms\ndescription: Fills in forms.\n---\nUse a pen.",
+        }
+        self.succeed(node.command("apply", "-f", fill(self.mesh.folder / "project", files) / "agent.json"))
+        calls = ["skill", {"name": "deploy"}], ["skill", {"name": "forms"}], search("1", include_ignored=True)
+        text = rounds((write("a", "1"), *calls), edit("a", "1", "2"), calls)
+        run = need(node, "POST", "/v1/agents/coder/run", {"input": text})
+        self.assertEqual((run["status"], node.stop()), ("input_required", 0))
+        self.mesh.binary = new
+        node.start()
+        self.mesh.wait_replicas()
+        need(node, "POST", f"/v1/runs/{run['id']}/resume", {"input": True})
+        said = json.loads(self.last_view(node, run["id"])["output"])
+        wanted = [
+            "a: created",
+            "The skill deploy",
+            "Error",
+            "Error",
+            "a: edited",
+            "Error",
+            "The skill forms",
+            "[no match",
+        ]
+        self.assertEqual([each[: len(start)] for each, start in zip(said, wanted, strict=True)], wanted)
 
     def test_budgets_of_namespaces_and_of_schedules_wait_for_the_upgrade(self) -> None:
         self.create("fb4f305", os.environ["MESHNODE_FB4F305"])

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from agent_support import NUMBERS
 from conversation_support import StrictModel, page, text_of, tool_names
+from document_support import PNG, PNG_URL
 from sandbox_support import RUN_CODE, python, rounds, shell
 from scripted import Call
 from support import wait_until
@@ -69,6 +70,46 @@ class Using(SkillCase):
             self.assertRegex(said, "^Error: .*no file")
         self.assertRegex(unknown, "^Error: .*charts.*forms")
         self.assertNotIn("Label the axes", text_of(self.obedient.requests[-1]))
+
+    def test_skills_may_lie_in_categories(self):
+        files = {
+            "office/paper/forms/SKILL.md": skill_file("forms", body="Ask Zoë.").replace("\n", "\r\n").encode("cp1252"),
+            "office/paper/forms/fields.md": "Name first.".encode("utf-16"),
+            "office/paper/forms/logo.png": PNG,
+            "office/paper/forms/sample/SKILL.md": skill_file("sample"),
+            "node_modules/package/SKILL.md": skill_file("package"),
+            "charts/SKILL.md": skill_file("charts", body="Draw bars."),
+            "sales/charts/SKILL.md": skill_file("charts", body="Draw pies."),
+        }
+        top = self.project({f"skills/{path}": text for path, text in files.items()}, tools=[RUN_CODE, WORKSPACE])
+        self.assertEqual(self.apply(top / "agent.yaml").stderr, "")
+        place = "/skills/office/paper/forms"
+        calls = skill("forms"), skill("charts"), skill("sales/charts"), shell(f"ls {place}/sample")
+        calls += skill("forms", file="fields.md"), skill("forms", file=f"{place}/fields.md"), read(f"{place}/fields.md")
+        forms, charts, sales, *others = self.results(self.name, (*calls, read(f"{place}/logo.png")))
+        catalog = self.obedient.requests[0].contents("system")[0].split("\n- ")[1:]
+        self.assertEqual([line.split(":")[0] for line in catalog], ["charts", "forms", "sales/charts"])
+        self.assertRegex(forms, f"(?s)Ask Zoë.*{place}, which has: fields.md, logo.png, sample/SKILL.md$")
+        self.assertEqual((charts[-5:], sales[-5:]), ("bars.", "pies."))
+        self.assertEqual(others[:4], ["SKILL.md", "Name first.", "Name first.", "1\tName first."])
+        self.assertIn(PNG_URL, json.dumps(self.obedient.requests[-1].body))
+
+    def test_the_model_is_not_offered_a_skill_with_disable_model_invocation(self):
+        def flagged(**values):
+            return {
+                f"skills/{name}/SKILL.md": skill_file(name, f"Ships.\ndisable-model-invocation: {value}", "Ship it.")
+                for name, value in values.items()
+            }
+
+        top = self.project(flagged(deploy="true", release="'True' # by hand", purge="ture", forms="false"))
+        self.assertIn("purge is not offered", self.apply(top / "agent.yaml").stderr)
+        *refused, loaded = self.results(self.name, (skill("deploy"), skill("purge", file="SKILL.md"), skill("forms")))
+        self.assertNotRegex(json.dumps(self.obedient.requests[0].body["tools"]), "deploy|release|purge")
+        self.assertRegex(self.obedient.requests[0].contents("system")[0], r"instructions\.\n- forms: Ships\.$")
+        self.assertEqual([said[:7] for said in refused], ["Error: "] * 2)
+        self.assertIn("Ship it.", loaded)
+        self.assertIn("can load no skill", self.apply(self.project(flagged(deploy="true")) / "agent.yaml").stderr)
+        self.assertRegex(self.instructions(name="deploy"), "^Error: .*no skill")
 
     def test_a_script_runs_in_the_sandbox_and_nothing_changes_a_skill(self):
         top = self.project(tools=[RUN_CODE, WORKSPACE])

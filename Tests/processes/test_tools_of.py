@@ -7,6 +7,7 @@ import tempfile
 from pathlib import Path
 
 from agent_support import AgentCase, agent_tool
+from document_support import PNG, PNG_URL
 from sandbox_support import RUN_CODE, SandboxCase, obey, rounds, shell
 from scripted import Status
 from sdk_support import start_worker
@@ -90,6 +91,15 @@ class ToolsOf(WorkspaceCase, SandboxCase):
         *_, text, missing = self.borrow(self.coder(FILES, RUN_CODE), calls, session=None)
         self.assertIn("123", text)
         self.assertRegex(missing, "^Error: .*missing")
+
+    def test_read_shows_an_image_to_the_workers_model(self):
+        model = self.model(obey)
+        lender = self.agent(model, tools=[FILES])
+        (top := self.folder / "shots").mkdir()
+        (top / "bug.png").write_bytes(PNG)
+        self.files("borrow").put(top)
+        self.assertEqual(self.borrow(lender, read("bug.png")), ["[file: bug.png, image/png]"])
+        self.assertIn(PNG_URL, json.dumps(model.requests[-1].body))
 
     def test_the_next_turn_has_the_calls_and_the_files(self):
         model = self.model(obey)

@@ -4,6 +4,7 @@ import json
 import unittest
 
 from agent_support import AgentCase
+from git_support import git, needs_git
 from sandbox_support import RUN_CODE, rounds, shell
 from support import Mesh
 from workspace_support import (
@@ -67,8 +68,8 @@ class Tools(ToolCase):
     def test_read(self):
         files = {"src/a.py": "one\ntwo\nthree", "dos": "a\r\nb\r\n", "empty": "", "none": None, "src/l": Link("a.py")}
         files |= {"blob": bytes(range(256)), "old.txt": "Zoë\n".encode("latin-1")}
-        guess = "\n2\t\n3\t[it is not UTF-8, and was read as Windows-1252; "
-        guess += "if letters are wrong, save it as UTF-8 or name its encoding]"
+        guess = "\n[the file is not UTF-8, and is read and saved as Windows-1252; "
+        guess += "if its letters look wrong, add only ASCII]"
         self.check(
             files,
             (read("src/a.py"), "1\tone\n2\ttwo\n3\tthree"),
@@ -83,7 +84,7 @@ class Tools(ToolCase):
             (read("A.txt"), "Error: has no A.txt.*src/a.py"),
             (read("dos/a"), "Error: dos is a file"),
             (read("blob"), "Error: blob is binary"),
-            (read("old.txt"), "[the text that old.txt contains, which edit cannot change]\n1\tZoë" + guess),
+            (read("old.txt"), "1\tZoë" + guess),
             (["read", {"file_path": "dos"}], "Error: path"),
         )
 
@@ -122,7 +123,7 @@ class Tools(ToolCase):
             (edit("code", "f", "f"), "Error: the same"),
             (edit("missing", "a", "b"), "Error: has no missing"),
             (edit("blob", "a", "b"), "Error: not text"),
-            (edit("old", "Z", "z"), "Error: not text in UTF-8"),
+            (edit("old", "Z", "Ż"), "Error: cannot be saved in its encoding"),
             (edit("d", "x", "y"), "Error: is a directory"),
         )
         edited = {"a": "x = $0\\1\ny = $0\\1", "bom": "\ufeffcafe\u0301 tea\n"}
@@ -169,6 +170,36 @@ class Tools(ToolCase):
         self.assertRegex(many, r"many:20:hit\nmany: \[it has more matches\]$")
         self.assertRegex(wide, "^wide:1:…x{1,300}needlex{1,300}…")
         self.assertIn("takes too long", slow)
+
+    def test_search_leaves_out_what_git_ignores_and_can_include_it(self):
+        paths = "a.js", "a.log", "keep.log", "node_modules/p/b.js", "node_modules/p/c.js", ".meshnode/outputs/1.txt"
+        files = dict.fromkeys(paths, "hit") | {".gitignore": "node_modules/\n*.log\n!keep.log\n"}
+
+        def hits(*paths):
+            return "".join(f"{path}:1:hit\n" for path in sorted(paths))
+
+        def note(count, places):
+            return f"[left out: {count} file(s) that git ignores ({places}); set include_ignored, or name one in path]"
+
+        everything = note(4, ".meshnode/outputs/, a.log, node_modules/")
+        self.check(
+            files,
+            (search("hit"), hits("a.js", "keep.log") + everything),
+            (search(), f".gitignore\na.js\nkeep.log\n{everything}"),
+            (search("hit", glob="b.js"), "[no files]\n" + note(1, "node_modules/")),
+            (search("hit", glob="a.js"), hits("a.js").strip()),
+            (search("hit", include_ignored=True), hits(*paths).strip()),
+            (search("hit", path="a.log"), hits("a.log").strip()),
+            (search("hit", path="node_modules/p"), hits(*paths[3:5]).strip()),
+        )
+
+    @needs_git
+    def test_search_keeps_a_file_that_gits_index_names(self):
+        top = self.directory({".gitignore": "dist\n", "dist/added.js": "hit", "dist/built.js": "hit"})
+        git(top, "init", "-q", "--template=")
+        git(top, "add", "--force", "dist/added.js")
+        files = {str(path.relative_to(top)): path.read_bytes() for path in top.rglob("*") if path.is_file()}
+        self.assertRegex(self.use(files, search("hit"))[0], r"^dist/added.js:1:hit\n\[left out: 1 .*\(dist/built.js\)")
 
     def test_links_and_paths_lead_nowhere_outside(self):
         outside = self.directory({"file": "not for the model"})
@@ -252,6 +283,7 @@ class Guidance(ToolCase):
 
     def test_it_is_a_message_of_the_user_and_names_the_inner_ones(self):
         files = {"AGENTS.md": "Use tabs.", "lib/AGENTS.md": "Use spaces."}
+        files |= {".gitignore": "node_modules\n", "node_modules/p/AGENTS.md": "Use spaces."}
         system, (role, text) = self.messages(files, prompts={"system": "Be brief."})
         self.assertEqual((system, role), (("system", "Be brief."), "user"))
         self.assertRegex(text, "(?s)AGENTS.md:\n\nUse tabs.*lib/AGENTS.md$")

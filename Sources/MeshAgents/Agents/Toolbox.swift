@@ -81,7 +81,14 @@ struct Toolbox: Boxable, Sendable {
     func perform(_ call: ToolCall, key: String, in run: RunContext) async throws -> String {
         let call = self.unwrapped(call)
         let checked: (tool: ToolSpec, arguments: JSONValue)
-        do { checked = try self.check(call) { run.hasAccepted(toolCall: key) } } catch {
+        do throws(AgentError) {
+            checked = try self.check(call) { run.hasAccepted(toolCall: key) }
+            // A release may add a parameter or find more skills, and accepting the call now would stall the replay.
+            switch checked.tool.action {
+            case .file, .skill: if let refusal = run.refusal(ofToolCall: key) { throw refusal }
+            default: break
+            }
+        } catch {
             // A step, so that the refusal shows in the run.
             return try await run.step("tool", name: String(call.name.prefix(64)), key: key) { _ -> String in
                 let arguments = try? JSON.decode(JSONValue.self, from: call.arguments.utf8)
@@ -140,11 +147,12 @@ struct Toolbox: Boxable, Sendable {
             let guardian = self.environment.guardian
             return try await workspaceStep { _, workspace in
                 try await ToolLimits.run(tool.name, within: tool.timeout) {
-                    try await workspace.changeKeepingSecrets {
+                    let result = try await workspace.changeKeepingSecrets {
                         if !asks { try await approval.confirmIsNotNeeded(in: $0.base) }
-                        let text = try await kind.call(arguments, in: $0, skills: skills, guardian: guardian)
-                        return ToolLimits.text(of: Array(text.utf8))
+                        return try await kind.call(arguments, in: $0, skills: skills, guardian: guardian)
                     }.result
+                    let text = result.map { ToolLimits.text(of: Array($0.text.utf8)) }
+                    return result.value.image.map { workspace.showing($0, with: text) } ?? text
                 }
             }
         case .skill: return try await step { _ in try self.skills?.call(arguments) ?? "" }

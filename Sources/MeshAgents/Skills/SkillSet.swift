@@ -8,6 +8,7 @@ package import MeshWorkspaces
 internal import Synchronization
 
 /// One version of an agent's skills, in the Agent Skills format: a directory for each, with a `SKILL.md`.
+/// Other directories are categories, which may have further skills.
 ///
 /// It is stored as a tar archive among the artifacts, under its digest. So a definition names a version, and an open
 /// run keeps it.
@@ -32,7 +33,7 @@ package struct SkillSet: Sendable {
     /// The value of `spec.skills`.
     package let version: String
     let files: [WorkPath: File]
-    /// By their names.
+    /// Those that the model may load, by their names.
     private(set) var skills: [String: Skill] = [:]
     package private(set) var warnings: [String] = []
 
@@ -49,22 +50,45 @@ package struct SkillSet: Sendable {
 
     package init(_ files: [WorkPath: File]) throws(MeshError) {
         (self.files, self.version) = (files, Self.versionPrefix + contentDigest(of: Self.archive(of: files)))
-        for path in files.keys.sorted() where path.name == "SKILL.md" && path.ancestors.count == 1 {
-            let name = path.ancestors[0].text
-            let others = files.keys.compactMap { $0 == path ? nil : $0.relative(to: path.parent) }.sorted()
-            self.skills[name] = Skill(named: name, files[path]?.bytes ?? [], beside: others, warnings: &self.warnings)
+        let directories = Self.directories(withFileNamed: { $0 == "SKILL.md" }, among: files)
+        let namesakes = Dictionary(grouping: directories, by: \.name)
+        var count = 0
+        for directory in directories {
+            let name = namesakes[directory.name]?.count == 1 ? directory.name : directory.text
+            // Earlier releases ignored categories, and the sets that they stored must still load.
+            guard count < Self.skillsMax || directory.parent == nil else {
+                self.warnings.append("the skill \(name) is left out: an agent has at most \(Self.skillsMax) skills")
+                continue
+            }
+            let others = files.keys.compactMap { $0.relative(to: directory) }.filter { $0.text != "SKILL.md" }.sorted()
+            let bytes = WorkPath("SKILL.md")?.below(directory).flatMap { files[$0] }?.bytes ?? []
+            guard let skill = Skill(named: name, in: directory, bytes, beside: others, warnings: &self.warnings) else {
+                continue
+            }
+            count += 1
+            if skill.isOffered { self.skills[name] = skill }
         }
-        for path in files.keys.sorted()
-        where path.name.lowercased() == "skill.md" && path.ancestors.count == 1
-            && self.skills[path.ancestors[0].text] == nil && path.name != "SKILL.md"
-        {
-            self.warnings.append("\(path) is no skill, because its name must be SKILL.md")
+        for directory in Self.directories(withFileNamed: { $0.lowercased() == "skill.md" }, among: files)
+        where !directories.contains(directory) {
+            self.warnings.append("\(directory) is no skill, because the name of its file must be SKILL.md")
         }
-        guard 1...Self.skillsMax ~= self.skills.count else {
+        guard 1...Self.skillsMax ~= count else {
             throw MeshError(
-                .invalidArgument, (["there are \(self.skills.count) skills"] + self.warnings).joined(separator: "; "),
+                .invalidArgument, (["there are \(count) skills"] + self.warnings).joined(separator: "; "),
                 hint: "give 1 to \(Self.skillsMax) directories, each with a SKILL.md that has a name and a description")
         }
+        if self.skills.isEmpty {
+            self.warnings.append("the model can load no skill, because all of them have disable-model-invocation")
+        }
+    }
+
+    /// The outermost first. All that is inside such a directory belongs to it, and installed packages are no skills.
+    private static func directories(withFileNamed isNamed: (String) -> Bool, among files: [WorkPath: File])
+        -> [WorkPath]
+    {
+        let all = Set(files.keys.filter { isNamed($0.name) }.compactMap(\.parent))
+        return all.filter { !$0.ancestors.contains { all.contains($0) || $0.name == "node_modules" } }
+            .sorted { ($0.ancestors.count, $0) < ($1.ancestors.count, $1) }
     }
 
     /// The same bytes for the same files.
@@ -82,8 +106,13 @@ package struct SkillSet: Sendable {
     /// Refuses an agent whose skills are a directory, or a version that the mesh lacks.
     package static func checkIsStored(for definition: ActorDefinition, in mesh: any MeshClient) async throws {
         guard let spec = AgentSpec(definition), let version = spec.skills else { return }
-        do { _ = try await Self.read(version, of: spec.namespace, in: mesh) } catch let error as AgentError {
+        let set: SkillSet
+        do { set = try await Self.read(version, of: spec.namespace, in: mesh) } catch let error as AgentError {
             throw MeshError(.invalidArgument, "\(spec.name): \(error.message)", hint: error.hint)
+        }
+        // An earlier release finds no skill in such a set, and would fail the agent's runs.
+        if !set.files.keys.contains(where: { $0.name == "SKILL.md" && $0.ancestors.count == 1 }) {
+            try await mesh.awaitSupport(of: .skillCategories)
         }
     }
 
@@ -130,16 +159,19 @@ package struct SkillSet: Sendable {
 
     /// For the system prompt.
     var catalog: String {
+        guard !self.skills.isEmpty else { return "" }
         let lines = self.skills.sorted { $0.key < $1.key }.map { "- \($0): \($1.description)" }
         return "You have these skills. When a task matches one, load it with the tool \(ToolCall.skillTool) first, "
             + "and follow its instructions.\n" + lines.joined(separator: "\n")
     }
 
     var parameters: JSONValue {
-        [
+        let names = self.skills.keys.sorted().map(JSONValue.string)
+        return [
             "type": "object", "required": ["name"],
             "properties": [
-                "name": ["type": "string", "enum": .array(self.skills.keys.sorted().map(JSONValue.string))],
+                // A schema cannot have an empty `enum`.
+                "name": names.isEmpty ? ["type": "string"] : ["type": "string", "enum": .array(names)],
                 "file": ["type": "string", "description": "One of the skill's other files, to read that instead."],
             ],
         ]
@@ -147,21 +179,25 @@ package struct SkillSet: Sendable {
 
     func call(_ arguments: JSONValue) throws -> String {
         let name = arguments["name"]?.string ?? ""
-        guard let file = arguments["file"]?.string, !file.isEmpty else { return self.skills[name]?.instructions ?? "" }
-        let path = name + "/" + file.trimmingPrefix("\(Self.mountPoint)/\(name)/")
-        return ToolLimits.text(of: Array(try self.text(at: path).utf8))
-    }
-
-    /// The path is relative to `mountPoint`.
-    func text(at path: String) throws(AgentError) -> String {
-        guard let file = (try? WorkPath.parse(path)).flatMap({ self.files[$0] }) else {
-            throw AgentError(
-                .notFound, "the skills have no file \(path.prefix(80))", hint: "loading a skill lists its files")
+        guard let skill = self.skills[name] else {
+            throw AgentError(.notFound, "you have no skill '\(name.prefix(64))'", hint: "go on without it")
         }
-        guard let text = String(validating: file.bytes, as: UTF8.self) else {
+        guard let file = arguments["file"]?.string, !file.isEmpty else { return skill.instructions }
+        let inner = file.trimmingPrefix("\(Self.mountPoint)/\(skill.directory)/")
+        let (path, bytes) = try self.file(at: "\(skill.directory)/\(inner)")
+        guard case .text(let format) = FileContent(at: path, startingWith: bytes) else {
             throw AgentError(
                 .invalidArguments, "\(path) is not text", hint: "a program finds it below \(Self.mountPoint)")
         }
-        return text
+        return ToolLimits.text(of: TextFile(bytes, in: format).utf8(keepingLineEnds: true))
+    }
+
+    /// The path is relative to `mountPoint`.
+    func file(at given: String) throws(AgentError) -> (path: WorkPath, bytes: [UInt8]) {
+        guard let path = try? WorkPath.parse(given), let file = self.files[path] else {
+            throw AgentError(
+                .notFound, "the skills have no file \(given.prefix(80))", hint: "loading a skill lists its files")
+        }
+        return (path, file.bytes)
     }
 }

@@ -1,17 +1,17 @@
 internal import MeshAPI
 internal import MeshDocuments
-internal import MeshKnowledge
 internal import MeshRuns
+internal import MeshWorkers
 internal import MeshWorkspaces
 
 /// The tool `search`. It says what it has left out.
 struct FileSearch {
-    private static let fileBytesMax = 8 << 20
-    private static let shown = (matches: 100, ofFile: 20, files: 300, lineBytes: 300)
+    private static let shown = (files: 300, ignored: 5)
 
     private let pattern: BoundedRegex?
     private let glob: BoundedRegex?
     private let top: WorkPath?
+    private let includesIgnored: Bool
 
     init(_ arguments: JSONValue, within top: WorkPath?) throws(AgentError) {
         func compiled(_ name: String, _ translate: (String) -> String) throws(AgentError) -> BoundedRegex? {
@@ -25,9 +25,10 @@ struct FileSearch {
         self.pattern = try compiled("pattern") { "(*ANYCRLF)(?m)" + $0 }
         self.glob = try compiled("glob", Self.expression)
         self.top = top
+        self.includesIgnored = arguments["include_ignored"] == true
     }
 
-    /// Those that it lists or searches.
+    /// Those that it may list or search, with those that git ignores.
     func files(in manifest: Manifest) async throws -> [(path: WorkPath, entry: FileEntry)] {
         var files: [(path: WorkPath, entry: FileEntry)] = []
         for (path, entry) in manifest.entries(within: self.top)
@@ -37,60 +38,50 @@ struct FileSearch {
         return files
     }
 
-    func result(in draft: SnapshotDraft) async throws -> String {
-        let files = try await self.files(in: draft.base)
-        guard !files.isEmpty else { return "[no files]" }
-        guard let pattern = self.pattern else {
+    func result(in draft: SnapshotDraft, guardian: OrphanGuard?) async throws -> String {
+        var files = try await self.files(in: draft.base)
+        let notes = try await self.removeIgnored(from: &files, in: draft)
+        let lines: [String]
+        if files.isEmpty {
+            lines = ["[no files]"]
+        } else if let pattern = self.pattern {
+            var search = ContentSearch(for: pattern, within: self.top, from: draft.reader, guardian: guardian)
+            lines = try await search.lines(in: files)
+        } else {
             let more = "[\(files.count) files in all; narrow the search with path or glob]"
-            return (files.prefix(Self.shown.files).map(\.path.text) + (files.count > Self.shown.files ? [more] : []))
-                .joined(separator: "\n")
+            lines = files.prefix(Self.shown.files).map(\.path.text) + (files.count > Self.shown.files ? [more] : [])
         }
-        var found = [(path: WorkPath, lines: [String])]()
-        var count = 0
-        var notes = [String]()
-        let readable = files.compactMap { path, entry in
-            entry.size <= Self.fileBytesMax ? entry.pieces?.first.map { (path: path, entry: entry, first: $0) } : nil
-        }
-        for (path, entry, _) in readable.sorted(by: { $0.first.precedes($1.first) }) where count <= Self.shown.matches {
-            try await Self.pause()
-            let bytes = try await draft.reader.read(entry)
-            guard !bytes.prefix(DocumentFormat.sampleBytes).contains(0) else { continue }
-            let lines = try Self.matches(of: pattern, in: String(decoding: bytes, as: UTF8.self), at: path)
-            if !lines.isEmpty { found.append((path, lines)) }
-            count += lines.count
-        }
-        if count > Self.shown.matches { notes.append("[there may be more matches; narrow the search]") }
-        if case let large = files.filter({ $0.entry.size > Self.fileBytesMax }), let first = large.first {
-            notes.append(
-                "[not searched: \(large.count) file(s) over \(Self.fileBytesMax >> 20) MiB, such as \(first.path)]")
-        }
-        let lines = found.sorted { $0.path < $1.path }.flatMap(\.lines)
-        return ((lines.isEmpty ? ["[no matches in \(readable.count) files]"] : lines) + notes).joined(separator: "\n")
+        return (lines + notes).joined(separator: "\n")
     }
 
-    private static func matches(of pattern: BoundedRegex, in text: String, at path: WorkPath) throws -> [String] {
-        var allowance = BoundedRegex.Allowance()
-        var lines = [String]()
-        var start = 0
-        var number = 1
-        let bytes = Array(text.utf8)
-        do {
-            while start < bytes.count, let match = try pattern.firstMatch(in: text, from: start, within: &allowance) {
-                guard lines.count < Self.shown.ofFile else { return lines + ["\(path): [it has more matches]"] }
-                let first = bytes[start..<match.lowerBound].lastIndex(of: 0x0A).map { $0 + 1 } ?? start
-                let end = bytes[match.lowerBound...].firstIndex(of: 0x0A) ?? bytes.count
-                guard first < bytes.count else { break }
-                number += bytes[start..<first].count { $0 == 0x0A }
-                // A long line is cut to the part with the match.
-                let from = max(first, match.lowerBound - Self.shown.lineBytes / 2)
-                let line = String(decoding: bytes[from..<end], as: UTF8.self).lines.first ?? ""
-                lines.append(
-                    "\(path):\(number):\(from > first ? "…" : "")\(line.shortenedLine(to: Self.shown.lineBytes))")
-                start = end + 1
-                number += 1
+    /// Returns what the model is told about them. A call whose `path` is ignored has asked for all that is there.
+    private func removeIgnored(from files: inout [(path: WorkPath, entry: FileEntry)], in draft: SnapshotDraft)
+        async throws -> [String]
+    {
+        guard !self.includesIgnored else { return [] }
+        let git = GitIgnore(of: draft.base, reading: draft.reader)
+        if let top = self.top, try await git.ignores(top, isDirectory: draft[top]?.isDirectory == true) { return [] }
+        var ignored = Set<WorkPath>()
+        var places: [(path: WorkPath, name: String)] = []
+        for (path, _) in files where try await git.ignores(path) {
+            await Task.yield()
+            ignored.insert(path)
+            guard places.count <= Self.shown.ignored, !places.contains(where: { path.isWithin($0.path) }) else {
+                continue
             }
-        } catch { return lines + ["\(path): [not searched to its end: the pattern takes too long here]"] }
-        return lines
+            var place = (path: path, name: path.text)
+            for directory in path.ancestors.reversed() where try await git.ignores(directory, isDirectory: true) {
+                place = (directory, directory.text + "/")
+            }
+            places.append(place)
+        }
+        guard !ignored.isEmpty else { return [] }
+        files.removeAll { ignored.contains($0.path) }
+        let names = places.prefix(Self.shown.ignored).map(\.name) + (places.count > Self.shown.ignored ? ["…"] : [])
+        return [
+            "[left out: \(ignored.count) file(s) that git ignores (\(names.joined(separator: ", "))); "
+                + "set include_ignored, or name one in path]"
+        ]
     }
 
     private func matchesGlob(_ path: WorkPath) async throws -> Bool {
@@ -105,7 +96,7 @@ struct FileSearch {
     }
 
     /// A model chooses the patterns, so a search must give way to other work, and end at its timeout.
-    private static func pause() async throws {
+    static func pause() async throws {
         await Task.yield()
         try Task.checkCancellation()
     }

@@ -2,7 +2,6 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
-internal import MeshKnowledge
 internal import MeshRuns
 internal import MeshWorkers
 internal import MeshWorkspaces
@@ -11,22 +10,34 @@ internal import MeshWorkspaces
 public enum FileTool: String, CaseIterable, Sendable {
     case read, write, edit, search
 
+    /// What a call gives to the model.
+    struct Answer: Sendable {
+        var text: String
+        /// A file of the workspace.
+        var image: ChatFile?
+
+        init(_ text: String, image: ChatFile? = nil) {
+            self.text = text
+            self.image = image
+        }
+    }
+
     static let builtinName = "workspace"
-    /// The size limit for a file that is read or edited.
-    private static let fileBytesMax = 16 << 20
-    private static let shown = (lines: 2_000, lineLength: 2_000, bytes: 48 << 10)
 
     var description: String {
         switch self {
         case .read:
             "Reads a file of the workspace, with the number of each line before it, or lists a directory. "
-                + "Documents such as PDF and Word files are read as text."
-        case .write: "Creates a file in the workspace with its directories, or replaces all of its content."
+                + "Documents such as PDF and Word files are read as text, and images are shown."
+        case .write:
+            "Creates a file in the workspace with its directories, or replaces all of its content. "
+                + "A file keeps its encoding and its line ends."
         case .edit:
             "Replaces a text in a file of the workspace. old_string must match exactly, with its whitespace and "
                 + "without line numbers, and only once unless replace_all is true."
         case .search:
-            "Finds the lines that match a regular expression in the workspace's files. Without a pattern it lists files."
+            "Finds the lines that match a regular expression in the workspace's files and documents. Without a "
+                + "pattern it lists files. It leaves out what git ignores."
         }
     }
 
@@ -58,6 +69,7 @@ public enum FileTool: String, CaseIterable, Sendable {
                         "pattern": field("string", "A regular expression; begin it with (?i) to ignore case."),
                         "path": field("string", "A file or directory to search in."),
                         "glob": field("string", "Only these files, such as *.py or src/**/*.{ts,js}."),
+                        "include_ignored": field("boolean", "Also the files that git ignores, such as dependencies."),
                     ], []
                 )
             }
@@ -65,93 +77,62 @@ public enum FileTool: String, CaseIterable, Sendable {
     }
 
     func call(_ arguments: JSONValue, in draft: SnapshotDraft, skills: SkillSet?, guardian: OrphanGuard?) async throws
-        -> String
+        -> Answer
     {
         let given = arguments["path"]?.string ?? ""
         let files = WorkspacePaths(draft.base)
+        let reading = FileReading(arguments: arguments, guardian: guardian)
         if let skills, given.hasPrefix(SkillSet.mountPoint + "/") {
             guard self == .read else { throw AgentError(.notPermitted, "the files of skills can only be read") }
-            return try Self.lines(
-                of: try skills.text(at: String(given.dropFirst(SkillSet.mountPoint.count + 1))), arguments)
+            return Answer(
+                try await reading.result(at: String(given.dropFirst(SkillSet.mountPoint.count + 1)), in: skills))
         }
         let path = try files.resolve(given)
         switch self {
-        case .read: return try await self.read(path, arguments, in: draft, guardian: guardian)
+        case .read: return try await reading.result(at: path, in: draft)
         case .search:
             if let path { _ = try files.entry(at: path) }
-            return try await FileSearch(arguments, within: path).result(in: draft)
+            return Answer(try await FileSearch(arguments, within: path).result(in: draft, guardian: guardian))
         case .write, .edit:
             guard let path, draft[path]?.isDirectory != true else {
                 throw AgentError(.invalidArguments, "'\(given.prefix(80))' is a directory", hint: "name a file in it")
             }
-            var text = arguments["content"]?.string ?? ""
-            var said = draft[path] == nil ? "created" : "replaced"
-            if self == .edit {
-                let bytes = try await Self.bytes(of: try files.entry(at: path), at: path, in: draft)
-                guard let old = String(validating: bytes, as: UTF8.self), !bytes.contains(0) else {
-                    throw AgentError(.invalidArguments, "\(path) is not text in UTF-8, so it cannot be edited")
-                }
-                (text, said) = try TextEdit(arguments).applied(to: old)
-            }
-            let bytes = Array(text.utf8)
+            let (bytes, said) =
+                try await self == .edit
+                ? Self.edited(path, as: TextEdit(arguments), in: draft)
+                : Self.written(arguments["content"]?.string ?? "", to: path, in: draft)
             try await draft.write(bytes, to: path, mode: draft.mode(for: bytes, at: path))
-            return "\(path): \(said)" + (self == .write ? ", \(bytes.count) bytes" : "")
+            return Answer("\(path): \(said)")
         }
     }
 
-    private func read(_ path: WorkPath?, _ arguments: JSONValue, in draft: SnapshotDraft, guardian: OrphanGuard?)
-        async throws -> String
+    private static func edited(_ path: WorkPath, as edit: TextEdit, in draft: SnapshotDraft) async throws
+        -> (bytes: [UInt8], said: String)
     {
-        guard let path, case let entry = try WorkspacePaths(draft.base).entry(at: path), !entry.isDirectory else {
-            let names = draft.base.entries(within: path).filter { $0.path.parent == path }.map { path, entry in
-                path.name + (entry.isDirectory ? "/" : entry.target.map { " -> \($0)" } ?? " (\(entry.size) bytes)")
-            }
-            return names.isEmpty
-                ? "[the directory is empty]"
-                : try Self.lines(of: names.joined(separator: "\n"), arguments, numbered: false)
+        let entry = try WorkspacePaths(draft.base).entry(at: path)
+        try entry.checkSize(atMost: FileContent.bytesMax.whole, at: path)
+        let bytes = try await draft.reader.read(entry)
+        guard let file = TextFile(bytes) else {
+            throw AgentError(.invalidArguments, "\(path) is not text, so it cannot be edited")
         }
-        let bytes = try await Self.bytes(of: entry, at: path, in: draft)
-        let format = DocumentFormat(name: path.name, bytes: bytes)
-        if format != .pdf, !bytes.contains(0), let text = String(validating: bytes, as: UTF8.self) {
-            return try Self.lines(of: text, arguments)
-        }
-        guard let format else {
-            let type = MediaType.of(name: path.name, bytes: Array(bytes.prefix(DocumentFormat.sampleBytes)))
+        guard file.bytes == bytes else {
             throw AgentError(
-                .invalidArguments, "\(path) is binary (\(type), \(bytes.count) bytes), and has no text to read")
+                .invalidArguments, "\(path) has bytes that are not valid in its encoding, and an edit would lose them",
+                hint: "replace all of it with write")
         }
-        let document = try await format.read(bytes, guardian: guardian)
-        return "[the text that \(path) contains, which edit cannot change]\n"
-            + (try Self.lines(of: document.text + document.notes, arguments))
+        return try edit.applied(to: file)
     }
 
-    private static func bytes(of entry: FileEntry, at path: WorkPath, in draft: SnapshotDraft) async throws -> [UInt8] {
-        guard entry.size <= Self.fileBytesMax else {
-            throw AgentError(
-                .tooLarge, "\(path) has \(entry.size >> 20) MiB, and this tool takes up to \(Self.fileBytesMax >> 20)",
-                hint: "work on it with a program")
+    private static func written(_ text: String, to path: WorkPath, in draft: SnapshotDraft) async throws
+        -> (bytes: [UInt8], said: String)
+    {
+        guard let entry = draft[path] else { return (Array(text.utf8), "created, \(text.utf8.count) bytes") }
+        let old = try await draft.reader.read(entry, bytesMax: FileContent.bytesMax.whole)
+        guard case .text(let format) = FileContent(at: path, startingWith: old) else {
+            return (Array(text.utf8), "replaced, \(text.utf8.count) bytes; it is now text in UTF-8")
         }
-        return try await draft.reader.read(entry)
-    }
-
-    private static func lines(of text: String, _ arguments: JSONValue, numbered: Bool = true) throws -> String {
-        let lines = text.lines
-        let first = max(1, arguments["offset"]?.integer ?? 1)
-        guard !lines.isEmpty else { return "[the file is empty]" }
-        guard first <= lines.count else {
-            throw AgentError(.invalidArguments, "the offset is \(first), and there are only \(lines.count) lines")
-        }
-        var shown = [String]()
-        var bytes = 0
-        let limit = min(max(1, arguments["limit"]?.integer ?? .max), Self.shown.lines)
-        for line in lines[(first - 1)...].prefix(limit) where bytes < Self.shown.bytes {
-            let start = line.shortenedLine(to: Self.shown.lineLength)
-            shown.append(numbered ? "\(first + shown.count)\t\(start)" : start)
-            bytes += start.utf8.count + 8
-        }
-        let next = first + shown.count
-        if next <= lines.count { shown.append("[there are \(lines.count) lines; read on with the offset \(next)]") }
-        return shown.joined(separator: "\n")
+        let (bytes, change) = TextFile(old, in: format, isWhole: old.count == entry.size).rewritten(as: text)
+        return (bytes, "replaced, \(bytes.count) bytes" + (change.map { "; " + $0 } ?? ""))
     }
 }
 

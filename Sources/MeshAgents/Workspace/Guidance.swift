@@ -23,18 +23,31 @@ enum Guidance {
             else {
                 continue
             }
-            let bytes = try await draft.reader.read(entry, bytesMax: Self.bytesMax).prefix(Self.bytesMax)
-            let rest = entry.size > Self.bytesMax ? "\n[The file goes on; read the rest if you need it.]" : ""
-            parts.append(
-                "Follow these instructions of the workspace's \(name):\n\n\(String(decoding: bytes, as: UTF8.self))\(rest)"
-            )
+            let text = try await Self.start(of: entry, from: draft.reader)
+            parts.append("Follow these instructions of the workspace's \(name):\n\n\(text)")
         }
-        let inner = draft.base.paths { $0.text.hasSuffix(".md") && Self.names.contains($0.name) && $0.parent != nil }
+        // An installed package may have such a file for its own developers.
+        let git = GitIgnore(of: draft.base, reading: draft.reader)
+        var inner: [WorkPath] = []
+        for path in draft.base.paths(where: { $0.text.hasSuffix(".md") && Self.names.contains($0.name) }) {
+            if let parent = path.parent, try await !git.ignores(parent, isDirectory: true) { inner.append(path) }
+        }
         if !inner.isEmpty {
             parts.append(
                 "Before you work in the directory of one of these files, read it and follow it: "
                     + inner.prefix(20).map(\.text).joined(separator: ", "))
         }
         return parts.joined(separator: "\n\n")
+    }
+
+    private static func start(of entry: FileEntry, from reader: PackReader) async throws -> String {
+        // A byte of the text takes up to four in the file.
+        let bytes = try await reader.read(entry, bytesMax: 4 * Self.bytesMax)
+        let isWhole = bytes.count == entry.size
+        let file = TextFile(bytes, in: TextFormat(ofFileStartingWith: bytes) ?? .plain, isWhole: isWhole)
+        let text = file.utf8(keepingLineEnds: false)
+        guard !isWhole || text.count > Self.bytesMax else { return String(decoding: text, as: UTF8.self) }
+        let end = text.prefix(Self.bytesMax + 1).lastIndex { !UTF8.isContinuation($0) } ?? 0
+        return String(decoding: text[..<end], as: UTF8.self) + "\n[The file goes on; read the rest if you need it.]"
     }
 }

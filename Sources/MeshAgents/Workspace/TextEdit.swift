@@ -1,12 +1,13 @@
 internal import MeshAPI
 internal import MeshRuns
+internal import MeshWorkspaces
 
-/// The replacement of the tool `edit`. It compares bytes, and changes no others.
+/// The replacement of the tool `edit`. It compares the text that `read` shows, and changes no other bytes.
 struct TextEdit {
     private static let resultBytesMax = 32 << 20
 
-    private var old: [UInt8]
-    private var new: [UInt8]
+    private let old: [UInt8]
+    private let new: [UInt8]
     private let replacesAll: Bool
 
     init(_ arguments: JSONValue) throws(AgentError) {
@@ -21,42 +22,45 @@ struct TextEdit {
         }
     }
 
-    /// Returns the new text, and what the model is told.
-    func applied(to text: String) throws(AgentError) -> (text: String, said: String) {
-        var edit = self
-        var bytes = Array(text.utf8)
-        // The tool `read` shows no carriage returns, so a model cannot know of them.
-        if bytes.contains(0x0D), !(self.old + self.new).contains(0x0D) {
-            let old = Self.withReturns(self.old)
-            // The new lines end like the line in which the text is.
-            if let start = bytes.firstRange(of: old)?.lowerBound,
-                let feed = bytes[start...].firstIndex(of: 0x0A) ?? bytes.lastIndex(of: 0x0A),
-                feed > 0, bytes[feed - 1] == 0x0D
-            {
-                edit.old = old
-                edit.new = Self.withReturns(self.new)
-            }
-        }
-        let found = bytes.ranges(of: edit.old)
+    /// Returns the new file, and what the model is told.
+    func applied(to file: TextFile) throws(AgentError) -> (bytes: [UInt8], said: String) {
+        // The tool `read` shows no carriage returns, so a model that gives one means the line ends themselves.
+        let isExact = (self.old + self.new).contains(0x0D)
+        let bytes = file.utf8(keepingLineEnds: isExact)
+        let found = bytes.ranges(of: self.old)
         let numbers = found.prefix(10).map { String(bytes[..<$0.lowerBound].count { $0 == 0x0A } + 1) }
         let places =
             (found.count == 1 ? "line " : "lines ") + numbers.joined(separator: ", ") + (found.count > 10 ? ", …" : "")
         guard !found.isEmpty else {
-            throw AgentError(.invalidArguments, "old_string is not in the file", hint: self.hint(in: text))
+            throw AgentError(.invalidArguments, "old_string is not in the file", hint: self.hint(in: file.text))
         }
         guard found.count == 1 || self.replacesAll else {
             throw AgentError(
                 .invalidArguments, "old_string occurs \(found.count) times, at \(places)",
                 hint: "include more of the text around it, or set replace_all")
         }
-        guard bytes.count + found.count * (edit.new.count - edit.old.count) <= Self.resultBytesMax else {
+        guard bytes.count + found.count * (self.new.count - self.old.count) <= Self.resultBytesMax else {
             throw AgentError(.tooLarge, "the file would have more than \(Self.resultBytesMax >> 20) MiB")
         }
-        bytes.replace(edit.old, with: edit.new)
-        return (String(decoding: bytes, as: UTF8.self), "edited at \(places)")
+        let (head, tail) = self.context
+        let changed = found.map { $0.lowerBound + head..<$0.upperBound - tail }
+        let new = Array(self.new.dropFirst(head).dropLast(tail))
+        guard let edited = file.replacing(changed, with: new, keepingLineEnds: isExact) else {
+            throw AgentError(
+                .invalidArguments,
+                "the file is not UTF-8, and new_string cannot be saved in its encoding, Windows-1252",
+                hint: "use ASCII or an escape sequence, or replace the file with write, which converts it to UTF-8")
+        }
+        return (edited, "edited at \(places)")
     }
 
-    private static func withReturns(_ bytes: [UInt8]) -> [UInt8] { bytes.flatMap { $0 == 0x0A ? [0x0D, 0x0A] : [$0] } }
+    /// The lengths of the whole lines with which both texts begin and end. Those keep their own line ends.
+    private var context: (head: Int, tail: Int) {
+        let same = zip(self.old, self.new).prefix { $0 == $1 }.count
+        let head = self.old[..<same].lastIndex(of: 0x0A).map { $0 + 1 } ?? 0
+        let sameAtEnd = zip(self.old[head...].reversed(), self.new[head...].reversed()).prefix { $0 == $1 }.count
+        return (head, self.old.suffix(sameAtEnd).firstIndex(of: 0x0A).map { self.old.count - $0 } ?? 0)
+    }
 
     /// Shows the lines that begin like the text, apart from whitespace.
     private func hint(in text: String) -> String {

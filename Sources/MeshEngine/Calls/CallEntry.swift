@@ -131,8 +131,13 @@ extension [ChatFile] {
     /// Of the files that a call has written to a workspace, those that its model sees.
     package var shownImages: [ChatFile] {
         let types = ["image/png", "image/jpeg", "image/gif", "image/webp"]
-        return Array(self.filter { types.contains($0.mediaType) && $0.size <= 3 << 20 }.prefix(4))
+        return Array(self.filter { types.contains($0.mediaType) && $0.size <= ChatFile.shownBytesMax }.prefix(4))
     }
+}
+
+extension ChatFile {
+    /// The size limit for an image of a workspace that the model gets.
+    package static let shownBytesMax = 3 << 20
 }
 
 extension RunHistory.Step {

@@ -50,6 +50,7 @@ package enum MeshFeature: String {
     // Need protocol 11.
     case rewoundPuts
     case callRecords
+    case skillCategories = "skills in directories of categories"
     case repairs
     case uninvitedNames
     case clientConversations
@@ -69,6 +70,7 @@ package enum MeshFeature: String {
 extension MeshClient {
     package func supports(_ feature: MeshFeature) -> Bool {
         switch feature {
+        case .skillCategories: self.usesFifthRunFormat
         case .uninvitedNames: self.usesFifthRunFormat
         case .clientConversations: self.usesFifthRunFormat
         case .callRecords, .repairs, .rewoundPuts: self.usesFifthRunFormat

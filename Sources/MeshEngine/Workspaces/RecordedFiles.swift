@@ -29,7 +29,8 @@ package struct RecordedFiles {
     var listed: [(file: ChatFile, step: String?)] {
         var latest: [String: String] = [:]
         let changes = self.changes
-        for (step, change) in changes {
+        // A step that has changed nothing has only shown its files to the model.
+        for (step, change) in changes where change.before != change.after {
             for name in change.removed ?? [] { latest[name] = nil }
             for file in step.end?.findings?.attachments?.files ?? [] { latest[file.name] = step.start.key }
         }

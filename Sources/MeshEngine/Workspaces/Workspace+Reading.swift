@@ -1,3 +1,4 @@
+package import MeshRuns
 package import MeshWorkspaces
 internal import Synchronization
 
@@ -9,5 +10,17 @@ extension Workspace {
             draft.discard()
             return draft.base
         }
+    }
+
+    /// Adds one of the workspace's files, for the model, to the result of a `change` that has written nothing.
+    ///
+    /// The file is not copied, since the run holds its packs. It does not join the run's `files`.
+    package func showing<Value>(_ file: ChatFile, with result: StepResult<Value>) -> StepResult<Value> {
+        var result = result
+        if result.files.findings == nil, let snapshot = self.shared.state.withLock({ $0.snapshot }) {
+            result.files.findings = Findings(workspace: WorkspaceChange(before: snapshot, after: snapshot, packs: []))
+        }
+        result.files.findings?.attachments = Attachments(files: [file])
+        return result
     }
 }

@@ -57,6 +57,11 @@ package enum PlainText {
         return (lines.joined(separator: "\n"), declared == nil || declared?.hasPrefix("utf") == true)
     }
 
+    /// Whether a web page declares an encoding other than UTF-8 and Windows-1252.
+    package static func isForeign(page bytes: [UInt8]) -> Bool {
+        HTMLText.charset(of: bytes).map { !self.westernNames.contains($0) } ?? false
+    }
+
     package static func scalar(windows1252 byte: UInt8) -> Unicode.Scalar {
         0x80..<0xA0 ~= byte ? self.windows[Int(byte - 0x80)] : Unicode.Scalar(byte)
     }

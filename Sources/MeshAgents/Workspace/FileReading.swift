@@ -1,0 +1,135 @@
+internal import MeshAPI
+internal import MeshEngine
+internal import MeshKnowledge
+internal import MeshRuns
+internal import MeshWorkers
+internal import MeshWorkspaces
+
+/// The tool `read`.
+struct FileReading {
+    let arguments: JSONValue
+    let guardian: OrphanGuard?
+
+    /// Nil is the top directory.
+    func result(at path: WorkPath?, in draft: SnapshotDraft) async throws -> FileTool.Answer {
+        guard let path, case let entry = try WorkspacePaths(draft.base).entry(at: path), !entry.isDirectory else {
+            return FileTool.Answer(try self.listing(of: path, in: draft.base))
+        }
+        switch try await FileContent(of: entry, at: path, from: draft.reader) {
+        case .text(let format):
+            try entry.checkSize(atMost: FileContent.bytesMax.text, at: path)
+            var page = Page(self.arguments)
+            var reader = TextReader(entry, in: format, from: draft.reader)
+            while let block = try await reader.next() { page.add(block) }
+            return FileTool.Answer(try page.text())
+        case .document(let format):
+            try entry.checkSize(atMost: FileContent.bytesMax.whole, at: path)
+            return FileTool.Answer(try await self.text(of: try await draft.reader.read(entry), as: format, at: path))
+        case .image(let type):
+            let image = ChatFile(name: path.text, mediaType: type, size: entry.size, blob: entry.reference)
+            try Self.checkIsShown(image)
+            return FileTool.Answer("[file: \(path), \(type)]", image: image)
+        case .binary(let type): throw Self.noText(in: path, type, size: entry.size)
+        }
+    }
+
+    /// The path is relative to the mount point of the skills.
+    func result(at given: String, in skills: SkillSet) async throws -> String {
+        let (path, bytes) = try skills.file(at: given)
+        switch FileContent(at: path, startingWith: bytes) {
+        case .text(let format): return try Page(self.arguments, of: TextFile(bytes, in: format).text).text()
+        case .document(let format): return try await self.text(of: bytes, as: format, at: path)
+        case .image(let type):
+            let image = ChatFile(name: path.name, mediaType: type, bytes: bytes)
+            try Self.checkIsShown(image)
+            guard let findings = StepFindings.current else { throw Self.noText(in: path, type, size: bytes.count) }
+            return findings.add(image)
+        case .binary(let type): throw Self.noText(in: path, type, size: bytes.count)
+        }
+    }
+
+    private func listing(of directory: WorkPath?, in files: Manifest) throws -> String {
+        let names = files.entries(within: directory).filter { $0.path.parent == directory }.map { path, entry in
+            path.name + (entry.isDirectory ? "/" : entry.target.map { " -> \($0)" } ?? " (\(entry.size) bytes)")
+        }
+        guard !names.isEmpty else { return "[the directory is empty]" }
+        return try Page(self.arguments, of: names.joined(separator: "\n"), isNumbered: false).text()
+    }
+
+    private func text(of bytes: [UInt8], as format: DocumentFormat, at path: WorkPath) async throws -> String {
+        let document = try await format.read(bytes, guardian: self.guardian)
+        return "[the text that \(path) contains, which edit cannot change]\n"
+            + (try Page(self.arguments, of: document.text + document.notes).text())
+    }
+
+    private static func checkIsShown(_ image: ChatFile) throws(AgentError) {
+        guard [image].shownImages.isEmpty else { return }
+        throw AgentError(
+            .tooLarge,
+            "\(image.name) has \(image.size) bytes, and an image is shown only up to \(ChatFile.shownBytesMax >> 20) MiB",
+            hint: "make a smaller copy with a program")
+    }
+
+    private static func noText(in path: WorkPath, _ type: String, size: Int) -> AgentError {
+        AgentError(
+            .invalidArguments, "\(path) is binary (\(type), \(size) bytes), and has no text to read",
+            hint: type.hasPrefix("image/") ? "only PNG, JPEG, GIF and WebP images are shown" : "")
+    }
+}
+
+/// The lines of a text that one call of `read` shows.
+private struct Page {
+    private static let shown = (lines: 2_000, lineBytes: 2_000, bytes: 48 << 10)
+    private static let guessNote =
+        "[the file is not UTF-8, and is read and saved as Windows-1252; if its letters look wrong, add only ASCII]"
+
+    private let wanted: Range<Int>
+    private let isNumbered: Bool
+    private var lines: [String] = []
+    private var bytes = 0
+    private var total = 0
+    private var isGuessed = false
+
+    init(_ arguments: JSONValue, isNumbered: Bool = true) {
+        let first = min(max(1, arguments["offset"]?.integer ?? 1), .max - Self.shown.lines)
+        self.wanted = first..<first + min(max(1, arguments["limit"]?.integer ?? .max), Self.shown.lines)
+        self.isNumbered = isNumbered
+    }
+
+    init(_ arguments: JSONValue, of text: String, isNumbered: Bool = true) {
+        self.init(arguments, isNumbered: isNumbered)
+        self.add(TextBlock(text))
+    }
+
+    mutating func add(_ block: TextBlock) {
+        self.total = block.numbers.upperBound - 1
+        for line in block.lines(self.wanted) where self.bytes < Self.shown.bytes {
+            let start = String(decoding: line, as: UTF8.self).shortenedLine(to: Self.shown.lineBytes)
+            self.lines.append(self.isNumbered ? "\(self.wanted.lowerBound + self.lines.count)\t\(start)" : start)
+            self.bytes += start.utf8.count + 8
+            self.isGuessed = self.isGuessed || block.isGuessed
+        }
+    }
+
+    func text() throws(AgentError) -> String {
+        let first = self.wanted.lowerBound
+        guard self.total > 0 else { return "[the file is empty]" }
+        guard first <= self.total else {
+            throw AgentError(.invalidArguments, "the offset is \(first), and there are only \(self.total) lines")
+        }
+        var lines = self.lines
+        let next = first + lines.count
+        if self.isGuessed { lines.append(Self.guessNote) }
+        if next <= self.total { lines.append("[there are \(self.total) lines; read on with the offset \(next)]") }
+        return lines.joined(separator: "\n")
+    }
+}
+
+extension FileEntry {
+    func checkSize(atMost bytesMax: Int, at path: WorkPath) throws(AgentError) {
+        guard self.size > bytesMax else { return }
+        throw AgentError(
+            .tooLarge, "\(path) has \(self.size >> 20) MiB, and this tool takes up to \(bytesMax >> 20)",
+            hint: "work on it with a program")
+    }
+}

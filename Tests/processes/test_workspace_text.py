@@ -1,0 +1,264 @@
+"""The tools of `workspace` on files as people save them: encodings, line ends, images, documents and large outputs."""
+
+import base64
+import io
+import json
+import random
+import shutil
+import unittest
+import zipfile
+
+from agent_support import API_KEY
+from document_support import PNG, pdf
+from sandbox_support import rounds, shell
+from workspace_support import WORKSPACE, WorkspaceCase, edit, names, of_session, read, search, write
+
+MARK = "\ufeff"
+# Each has its byte order mark, and Python's name of the encoding.
+ENCODINGS = {
+    "utf8": ("", "utf-8"),
+    "marked": (MARK, "utf-8"),
+    "western": ("", "cp1252"),
+    "utf16le": (MARK, "utf-16-le"),
+    "utf16be": (MARK, "utf-16-be"),
+    "unmarked": ("", "utf-16-le"),
+    "utf32le": (MARK, "utf-32-le"),
+    "utf32be": (MARK, "utf-32-be"),
+}
+ENDS = {"lf": "\n", "crlf": "\r\n", "cr": "\r"}
+OUTPUT = ".meshnode/outputs/build.txt"
+
+
+def variants(text):
+    """The text in each encoding with each line end, by the names of its files."""
+    return {
+        f"{name}.{kind}": (mark + text.replace("\n", end)).encode(encoding)
+        for name, (mark, encoding) in ENCODINGS.items()
+        for kind, end in ENDS.items()
+    }
+
+
+class TextCase(WorkspaceCase):
+    tools = (WORKSPACE,)
+
+    def begin(self, files, *tools, **spec):
+        self.name = self.coder(*tools, **spec)
+        self.put(self.name, files)
+
+    def use(self, *calls):
+        self.last = self.ask(self.name, rounds(calls), session="s")
+        return json.loads(self.last["output"])
+
+    def saved(self):
+        files = self.files(of_session(self.name))
+        return {path: data.encode() if isinstance(data, str) else data for path, data in files.items()}
+
+
+class Encodings(TextCase):
+    TEXT = "name\nMüller pays 5 €\nend\n"
+
+    def test_read_and_search_show_the_same_text_in_every_encoding(self):
+        self.begin(files := variants(self.TEXT))
+        *shown, found = self.use(*map(read, files), search("^Müller.*€$"))
+        for name, said in zip(files, shown, strict=True):
+            lines = said.split("\n")
+            self.assertEqual(lines[:3], ["1\tname", "2\tMüller pays 5 €", "3\tend"], name)
+            self.assertEqual(["Windows-1252" in line for line in lines[3:]], [True] * name.startswith("western"))
+        self.assertEqual(found.split("\n"), [f"{name}:2:Müller pays 5 €" for name in sorted(files)])
+
+    def test_edit_and_write_keep_the_encoding_and_the_line_ends(self):
+        self.begin(files := variants(self.TEXT))
+        said = self.use(*(edit(name, "5 €\nend", "6 €\nto Zoë\nend") for name in files))
+        self.assertEqual(said, [f"{name}: edited at line 2" for name in files])
+        self.assertEqual(self.saved(), variants("name\nMüller pays 6 €\nto Zoë\nend\n"))
+        wanted = variants(text := "new\n“Zoë”\nend")
+        said = self.use(*(write(name, text) for name in files))
+        self.assertEqual(said, [f"{name}: replaced, {len(wanted[name])} bytes" for name in files])
+        self.assertEqual(self.saved(), wanted)
+
+    def test_the_other_lines_of_a_mixed_file_keep_their_bytes(self):
+        mixed = b"caf\xc3\xa9\nZo\xeb\r\nx\r\ny\nlast"
+        self.begin({"edited": mixed, "written": mixed, "twice": "x\r\ny\r\nx\ny\n"})
+        self.use(
+            edit("edited", "café\nZoë\nx\ny", "café\nZoë é\nx\ny"),
+            write("written", "café\nZoë\nx\nnew\ny\nlast"),
+            edit("twice", "x\ny", "1\n2\n3", replace_all=True),
+        )
+        wanted = {
+            "edited": b"caf\xc3\xa9\nZo\xeb \xe9\r\nx\r\ny\nlast",
+            "written": b"caf\xc3\xa9\nZo\xeb\r\nx\r\nnew\ny\nlast",
+            "twice": b"1\r\n2\r\n3\r\n1\n2\n3\n",
+        }
+        self.assertEqual(self.saved(), wanted)
+
+    def test_random_edits_agree_with_python(self):
+        chance, text = random.Random(89), "start\nZoë\n"
+        self.begin(files := variants(text))
+        chosen = ["western.crlf", "utf16be.cr", "marked.crlf"]
+        calls = []
+        for _ in range(25):
+            start = chance.randrange(10, len(text) + 1)
+            old = text[start - 1 : start + chance.randrange(4)]
+            new = "".join(chance.choices("ab\n€é", k=chance.randrange(7))) + "\n"
+            if (
+                old != new
+                and (changed := text.replace(old, new)).startswith("start\n")
+                and len(changed) in range(10, 999)
+            ):
+                calls += [edit(name, old, new, replace_all=True) for name in chosen]
+                text = changed
+        self.assertGreater(len(calls), 30)
+        self.use(*calls)
+        self.assertEqual(self.saved(), files | {name: variants(text)[name] for name in chosen})
+
+    def test_a_file_in_another_legacy_encoding_keeps_its_bytes(self):
+        text = "// 价格表不要修改这一行的内容\nprice = 1\n"
+        self.begin({"gbk.c": text.encode("gbk")})
+        shown, edited, refused = self.use(read("gbk.c"), edit("gbk.c", "= 1", "= 2"), edit("gbk.c", "= 2", "= 二"))
+        self.assertRegex(shown, "2\tprice = 1\n.*add only ASCII")
+        self.assertEqual(edited, "gbk.c: edited at line 2")
+        self.assertRegex(refused, "^Error: .*cannot be saved in its encoding")
+        self.assertEqual(self.saved(), {"gbk.c": text.replace("1", "2").encode("gbk")})
+
+    def test_what_cannot_be_kept_is_said_or_refused(self):
+        broken = (MARK + "a\n").encode("utf-16-le") + b"x"
+        self.begin({"western": b"Zo\xeb\r\n", "unix": "a\n", "broken": broken, "blob": b"\0\1"})
+        said = self.use(
+            write("western", "Zoë →\n"), write("unix", "b\r\n"), edit("broken", "a", "b"), write("blob", "c")
+        )
+        for each, part in zip(said, ["now UTF-8", "CRLF", "an edit would lose", "now text in UTF-8"], strict=True):
+            self.assertIn(part, each)
+        wanted = {"western": "Zoë →\r\n".encode(), "unix": b"b\r\n", "broken": broken, "blob": b"c"}
+        self.assertEqual(self.saved(), wanted)
+
+    def test_a_web_page_is_read_in_the_encoding_that_it_declares(self):
+        russian = '<meta charset="windows-1251"><p>Привет</p>'.encode("cp1251")
+        self.begin({"ru.html": russian, "de.html": '<meta charset="iso-8859-1"><p>Grüße</p>'.encode("cp1252")})
+        found, edited = self.use(search("Привет|Grüße"), edit("de.html", "<p>Grüße", "<p>Süße"))
+        self.assertEqual(found, 'de.html:1:<meta charset="iso-8859-1"><p>Grüße</p>\nru.html:1:Привет')
+        self.assertEqual(edited, "de.html: edited at line 1")
+
+    def test_agents_md_is_decoded_like_any_other_file(self):
+        self.name = self.coder()
+        short, long = variants("Ask Zoë.\nUse tabs.\n"), variants("Zoë " * 40_000)
+        for name in "marked.crlf", "western.cr", "utf16le.crlf", "utf32be.lf":
+            for files, ending in (short, "md:\n\nAsk Zoë.\nUse tabs.\n"), (long, "ë Zo\n[The file goes on;"):
+                self.put(self.name, {"AGENTS.md": files[name]})
+                self.use(read("."))
+                self.assertIn(ending, self.obedient.requests[-1].contents("user")[0], name)
+
+
+class Images(TextCase):
+    def shown(self):
+        """The images of the model's last request."""
+        parts = [part for each in self.obedient.requests[-1].body["messages"] for part in each.get("content") or []]
+        urls = [part["image_url"]["url"] for part in parts if isinstance(part, dict) and "image_url" in part]
+        return [base64.b64decode(url.removeprefix("data:image/png;base64,")) for url in urls]
+
+    def test_read_shows_an_image_which_is_no_file_of_the_run(self):
+        self.begin({"shots/bug.dat": PNG, "notes": "a"})
+        run = self.post_run(self.name, {"input": rounds((read("shots/bug.dat"), write("b", "1"))), "session": "s"})
+        self.assertIn("[file: shots/bug.dat, image/png]", self.obedient.requests[-1].contents("tool"))
+        self.assertEqual((self.shown(), names(run)), ([PNG], ["b"]))
+        self.post_run(self.name, {"input": rounds(), "session": "s"})
+        self.assertEqual(self.shown(), [PNG])
+        self.assertEqual(self.saved(), {"shots/bug.dat": PNG, "notes": b"a", "b": b"1"})
+
+    def test_an_image_that_cannot_be_shown_is_refused(self):
+        self.begin({"large.png": PNG + bytes(3 << 20), "photo.heic": b"\0\0\0\x18ftypheic"})
+        large, other = self.use(read("large.png"), read("photo.heic"))
+        self.assertRegex(large, "^Error: .*up to 3 MiB.*smaller copy")
+        self.assertRegex(other, "^Error: .*only PNG, JPEG, GIF and WebP")
+        self.assertEqual(self.shown(), [])
+
+
+class Documents(TextCase):
+    @unittest.skipUnless(shutil.which("pdftotext"), "needs pdftotext")
+    def test_search_finds_the_text_that_read_shows(self):
+        self.begin({"roof.pdf": pdf("It has asbestos."), "wall.pdf": pdf("It is brick."), "a.txt": "No asbestos."})
+        shown, found, missing = self.use(read("roof.pdf"), search("asbestos"), search("lead"))
+        self.assertIn("1\tIt has asbestos.", shown)
+        self.assertEqual(found, "a.txt:1:No asbestos.\nroof.pdf:1:It has asbestos.")
+        self.assertEqual(missing, "[no matches in 3 files]")
+
+    def test_search_names_what_it_has_skipped(self):
+        with zipfile.ZipFile(buffer := io.BytesIO(), "w") as archive:
+            archive.writestr("other", "asbestos")
+        self.begin({"a.txt": "brick", "damaged.docx": buffer.getvalue(), "old.xls": b"\xd0\xcf\0asbestos"})
+        wanted = [
+            "[no matches in 1 files]",
+            "[not searched, since their text cannot be extracted, and read says why: damaged.docx]",
+            "[not searched, since they are binary: old.xls]",
+        ]
+        self.assertEqual(self.use(search("asbestos"))[0].split("\n"), wanted)
+
+
+class LargeFiles(TextCase):
+    def test_a_saved_output_of_64_mib_is_paged_and_searched(self):
+        count = (64 << 20) // 128
+        lines = (b"%0126d\r\n" % number for number in range(2, count))
+        self.begin({OUTPUT: b"\0\xff".ljust(127) + b"\n" + b"".join(lines) + b"FAILED at the end"})
+        middle, last, found, within = self.use(
+            read(OUTPUT, offset=69_500, limit=1_100),
+            read(OUTPUT, offset=count),
+            search("FAILED", path=OUTPUT),
+            search("FAILED", path=".meshnode/outputs"),
+        )
+        *shown, note = middle.split("\n")
+        self.assertEqual(shown, [f"{number}\t{number:0126}" for number in range(69_500, 69_867)])
+        self.assertEqual(note, f"[there are {count} lines; read on with the offset 69867]")
+        self.assertEqual(last, f"{count}\tFAILED at the end")
+        self.assertEqual([found, within], [f"{OUTPUT}:{count}:FAILED at the end"] * 2)
+
+    def test_another_large_file_is_searched_when_it_is_named(self):
+        text = "".join(f"{number:028}😀\r\n" for number in range(1, 260_001))
+        self.begin({"dump.sql": (MARK + text).encode("utf-16-le")})
+        skipped, found, *pages = self.use(
+            search("260000"),
+            search("260000", path="dump.sql"),
+            *(read("dump.sql", offset=offset, limit=1_000) for offset in range(246_000, 250_000, 1_000)),
+        )
+        self.assertIn("[not searched, since files over 8 MiB must be named in path: dump.sql]", skipped)
+        self.assertEqual(found, f"dump.sql:260000:{260_000:028}😀")
+        shown = [line for page in pages for line in page.split("\n")[:-1]]
+        self.assertEqual(shown, [f"{number}\t{number:028}😀" for number in range(246_000, 250_000)])
+
+
+class Secrets(TextCase):
+    """The node knows `API_KEY`, because the agent's model uses it."""
+
+    def begin(self, files, *tools):
+        super().begin(files, WORKSPACE, *tools, primary={"api_key_file": str(self.directory({"key": API_KEY}) / "key")})
+
+    def writer(self, disk):
+        return {"name": "write_file", "type": "builtin", "config": {"directory": str(disk)}}
+
+    def assert_refused(self, results):
+        for said in results:
+            self.assertRegex(said, "^Error: .* has a secret that is shown to you")
+
+    def test_the_placeholder_replaces_no_secret_in_any_encoding(self):
+        files = variants(f"# Zoë\nKEY={API_KEY}\n")
+        self.begin(files, self.writer(disk := self.directory(files)))
+        text = "# Zoë\nKEY=[redacted]\nDEBUG=1\n"
+        for said in self.use(*map(read, files)):
+            self.assertIn("2\tKEY=[redacted]", said)
+        self.assert_refused(self.use(*(write(name, text) for name in files)))
+        self.assert_refused(self.use(*(["write_file", {"path": name, "content": text}] for name in files)))
+        self.assertEqual((self.saved(), {name: (disk / name).read_bytes() for name in files}), (files, files))
+        self.use(*(edit(name, "KEY=", "# Logs show [redacted].\nKEY=") for name in files))
+        self.assertEqual(self.saved(), variants(f"# Zoë\n# Logs show [redacted].\nKEY={API_KEY}\n"))
+
+    def test_the_placeholder_replaces_no_secret_in_a_large_file(self):
+        files = {"lines": ("x" * 99 + "\n") * 180_000 + API_KEY, "line": "x" * ((1 << 20) + (64 << 10) - 5) + API_KEY}
+        disk = self.directory({"lines": ("x" * 99 + "\n") * 540_000 + API_KEY})
+        self.begin(files, {"name": "run_code", "type": "builtin"}, self.writer(disk))
+        programs = [shell(f"truncate -s -{len(API_KEY)} {name}; printf '[redacted]' >>{name}") for name in files]
+        writes = write("lines", "[redacted]"), ["write_file", {"path": "lines", "content": "[redacted]"}]
+        self.assert_refused(self.use(*programs, *writes))
+        self.assertTrue(self.files(of_session(self.name)) == files)
+        self.assertTrue((disk / "lines").read_text().endswith(API_KEY))
+
+
+if __name__ == "__main__":
+    unittest.main()
