@@ -63,6 +63,7 @@ let http: [Target.Dependency] = [
 let tls: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl")
 let httpClient: Target.Dependency = .product(name: "AsyncHTTPClient", package: "async-http-client")
 let http1: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
+let webSocket: Target.Dependency = .product(name: "NIOWebSocket", package: "swift-nio")
 let subprocess: Target.Dependency = .product(name: "Subprocess", package: "swift-subprocess")
 let systemPackage: Target.Dependency = .product(name: "SystemPackage", package: "swift-system")
 let signals: Target.Dependency = .product(name: "UnixSignals", package: "swift-service-lifecycle")
@@ -236,7 +237,7 @@ let package = Package(
 
         module("MeshCore", collections),
         module("MeshSupport"),
-        module("MeshClient", ["MeshSupport", httpClient, http1, tls] + nio),
+        module("MeshClient", ["MeshSupport", httpClient, http1, tls, webSocket] + nio),
         module("MeshTransport", ["MeshCore", "CDatagrams", "CSodium", "CLZ4", logging, metrics] + nio),
         module("MeshStorage", ["MeshCore", "CRocksDB", logging, metrics] + collections),
         module("MeshAPI", ["MeshCore", logging] + collections),
@@ -245,7 +246,10 @@ let package = Package(
         module("MeshWorkers", ["MeshAPI", "MeshCore", logging, subprocess, systemPackage] + collections),
         module(
             "MeshModels",
-            ["MeshRuns", "MeshAPI", "MeshCore", "MeshDocuments", "MeshSupport", httpClient, http1, tls] + nio),
+            [
+                "MeshRuns", "MeshAPI", "MeshCore", "MeshDocuments", "MeshSupport", "MeshClient", httpClient, http1, tls,
+                webSocket,
+            ] + nio),
         module("MeshRuns", ["MeshAPI", "MeshCore", "MeshDocuments"]),
         module("MeshStore", ["MeshRuns", "MeshAPI", "MeshCore"]),
         module("MeshWorkspaces", ["MeshStore", "MeshRuns", "MeshAPI", "MeshCore", "CSodium", "CLZ4"]),
@@ -286,7 +290,7 @@ let package = Package(
             "Mesh",
             [
                 "MeshActors", "MeshRuns", "MeshAPI", "MeshCore", "MeshDocuments", http1, tls, logging, lifecycle,
-                "MeshSupport", "MeshClient", .product(name: "NIOWebSocket", package: "swift-nio"),
+                "MeshSupport", "MeshClient", webSocket,
             ] + nio),
         module("MeshSimulation", ["MeshAPI", "MeshCore", "MeshRuntime"] + collections, path: "Tests/MeshSimulation"),
 

@@ -18,11 +18,7 @@ public final class OutboundClient: Sendable {
     /// A `dnsOverride` holds behind a proxy as well: the tunnel is opened to that address.
     package init(_ configuration: HTTPClient.Configuration, network: NetworkSettings = .current) {
         var configuration = configuration
-        if let file = network.certificateFile {
-            var tls = TLSConfiguration.makeClientConfiguration()
-            tls.additionalTrustRoots = [.file(file)]
-            configuration.tlsConfiguration = tls
-        }
+        if network.certificateFile != nil { configuration.tlsConfiguration = network.tls }
         func client(through proxy: NetworkSettings.Proxy?, tunnels: Bool) -> HTTPClient? {
             guard let proxy, let server = proxy.server else { return nil }
             var configuration = configuration
@@ -54,9 +50,7 @@ public final class OutboundClient: Sendable {
             return try await self.direct.execute(request, deadline: deadline)
         }
         let isSecure = request.url.prefix(6).lowercased() == "https:"
-        guard let client = isSecure ? self.secure : self.plain else {
-            throw NetworkFailure(.other, "\(proxy) is not the URL of an HTTP proxy", hint: NetworkSettings.proxyHint)
-        }
+        guard let client = isSecure ? self.secure : self.plain else { throw proxy.unusable }
         let tunnels = isSecure || self.tunnelsHTTP
         do {
             let response = try await client.execute(
@@ -76,19 +70,43 @@ public final class OutboundClient: Sendable {
     /// Nil unless the proxy is the cause.
     private static func failure(_ error: any Error, of proxy: NetworkSettings.Proxy) -> NetworkFailure? {
         let client = error as? HTTPClientError
-        let bypass = "or add the host to NO_PROXY"
-        if client == .proxyAuthenticationRequired {
-            return NetworkFailure(
-                .other, "\(proxy) needs a valid user and password",
-                hint: "write \(proxy.variable) like http://USER:PASSWORD@HOST:PORT")
-        }
-        if client == .invalidProxyResponse || client == .httpProxyHandshakeTimeout {
-            return NetworkFailure(
-                .other, "\(proxy) did not connect to the server", hint: "check that the proxy allows it, \(bypass)")
-        }
+        if client == .proxyAuthenticationRequired { return proxy.lackingCredentials }
+        if client == .invalidProxyResponse || client == .httpProxyHandshakeTimeout { return proxy.refusedTunnel }
         let cause = NetworkFailure(error, hiding: nil)
         guard error is NIOConnectionError || cause.kind == .refused || client == .connectTimeout else { return nil }
-        return NetworkFailure(cause.kind, "\(proxy): \(cause.message)", hint: "correct \(proxy.variable), \(bypass)")
+        return proxy.unreachable(cause)
+    }
+}
+
+extension NetworkSettings {
+    var tls: TLSConfiguration {
+        var tls = TLSConfiguration.makeClientConfiguration()
+        if let file = self.certificateFile { tls.additionalTrustRoots = [.file(file)] }
+        return tls
+    }
+}
+
+// The failures that a proxy causes.
+extension NetworkSettings.Proxy {
+    private static let bypass = "or add the host to NO_PROXY"
+
+    var unusable: NetworkFailure {
+        NetworkFailure(.other, "\(self) is not the URL of an HTTP proxy", hint: NetworkSettings.proxyHint)
+    }
+
+    var lackingCredentials: NetworkFailure {
+        NetworkFailure(
+            .other, "\(self) needs a valid user and password",
+            hint: "write \(self.variable) like http://USER:PASSWORD@HOST:PORT")
+    }
+
+    var refusedTunnel: NetworkFailure {
+        NetworkFailure(
+            .other, "\(self) did not connect to the server", hint: "check that the proxy allows it, \(Self.bypass)")
+    }
+
+    func unreachable(_ cause: NetworkFailure) -> NetworkFailure {
+        NetworkFailure(cause.kind, "\(self): \(cause.message)", hint: "correct \(self.variable), \(Self.bypass)")
     }
 }
 
