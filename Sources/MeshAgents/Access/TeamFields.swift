@@ -46,7 +46,7 @@ indirect enum TeamFields: Sendable {
                 value["type"] == "webhook"
                 ? ["secret"]
                 : value["type"] == "slack"
-                    ? ["signing_secret", "bot_token"]
+                    ? [value["config"]?["app_token"]?.string == nil ? "signing_secret" : "app_token", "bot_token"]
                     : ["app_secret", "verify_token", "access_token", "phone_number_id"]
             return Self.channelFields.violation(in: value, at: path)
                 ?? needed.first { value["config"]?[$0] ?? .null == .null }.map { "\(path) without config.\($0)" }
@@ -166,11 +166,11 @@ indirect enum TeamFields: Sendable {
         "type rate_limit events when session user labels",
         [
             "config": .fields(
-                "reply_url api_url",
+                "reply_url api_url replies senders",
                 [
                     "secret": .withoutVariables, "app_secret": .withoutVariables, "verify_token": .withoutVariables,
                     "access_token": .withoutVariables, "phone_number_id": .withoutVariables,
-                    "signing_secret": .withoutVariables, "bot_token": .withoutVariables,
+                    "signing_secret": .withoutVariables, "bot_token": .withoutVariables, "app_token": .withoutVariables,
                 ])
         ])
 

@@ -42,8 +42,8 @@ extension Channel {
         let token = try self.whatsApp?.accessToken.read()
         var request = HTTPClientRequest(posting: body, to: url, key: token, in: "Authorization")
         request.headers.add(name: "Idempotency-Key", value: key)
-        if token == nil {
-            request.headers.add(name: "X-Hub-Signature-256", value: try self.signature(of: JSON.encode(body)))
+        if token == nil, let signature = try self.signature(of: JSON.encode(body)) {
+            request.headers.add(name: "X-Hub-Signature-256", value: signature)
         }
         var cause = ""
         for attempt in 0..<Self.triesMax {

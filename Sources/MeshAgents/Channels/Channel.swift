@@ -28,14 +28,15 @@ struct Channel: Sendable, Decodable {
     }
 
     let kind: Kind
-    /// Signs the requests to the mesh, and a webhook's answers.
-    let secret: APIKey.Source
+    /// Signs the requests to the mesh, and a webhook's answers. Nil if the channel uses only Slack's Socket Mode.
+    let secret: APIKey.Source?
     /// For each sender.
     let limit: RateLimit?
     /// Where a webhook's answers go. Without it, they are the responses to its requests.
     private(set) var replyURL: MeshModels.Endpoint?
     private(set) var whatsApp: WhatsApp?
     private(set) var slack: SlackAPI?
+    private(set) var audience = SlackAudience()
     let rules: EventRules
 
     init(from decoder: any Decoder) throws {
@@ -52,7 +53,10 @@ struct Channel: Sendable, Decodable {
         } else if self.kind == .slack {
             do {
                 let config = try fields.section("config")
-                (self.secret, self.slack) = (try SlackAPI.secret("signing_secret", in: config), try SlackAPI(config))
+                let isSigned = try config?.has("app_token") != true || config?.has("signing_secret") == true
+                self.secret = isSigned ? try SlackAPI.secret("signing_secret", in: config) : nil
+                self.slack = try SlackAPI(config)
+                if let config { self.audience = try SlackAudience(config) }
             } catch var error as DocumentError {
                 // Older releases have stored Astromesh files with any Slack channel, and those must still load.
                 error.isUnsupported = true
@@ -66,7 +70,13 @@ struct Channel: Sendable, Decodable {
     }
 
     /// The namespace that has given the secret, and so decides who may post.
-    var team: String? { self.secret.reference?.namespace }
+    var team: String? { self.secret?.reference?.namespace ?? self.slack?.appToken?.reference?.namespace }
+
+    /// Those that it has.
+    var secrets: [APIKey.Source] {
+        [self.secret, self.whatsApp?.verifyToken, self.whatsApp?.accessToken, self.slack?.token, self.slack?.appToken]
+            .compactMap(\.self)
+    }
 
     /// A team's senders must not reach the sessions and the memory of the admin token, so their runs have an owner.
     var caller: Caller {
@@ -75,15 +85,11 @@ struct Channel: Sendable, Decodable {
         return caller
     }
 
-    var storedSecrets: [SecretReference] {
-        [self.secret, self.whatsApp?.verifyToken, self.whatsApp?.accessToken, self.slack?.token].compactMap {
-            $0?.reference
-        }
-    }
+    var storedSecrets: [SecretReference] { self.secrets.compactMap(\.reference) }
 
-    /// The value of `X-Hub-Signature-256` for a body.
-    func signature(of body: [UInt8]) throws -> String {
-        "sha256=" + WebhookSignature.hex(of: body, secret: try self.secret.read().revealSecret())
+    /// The value of `X-Hub-Signature-256` for a body. Nil without a secret.
+    func signature(of body: [UInt8]) throws -> String? {
+        try self.secret.map { "sha256=" + WebhookSignature.hex(of: body, secret: try $0.read().revealSecret()) }
     }
 
     /// The time taken does not depend on where the texts differ.

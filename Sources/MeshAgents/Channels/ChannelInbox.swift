@@ -71,11 +71,10 @@ public struct ChannelInbox: Sendable {
     package static func check(function definition: ActorDefinition) throws {
         let channels = try Self.channels(of: definition)
         // A worker could otherwise have the node's own token sent to an address of its choice.
-        guard channels.allSatisfy({ $0.slack == nil || $0.secret.reference != nil && $0.slack?.token.reference != nil })
-        else {
+        guard channels.allSatisfy({ $0.slack == nil || $0.storedSecrets.count == $0.secrets.count }) else {
             throw MeshError(
                 .invalidArgument, "a function's slack channel needs stored secrets",
-                hint: "give config.signing_secret and config.bot_token as ${secret:NAME}")
+                hint: "give config.bot_token, and config.signing_secret or config.app_token, as ${secret:NAME}")
         }
         guard channels.allSatisfy({ $0.kind != .whatsapp && $0.replyURL == nil }) else {
             throw MeshError(
@@ -105,6 +104,14 @@ public struct ChannelInbox: Sendable {
         var inbox = self
         inbox.service.caller = self.channels[index].caller
         return try await inbox.receive(body, signature, at: index, header: header, http: tools.http)
+    }
+
+    /// Takes what has come over the Socket Mode connection of a Slack channel. Returns once its effect is durable.
+    func receive(fromSocket payload: JSONValue, at index: Int, http: OutboundClient) async throws {
+        guard let api = self.channels[index].slack else { return }
+        var inbox = self
+        inbox.service.caller = self.channels[index].caller
+        _ = try await SlackInbox(inbox: inbox, index: index, api: api, http: http).receive(payload)
     }
 
     private func receive(
@@ -183,11 +190,12 @@ public struct ChannelInbox: Sendable {
     }
 
     private func authenticate(_ body: [UInt8], by signature: WebhookSignature?) throws -> (WebhookSignature, Int) {
-        let secrets = self.channels.map { try? $0.secret.read().revealSecret() }
+        let secrets = self.channels.map { try? $0.secret?.read().revealSecret() }
         guard let signature,
             let index = secrets.firstIndex(where: { $0.map { signature.matches(body, secret: $0) } ?? false })
         else {
-            guard !secrets.contains(nil) else { throw Self.lackingSecret }
+            let isLacking = zip(self.channels, secrets).contains { $0.secret != nil && $1 == nil }
+            guard !isLacking else { throw Self.lackingSecret }
             throw MeshError(
                 .unauthenticated, "the signature is missing or wrong",
                 hint: "X-Hub-Signature-256 is 'sha256=' and the HMAC-SHA256 of the body, in hexadecimal; "

@@ -3,24 +3,31 @@ internal import MeshAPI
 internal import MeshDocuments
 internal import MeshKnowledge
 internal import MeshModels
-internal import MeshRuns
 internal import MeshServices
 internal import MeshSupport
 internal import NIOCore
 internal import NIOHTTP1
 
-/// The methods of Slack's Web API that a channel calls as its bot.
+/// The methods of Slack's Web API that a channel calls.
 struct SlackAPI: Sendable {
+    /// For a page of a conversation's messages.
+    private static let answerBytesMax = 8 << 20
     private static let passingErrors = [
         "ratelimited", "rate_limited", "internal_error", "fatal_error", "service_unavailable", "request_timeout",
     ]
 
     let token: APIKey.Source
-    private let url: Endpoint
+    /// With it, the channel uses Socket Mode.
+    let appToken: APIKey.Source?
+    let url: Endpoint
 
     init(_ config: FieldReader?) throws {
-        self.url = try config?.optional("api_url") ?? Endpoint("https://slack.com/api")
-        self.token = try Self.secret("bot_token", in: config, sentTo: self.url)
+        let url: Endpoint = try config?.optional("api_url") ?? Endpoint("https://slack.com/api")
+        self.url = url
+        self.token = try Self.secret("bot_token", in: config, sentTo: url)
+        self.appToken = try config?.newer("app_token") {
+            try config?.has("app_token") == true ? Self.secret("app_token", in: config, sentTo: url) : nil
+        }
     }
 
     /// Without the field, the variable is `SLACK_` and the field's name.
@@ -29,20 +36,64 @@ struct SlackAPI: Sendable {
         return try config.channelSecret(field, sentTo: url)
     }
 
-    /// Slack reports most errors with the status 200.
+    /// Calls a method that takes JSON.
     @discardableResult
     func call(_ method: String, _ body: JSONValue, within timeout: Duration, using http: OutboundClient) async throws
         -> JSONValue
     {
         let token = try await self.token.resolve()
+        return try await Self.send(self.request(method, body, token), as: method, token, within: timeout, using: http)
+    }
+
+    /// Calls a method that takes only a query or a form.
+    func call(
+        _ verb: HTTPMethod, _ method: String, _ arguments: [String: String], within timeout: Duration,
+        using http: OutboundClient
+    ) async throws -> JSONValue {
+        let token = try await self.token.resolve()
+        let form = arguments.map { "\($0)=\(percentEncoded($1))" }.sorted().joined(separator: "&")
+        var request = self.request(method, [:], token)
+        request.method = verb
+        request.headers.replaceOrAdd(name: "Content-Type", value: "application/x-www-form-urlencoded")
+        request.body = verb == .GET ? nil : .bytes(ByteBuffer(string: form))
+        if verb == .GET { request.url += (request.url.contains("?") ? "&" : "?") + form }
+        return try await Self.send(request, as: method, token, within: timeout, using: http)
+    }
+
+    /// Returns the URL for one connection of Socket Mode.
+    func socketURL(for appToken: APIKey, within timeout: Duration, using http: OutboundClient) async throws -> String {
+        let method = "apps.connections.open"
+        let request = self.request(method, [:], appToken)
+        let answer = try await Self.send(request, as: method, appToken, within: timeout, using: http)
+        return try self.checked(answer.string(at: "url"), from: method)
+    }
+
+    /// Refuses a URL from Slack that is less protected than the API itself.
+    func checked(_ url: String, from method: String) throws(Failure) -> String {
+        let schemes = ["https://", "wss://"] + (self.url.url.hasPrefix("http://") ? ["http://", "ws://"] : [])
+        guard schemes.contains(where: url.hasPrefix) else {
+            throw Failure(method: method, cause: "its answer has no URL with TLS", isRefusal: true)
+        }
+        return url
+    }
+
+    private func request(_ method: String, _ body: JSONValue, _ token: APIKey) -> HTTPClientRequest {
         var request = HTTPClientRequest(
             posting: body, to: self.url.appending("/" + method), key: token, in: "Authorization")
         request.headers.replaceOrAdd(name: "Content-Type", value: "application/json; charset=utf-8")
+        return request
+    }
+
+    /// Slack reports most errors with the status 200.
+    private static func send(
+        _ request: HTTPClientRequest, as method: String, _ token: APIKey, within timeout: Duration,
+        using http: OutboundClient
+    ) async throws -> JSONValue {
         var failure = Failure(method: method, cause: "")
         do {
-            let (status, wait, bytes) = try await withTimeout(timeout) { [request] in
+            let (status, wait, bytes) = try await withTimeout(timeout) {
                 let response = try await http.execute(request, deadline: .distantFuture)
-                let bytes = try await response.body.first(bytes: 1 << 20)
+                let bytes = try await response.body.first(bytes: Self.answerBytesMax)
                 return (response.status.code, response.headers.retryAfter(), bytes)
             }
             let answer = try? JSON.decode(JSONValue.self, from: bytes)
@@ -67,77 +118,4 @@ struct SlackAPI: Sendable {
 
         var description: String { "Slack's \(self.method) failed: \(self.cause)" }
     }
-}
-
-/// The content of a message that the bot posts.
-struct SlackMessage {
-    /// Slack allows 12,000 characters of Markdown in a message, and 3,000 in a section.
-    private static let answerLengthMax = 8_000
-    private static let sectionLengthMax = 2_500
-    private static let sectionsMax = 4
-    /// An update takes 4,000 bytes of `text`, and escaping makes up to five of one.
-    private static let noticeBytesMax = 700
-    /// These would notify everyone.
-    private static let broadcasts = ["<!channel", "<!here", "<!everyone", "<!subteam"]
-
-    /// For notifications. Slack finds the mentions of a message here.
-    var text: String
-    var blocks: [JSONValue]
-
-    /// A long answer becomes several messages.
-    static func answer(_ text: String) -> [SlackMessage] {
-        let chunks = Chunker(size: self.answerLengthMax).chunks(of: text)
-        return (chunks.isEmpty ? ["(no answer)"] : chunks).map { chunk in
-            let quiet = self.broadcasts.reduce(chunk) { $0.replacing($1, with: "<\u{200B}" + $1.dropFirst()) }
-            return SlackMessage(text: self.escaped(chunk), blocks: [["type": "markdown", "text": .string(quiet)]])
-        }
-    }
-
-    static func notice(_ text: String) -> SlackMessage {
-        SlackMessage(text: self.escaped(text), blocks: [self.section(text)])
-    }
-
-    /// With `outcome`, which is in Slack's markup, the question is closed.
-    static func question(_ question: Question, of run: String, outcome: String? = nil) -> SlackMessage {
-        let parts = Chunker(size: self.sectionLengthMax).chunks(of: question.prompt)
-        var message = SlackMessage(
-            text: self.escaped(String(decoding: question.prompt.utf8.prefix(self.noticeBytesMax), as: UTF8.self)),
-            blocks: parts.prefix(self.sectionsMax).map(self.section))
-        let isAnswerable = (question.isForEndUser == true || !question.slackApprovers.isEmpty) && self.fits(question)
-        let note =
-            outcome
-            ?? (!isAnswerable
-                ? "This is answered in the dashboard, or with `meshnode runs resume \(run.prefix(12))`."
-                : question.takesButtons ? nil : "Reply in this thread to answer.")
-        if let note {
-            message.blocks.append(["type": "context", "elements": [["type": "mrkdwn", "text": .string(note)]]])
-            return message
-        }
-        let buttons = [("approve", "Approve", "primary"), ("reject", "Reject", "danger")].map {
-            action, title, style -> JSONValue in
-            [
-                "type": "button", "action_id": .string(action), "style": .string(style),
-                "text": ["type": "plain_text", "text": .string(title)], "value": .string("\(run) \(question.id)"),
-            ]
-        }
-        message.blocks.append(["type": "actions", "elements": .array(buttons)])
-        return message
-    }
-
-    /// Nobody should approve what they cannot read.
-    static func fits(_ question: Question) -> Bool {
-        Chunker(size: self.sectionLengthMax).chunks(of: question.prompt).count <= self.sectionsMax
-    }
-
-    static func escaped(_ text: String) -> String {
-        text.replacing("&", with: "&amp;").replacing("<", with: "&lt;").replacing(">", with: "&gt;")
-    }
-
-    private static func section(_ text: String) -> JSONValue {
-        ["type": "section", "text": ["type": "plain_text", "text": .string(text), "emoji": false]]
-    }
-}
-
-extension Question {
-    var takesButtons: Bool { self.schema["type"] == "boolean" }
 }

@@ -14,10 +14,15 @@ struct SlackEvent {
         /// It mentions the app, or is a direct message to it.
         var isAddressed: Bool
         var isReply: Bool
+        /// It is in a direct conversation with the app.
+        var isDirect: Bool
+        /// It mentions a person or a group other than the app.
+        var mentionsOthers: Bool
     }
 
     /// Other subtypes are edits, deletions and notices.
     private static let spokenSubtypes: [JSONValue?] = [nil, "file_share", "thread_broadcast"]
+    private static let mentions = ["<@", "<!subteam", "<!here", "<!channel", "<!everyone"]
 
     let body: JSONValue
 
@@ -44,17 +49,15 @@ struct SlackEvent {
         else { return nil }
         let written = event["text"]?.string ?? ""
         let bare = self.bots.reduce(written) { $0.replacing("<@\($1)> ", with: "").replacing("<@\($1)>", with: "") }
-        let text = (bare.isEmpty ? written : bare).replacing("&lt;", with: "<").replacing("&gt;", with: ">").replacing(
-            "&amp;", with: "&")
-        let files = (event["files"]?.array ?? []).map {
-            "[The file \($0["name"]?.text ?? "without a name") is attached in Slack, and cannot be read here.]"
-        }
+        let attached = SlackContent.attached(to: event)
+        let text = SlackContent.unescaped(bare.isEmpty && attached.isEmpty ? written : bare)
         let root = event["thread_ts"]?.string ?? time
+        let isDirect = event["channel_type"] == "im"
         return Message(
             thread: SlackThread(channel: channel, root: root), id: "\(channel)/\(time)", sender: sender,
-            text: ([text].filter { !$0.isEmpty } + files).joined(separator: "\n"),
-            isAddressed: event["type"] == "app_mention" || event["channel_type"] == "im" || bare != written,
-            isReply: root != time)
+            text: ([text].filter { !$0.isEmpty } + attached).joined(separator: "\n"),
+            isAddressed: event["type"] == "app_mention" || isDirect || bare != written, isReply: root != time,
+            isDirect: isDirect, mentionsOthers: Self.mentions.contains { bare.contains($0) })
     }
 }
 
@@ -66,7 +69,7 @@ struct SlackThread: Codable, Sendable {
     static let approverPrefix = "slack:"
 
     var channel: String
-    /// The `ts` of its first message.
+    /// The `ts` of its first message, or an empty text for the conversation outside its threads.
     var root: String
     /// Among the agent's channels of the type `slack`.
     var index = 0
@@ -74,6 +77,8 @@ struct SlackThread: Codable, Sendable {
     private enum CodingKeys: String, CodingKey { case channel, root, index }
 
     var session: String { "slack_\(self.channel)_\(self.root)" }
+    /// The session of a direct conversation.
+    var directSession: String { "slack_\(self.channel)" }
 }
 
 extension Question {

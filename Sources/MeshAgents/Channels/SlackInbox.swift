@@ -6,13 +6,12 @@ internal import MeshRuns
 internal import MeshServices
 internal import MeshStore
 
-/// Takes the messages and the clicks of a channel of the type `slack`. Their signature has been checked.
+/// Takes the messages and the clicks of a channel of the type `slack`. They are known to come from Slack.
 struct SlackInbox {
     /// Slack expects the response to a request within three seconds.
     private static let noticeTimeout = Duration.seconds(2)
     /// Slack repeats an event for a day at most.
     private static let answerMemory: UInt64 = 86_400_000
-    private static let threadMemory: UInt64 = 7 * 86_400_000
 
     let inbox: ChannelInbox
     let index: Int
@@ -20,6 +19,7 @@ struct SlackInbox {
     let http: OutboundClient
 
     private var service: AgentService { self.inbox.service }
+    private var audience: SlackAudience { self.inbox.channels[self.index].audience }
 
     /// Returns the runs that it has started or answered.
     func receive(_ body: JSONValue) async throws -> [String] {
@@ -29,32 +29,28 @@ struct SlackInbox {
                 .invalidArgument, "a slack channel takes no slash commands",
                 hint: "send them to a channel of the type webhook")
         }
-        guard var message = SlackEvent(body: body).message, message.isAddressed || message.isReply else { return [] }
+        guard var message = SlackEvent(body: body).message, self.audience.hears(message) else { return [] }
         message.thread.index = self.index
         var given = self.inbox.start(
             .string(message.text), id: message.id, from: message.sender, event: "message", at: self.index)
-        given.session = message.thread.session
         given.labels = [SlackThread.senderLabel: message.sender, SlackThread.channelLabel: message.thread.channel]
         guard var start = try self.inbox.channels[self.index].rules.applying(to: given, event: body["event"] ?? .null)
         else {
             return []
         }
         if let run = try await self.inbox.earlierRun(of: start) { return [run] }
-        var gate: GateActor.Record?
-        if let session = start.session {
-            gate = try await self.service.sessionQueue.gate(
-                at: self.service.path(ofSession: session, agent: start.agent))
+        guard let session = try await SlackSession(of: message, in: self.inbox) else { return [] }
+        start.session = session.name
+        message.thread = session.thread
+        let sender = await SlackMember(message.sender, from: self.api, using: self.http)
+        guard self.audience.admits(sender, of: body) else { return [] }
+        if message.isReply || session.isDirect,
+            let answered = try await self.answer(with: message, run: session.openRun)
+        {
+            return answered
         }
-        if let answered = try await self.answer(with: message, run: gate?.running.first) { return answered }
-        // The app follows the threads in which it has been addressed. A first run that has failed leaves no session.
-        let thread = SystemPath.tool("slack", digest(self.inbox.agent, message.thread.session))
-        if !message.isAddressed, gate.map({ $0.conversation.count + $0.running.count > 0 }) != true {
-            guard try await self.service.actors.call(thread, ToolStateActor.Command.read, as: Bool?.self).answer == true
-            else { return [] }
-        } else if gate?.conversation.count ?? 0 == 0 {
-            let mark = ToolStateActor.Command.write(true, milliseconds: Self.threadMemory)
-            _ = try await self.service.actors.call(thread, mark, as: Ignored.self)
-        }
+        guard self.audience.answers(message) else { return [] }
+        try await session.follow()
         guard
             try await self.inbox.admits(
                 start, from: message.sender, self.inbox.channels[self.index].limit ?? ChannelInbox.messageLimit)
@@ -69,12 +65,30 @@ struct SlackInbox {
         start.webhooks = [
             RunWebhook(id: RunWebhook.slackFormat, url: target, headers: [:], format: RunWebhook.slackFormat)
         ]
-        return [try await self.service.start(start)]
+        do { return [try await self.service.start(self.naming(sender, in: start))] } catch let error as MeshError
+            where error.code == .conflict
+        {
+            // The message's other event has come at the same time, and Slack has told only one of them the name.
+            guard let run = try await self.inbox.earlierRun(of: start) else { throw error }
+            return [run]
+        }
     }
 
-    /// Nil unless the message answers a question of the thread's open run, or has done so when it came before.
+    /// A model reads who speaks in the message. A program's input stays as it was written, and so does one that the
+    /// agent's schema would refuse otherwise.
+    private func naming(_ sender: SlackMember, in start: RunStart) throws -> RunStart {
+        var start = start
+        var origin = start.variables["channel"]?.object ?? [:]
+        origin["sender_name"] = .string(sender.name ?? sender.id)
+        start.variables["channel"] = .object(origin)
+        guard try self.service.agent(start.agent).kind == AgentDefinitions.kind else { return start }
+        var named = start
+        named.input = .string("\(sender.label): \(start.input.text)")
+        return (try? self.service.check(named)) == nil ? start : named
+    }
+
+    /// Nil unless the message answers a question of the session's open run, or has done so when it came before.
     private func answer(with message: SlackEvent.Message, run id: String?) async throws -> [String]? {
-        guard message.isReply else { return nil }
         let memory = SystemPath.tool("slack", digest(self.inbox.agent, message.id))
         let earlier = try await self.service.actors.call(memory, ToolStateActor.Command.read, as: String?.self).answer
         guard let id, let run = try await self.service.find(id),
@@ -106,12 +120,17 @@ struct SlackInbox {
             await self.tell(user, "This question is no longer open.", in: thread)
             return []
         }
-        guard question.admits(slackUser: user, ofRunBy: Self.sender(of: run)) else {
+        guard question.admits(slackUser: user, ofRunBy: Self.sender(of: run)), await self.admits(user, of: click) else {
             await self.tell(user, "You are not among those who may answer this question.", in: thread)
             return []
         }
         return try await self.record(
             .bool(action["action_id"] == "approve"), by: user, to: question, of: run, in: thread)
+    }
+
+    private func admits(_ user: String, of click: JSONValue) async -> Bool {
+        if self.audience.admits(SlackMember(id: user), of: click) { return true }
+        return self.audience.admits(await SlackMember(user, from: self.api, using: self.http), of: click)
     }
 
     /// Slack sends a reply that mentions the app as two events, so that one `mayRepeat` its answer.

@@ -6,7 +6,7 @@ internal import MeshRuns
 internal import MeshServices
 internal import MeshStore
 
-/// Posts a run's questions and its answer to the Slack thread that has started it.
+/// Posts a run's questions, its answer and its files to the Slack thread that has started it.
 ///
 /// It is a webhook of the run, so it follows retries and continuations, and works for every kind of agent.
 package struct SlackReplies: WebhookSender {
@@ -23,9 +23,8 @@ package struct SlackReplies: WebhookSender {
         /// The run whose end is being posted, and how many of its messages are done.
         var run = ""
         var count = 0
+        var files: SlackFiles.Progress?
     }
-
-    private static let timeout = Duration.seconds(15)
 
     private let http: OutboundClient
 
@@ -43,25 +42,7 @@ package struct SlackReplies: WebhookSender {
         var posted = state.flatMap { try? JSON.decode(Posted.self, from: $0) } ?? Posted()
         // Also after a failure, so that the next try repeats nothing.
         defer { state = JSON.encode(posted) }
-        func post(_ message: SlackMessage) async throws -> String {
-            // A preview would make Slack fetch any address that a model has written.
-            let body: JSONValue = [
-                "channel": .string(thread.channel), "thread_ts": .string(thread.root), "text": .string(message.text),
-                "blocks": .array(message.blocks), "unfurl_links": false, "unfurl_media": false,
-            ]
-            do {
-                return try await api.call("chat.postMessage", body, within: Self.timeout, using: self.http).string(
-                    at: "ts")
-            } catch let failure as SlackAPI.Failure
-                where failure.isRefusal && failure.cause.contains("blocks")
-                && message.blocks.first?["type"] == "markdown"
-            {
-                // Slack makes a block of each heading and table, and takes 50.
-                let plain = JSONValue.object(body.object?.filter { $0.key != "blocks" } ?? [:])
-                return try await api.call("chat.postMessage", plain, within: Self.timeout, using: self.http).string(
-                    at: "ts")
-            }
-        }
+        let poster = SlackPoster(thread: thread, api: api, http: self.http, actors: service.actors)
         for asked in posted.open where !run.questions.contains(where: { $0.id == asked.question.id }) {
             let outcome = try await Self.outcome(of: asked.question, service)
             let message = SlackMessage.question(asked.question, of: run.id, outcome: outcome)
@@ -70,21 +51,28 @@ package struct SlackReplies: WebhookSender {
                 "blocks": .array(message.blocks),
             ]
             // Somebody may have deleted the message, and a button that stays only gets a refusal.
-            do { try await api.call("chat.update", body, within: Self.timeout, using: self.http) } catch let failure
+            do { try await api.call("chat.update", body, within: SlackPoster.timeout, using: self.http) } catch let
+                failure
                 as SlackAPI.Failure where failure.isRefusal
             {}
             posted.open.removeAll { $0.question.id == asked.question.id }
         }
         for question in run.questions where !posted.open.contains(where: { $0.question.id == question.id }) {
-            posted.open.append(
-                Posted.Asked(question: question, message: try await post(.question(question, of: run.id))))
+            let message = try await poster.post(.question(question, of: run.id), as: "question \(question.id)", of: run)
+            posted.open.append(Posted.Asked(question: question, message: message))
         }
         guard run.end != nil, run.record.lineage?.next == nil else { return }
-        if posted.run != run.id { (posted.run, posted.count) = (run.id, 0) }
+        if posted.run != run.id { (posted.run, posted.count, posted.files) = (run.id, 0, nil) }
         for message in Self.ending(of: run.view).dropFirst(posted.count) {
-            _ = try await post(message)
+            try await poster.post(message, as: "end \(posted.count)", of: run)
             posted.count += 1
         }
+        guard service.engine.mesh.supports(.slackConversations), let files = SlackFiles(of: run, service) else {
+            return
+        }
+        var progress = posted.files ?? SlackFiles.Progress()
+        defer { posted.files = progress }
+        try await files.deliver(with: poster, &progress)
     }
 
     /// An error's message is for operators, so the thread gets only its code.

@@ -92,7 +92,9 @@ extension Daemon {
     }
 
     func troubles(_ engine: Engine) -> TroubleSurvey {
-        TroubleSurvey(engine: engine, runtime: self.runtime, room: self.room, tls: self.tls, sandboxes: self.sandboxes)
+        TroubleSurvey(
+            engine: engine, runtime: self.runtime, room: self.room, tls: self.tls, sandboxes: self.sandboxes,
+            slack: self.slack)
     }
 
     var sandboxes: SandboxWarnings { SandboxWarnings(runtime: self.runtime, probe: self.sandbox) }

@@ -49,6 +49,7 @@ package struct Daemon: Sendable {
     let guardian: OrphanGuard
     let probe: HardwareProbe
     let sandbox = SandboxProbe()
+    let slack = SlackSockets()
     let serving: ServingService
     let audit: AuditLog
     let tls: TLSCertificate?
@@ -211,6 +212,7 @@ package struct Daemon: Sendable {
             self.part("the sandbox") { await self.sandbox.run() },
             self.part("workspaces") { await TreeCache.ofNode?.run() },
             self.part("workers") { await workers.hub.run() },
+            self.part("Slack") { await self.slack.run(agents, tools: tools) },
             self.part("free space") { await self.watchRoom() },
             self.part("compaction") { await self.reclaimSpace() },
             self.part("purging") { await self.purgeErasures(tools) },

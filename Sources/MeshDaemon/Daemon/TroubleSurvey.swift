@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
@@ -10,7 +11,7 @@ internal import MeshSupport
 struct TroubleSurvey: MeshService {
     private struct Report: Codable, Sendable {
         var runs: RunTroubles.Report
-        /// Notes about the member's machine and certificate.
+        /// Notes about the member's machine, certificate and connections to Slack.
         var own: [Note]
         /// Notes about partitions that have no leader.
         var partitions: [Note]
@@ -47,6 +48,7 @@ struct TroubleSurvey: MeshService {
     let room: RoomGuard
     let tls: TLSCertificate?
     let sandboxes: SandboxWarnings
+    let slack: SlackSockets
 
     var name: String { "troubles" }
 
@@ -64,12 +66,15 @@ struct TroubleSurvey: MeshService {
     var certificateSecondsLeft: Int? { self.tls?.expiry.map { $0 - Int(wallClock() / 1_000) } }
 
     var ownWarnings: [Warning] {
-        guard let left = self.certificateSecondsLeft, left < Self.certificateSecondsMin else {
-            return self.room.warnings
-        }
+        let slack = self.slack.troubles.prefix(Self.warningsMax).map { Warning($0.text, fix: $0.fix) }
+        return self.room.warnings + self.certificateWarnings + slack
+    }
+
+    private var certificateWarnings: [Warning] {
+        guard let left = self.certificateSecondsLeft, left < Self.certificateSecondsMin else { return [] }
         let when = left > 0 ? "expires in \(Human.duration(seconds: Double(left)))" : "has expired"
         let fix = "replace the files of --tls-cert and --tls-key; the node loads them without a restart"
-        return self.room.warnings + [Warning("the TLS certificate \(when)", fix: fix, isGrave: left <= 0)]
+        return [Warning("the TLS certificate \(when)", fix: fix, isGrave: left <= 0)]
     }
 
     /// Warnings about the runs of the whole mesh, and about the other members' machines.

@@ -55,6 +55,8 @@ package enum MeshFeature: String {
     case uninvitedNames
     case clientConversations
     case lentWorkspaces, sessionTraces, appliedWrites
+    case slackConversations
+    case slackOptions = "Slack channels with app_token, replies or senders"
 
     fileprivate var needsThirdRunFormat: Bool {
         [
@@ -75,6 +77,7 @@ extension MeshClient {
         case .clientConversations: self.usesFifthRunFormat
         case .callRecords, .repairs, .rewoundPuts: self.usesFifthRunFormat
         case .lentWorkspaces, .sessionTraces, .appliedWrites: self.usesFifthRunFormat
+        case .slackConversations, .slackOptions: self.usesFifthRunFormat
         case .conversations, .workspaces, .patientWebhooks, .browsers, .keyUpdates, .summaries, .currentLimits,
             .deletedNames, .sessionExpiry, .troubles, .countedBudgets, .queuePauses, .diskReports:
             self.usesFourthRunFormat

@@ -82,5 +82,19 @@ extension MeshClient {
                 }
             }
         }
+        if !self.supports(.slackOptions), definitions.contains(where: \.hasSlackOptions) {
+            try await self.awaitSupport(of: .slackOptions)
+        }
+    }
+}
+
+extension ActorDefinition {
+    /// Whether one of its Slack channels has a field that 0.4.0 lacks.
+    package var hasSlackOptions: Bool {
+        let document = self.json ?? .null
+        return ((document["spec"] ?? document)["channels"]?.array ?? []).contains { channel in
+            channel["type"] == "slack"
+                && ["app_token", "replies", "senders"].contains { channel["config"]?[$0] != nil }
+        }
     }
 }

@@ -89,6 +89,7 @@ package struct GateActor: CommandActor {
         package var callers: [SessionTrace]?
 
         package var owner: String? { self.mark?.owner }
+        package var isListed: Bool { self.mark != nil }
 
         var waitingCount: Int { self.waiting.count + (self.pages?.count ?? 0) + (self.lanes?.count ?? 0) }
 

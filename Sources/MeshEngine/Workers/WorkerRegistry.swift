@@ -198,7 +198,8 @@ public struct WorkerRegistry: Sendable {
         // So do those of a channel with the team's own secret.
         let channels: [JSONValue] = (hello.agents ?? []).flatMap { $0["channels"]?.array ?? [] }
         let namesVariable = channels.contains { channel in
-            let field: String = channel["type"]?.string == "slack" ? "signing_secret" : "secret"
+            let slackField = channel["config"]?["app_token"]?.string == nil ? "signing_secret" : "app_token"
+            let field: String = channel["type"]?.string == "slack" ? slackField : "secret"
             guard let secret = channel["config"]?[field]?.string else { return true }
             return SecretReference.name(in: secret) == nil
         }
