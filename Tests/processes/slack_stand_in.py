@@ -1,4 +1,4 @@
-"""A Slack workspace with one app, written from docs.slack.dev: three methods, the Events API and button clicks.
+"""A Slack workspace with one app, written from docs.slack.dev: the Web API, the Events API and button clicks.
 
 It refuses what the documentation refuses. Slack's own library validates the blocks, and signs the requests to the app.
 """
@@ -8,7 +8,7 @@ import itertools
 import json
 import re
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 from urllib.parse import parse_qsl, urlencode, urlsplit
 
@@ -21,10 +21,15 @@ from support import PATIENCE, wait_until
 
 SIGNING_SECRET, BOT_TOKEN = "5f1c0d9e7a3b4c62a1b2c3d4e5f60718", "xoxb-1-2-invented"
 TEAM, APP, BOT, BOT_USER = "T0TEAM", "A0APP", "B0BOT", "U0BOT"
+SHARED_CHANNEL = "C0SHARED"
 MENTION = f"<@{BOT_USER}>"
 CHANNEL_TYPES = {"C": "channel", "G": "group", "D": "im"}
 BLOCKS_MAX, MARKDOWN_CHARACTERS_MAX, UPDATE_CHARACTERS_MAX, TEXT_CHARACTERS_MAX = 50, 12_000, 4_000, 40_000
-NUMBERS = itertools.count(1)
+NUMBERS, EPOCH = itertools.count(1), int(time.time())
+HISTORY_SCOPES = {"C": "channels:history", "G": "groups:history", "D": "im:history"}
+BASIC_SCOPES = frozenset({"app_mentions:read", "chat:write", *HISTORY_SCOPES.values()})
+# These methods ignore a body of JSON.
+FORM_METHODS = {"users.info", "conversations.history", "conversations.replies", "files.getUploadURLExternal"}
 
 Message = dict[str, Any]
 
@@ -69,14 +74,23 @@ class APIHandler(Handler):
     server: "Slack"
 
     def do_POST(self) -> None:
-        body = self.rfile.read(int(self.headers["Content-Length"])).decode()
-        is_json = self.headers["Content-Type"].startswith("application/json")
-        arguments = json.loads(body) if is_json else dict(parse_qsl(body))
-        self.send_status(self.server.call(self.path.removeprefix("/api/"), arguments, self.headers["Authorization"]))
+        url, body = urlsplit(self.path), self.rfile.read(int(self.headers["Content-Length"] or 0))
+        if url.path.startswith("/upload/"):
+            return self.send_status(self.server.upload(url.path.removeprefix("/upload/"), body))
+        method, arguments = url.path.removeprefix("/api/"), dict(parse_qsl(url.query))
+        if not self.headers.get("Content-Type", "").startswith("application/json"):
+            arguments.update(parse_qsl(body.decode()))
+        elif body and method not in FORM_METHODS:
+            arguments.update(json.loads(body))
+        token = self.headers.get("Authorization", "").removeprefix("Bearer ")
+        status = self.server.call(method, arguments, token)
+        return self.send_status(self.server.before_response(method, token) or status)
+
+    do_GET = do_POST
 
 
 class Slack(ScriptedServer):
-    """`request_url` is the app's. `faults` are the responses to the next calls, where None lets one pass."""
+    """`request_url` is the app's. `faults` answer the next calls of `chat.*`, where None lets one pass."""
 
     def __init__(self) -> None:
         super().__init__(APIHandler, [])
@@ -85,26 +99,102 @@ class Slack(ScriptedServer):
         self.ephemeral: list[Message] = []
         self.faults: list[Status | None] = []
         self.call_times: list[float] = []
+        self.scopes, self.bot_tokens = set(BASIC_SCOPES), {BOT_TOKEN}
+        self.members: dict[str, Message] = {}
+        self.files: dict[str, Message] = {}
+        self.upload_faults: list[Status] = []
+        # Gets the method and the token of a call that has had its effect, and may replace the response.
+        self.before_response: Callable[[str, str], Status | None] = lambda *_: None
 
-    def call(self, method: str, arguments: Message, authorization: str | None) -> Status:
-        methods = {"chat.postMessage": self._post, "chat.update": self._update, "chat.postEphemeral": self._whisper}
+    def call(self, method: str, arguments: Message, token: str) -> Status:
         with self.lock:
-            self.call_times.append(time.monotonic())
-            if self.faults and (fault := self.faults.pop(0)):
-                return fault
+            if method.startswith("chat."):
+                self.call_times.append(time.monotonic())
+                if self.faults and (fault := self.faults.pop(0)):
+                    return fault
             try:
-                if authorization != f"Bearer {BOT_TOKEN}":
-                    raise Refusal("invalid_auth" if authorization else "not_authed")
-                if method not in methods:
-                    raise Refusal("unknown_method")
-                if arguments.get("channel", "")[:1] not in CHANNEL_TYPES:
-                    raise Refusal("channel_not_found")
-                content = {"text": arguments.get("text", ""), "blocks": checked_blocks(arguments.get("blocks"))}
-                if not any(content.values()):
-                    raise Refusal("no_text")
-                return Status(200, {"ok": True, **methods[method]({**arguments, **content})})
+                return Status(200, {"ok": True, **self.answer(method, arguments, token)})
             except Refusal as refusal:
                 return Status(200, {"ok": False, "error": str(refusal)})
+
+    def answer(self, method: str, arguments: Message, token: str) -> Message:
+        history = HISTORY_SCOPES.get(arguments.get("channel", "")[:1], "channels:history")
+        methods = {
+            "chat.postMessage": ("chat:write", self._post),
+            "chat.update": ("chat:write", self._update),
+            "chat.postEphemeral": ("chat:write", self._whisper),
+            "users.info": ("users:read", self._member),
+            "conversations.history": (history, self._history),
+            "conversations.replies": (history, self._replies),
+            "files.getUploadURLExternal": ("files:write", self._begin_upload),
+            "files.completeUploadExternal": ("files:write", self._complete_upload),
+        }
+        if token not in self.bot_tokens:
+            raise Refusal("invalid_auth" if token else "not_authed")
+        if method not in methods:
+            raise Refusal("unknown_method")
+        scope, handle = methods[method]
+        if scope not in self.scopes:
+            raise Refusal("missing_scope")
+        if not method.startswith("chat."):
+            return handle(arguments)
+        if arguments.get("channel", "")[:1] not in CHANNEL_TYPES:
+            raise Refusal("channel_not_found")
+        content = {"text": arguments.get("text", ""), "blocks": checked_blocks(arguments.get("blocks"))}
+        if not any(content.values()):
+            raise Refusal("no_text")
+        return handle({**arguments, **content})
+
+    def _member(self, arguments: Message) -> Message:
+        if arguments.get("user") not in self.members:
+            raise Refusal("user_not_found")
+        return {"user": {"id": arguments["user"], "team_id": TEAM, **self.members[arguments["user"]]}}
+
+    def _history(self, arguments: Message) -> Message:
+        return self._page([each for each in reversed(self.messages) if "thread_ts" not in each], arguments)
+
+    def _replies(self, arguments: Message) -> Message:
+        thread = [each for each in self.messages if arguments.get("ts", "") in (each["ts"], each.get("thread_ts"))]
+        if not thread:
+            raise Refusal("thread_not_found")
+        return self._page(thread, arguments)
+
+    def _page(self, messages: list[Message], arguments: Message) -> Message:
+        oldest, limit = float(arguments.get("oldest", 0)), int(arguments.get("limit", 100))
+        found = [each for each in messages if each["channel"] == arguments["channel"] and float(each["ts"]) > oldest]
+        hidden = () if arguments.get("include_all_metadata") in ("true", "1") else ("metadata",)
+        page = [{name: value for name, value in each.items() if name not in hidden} for each in found[:limit]]
+        return {"messages": page, "has_more": len(found) > limit}
+
+    def _begin_upload(self, arguments: Message) -> Message:
+        if not arguments.get("filename") or int(arguments.get("length", 0)) <= 0:
+            raise Refusal("invalid_arguments")
+        file = f"F{next(NUMBERS)}"
+        self.files[file] = {"id": file, "name": arguments["filename"], "size": int(arguments["length"])}
+        return {"file_id": file, "upload_url": f"{self.url}/upload/{file}"}
+
+    def upload(self, file: str, content: bytes) -> Status:
+        with self.lock:
+            if self.upload_faults:
+                return self.upload_faults.pop(0)
+            if self.files.get(file, {}).get("size") != len(content):
+                return Status(400, "Bad Request")
+            self.files[file]["content"] = content
+            return Status(200, f"OK - {len(content)}")
+
+    def _complete_upload(self, arguments: Message) -> Message:
+        given = json.loads(arguments["files"]) if isinstance(arguments["files"], str) else arguments["files"]
+        files = [self.files.get(each["id"], {}) for each in given]
+        # An upload can be completed only once.
+        if not all("content" in each and "title" not in each for each in files):
+            raise Refusal("file_not_found")
+        for file, each in zip(files, given, strict=True):
+            file["title"] = each.get("title", file["name"])
+        shared = [{name: file[name] for name in ("id", "name", "title")} for file in files]
+        if "channel_id" in arguments:
+            thread = {"thread_ts": arguments["thread_ts"]} if "thread_ts" in arguments else {}
+            self._store({"channel": arguments["channel_id"], "user": BOT_USER, "text": "", "files": shared, **thread})
+        return {"files": shared}
 
     def _post(self, arguments: Message) -> Message:
         content = {**arguments, "text": arguments["text"][:TEXT_CHARACTERS_MAX]}
@@ -127,10 +217,10 @@ class Slack(ScriptedServer):
         # In a thread, it is shown only if that has replies.
         if arguments.get("thread_ts") in (None, *(each.get("thread_ts") for each in self.messages)):
             self.ephemeral.append(arguments)
-        return {"message_ts": f"1700000000.{next(NUMBERS):06}"}
+        return {"message_ts": f"{EPOCH}.{next(NUMBERS):06}"}
 
     def _store(self, fields: Message) -> Message:
-        self.messages.append({"type": "message", "ts": f"1700000000.{next(NUMBERS):06}", **fields})
+        self.messages.append({"type": "message", "ts": f"{EPOCH}.{next(NUMBERS):06}", **fields})
         return self.messages[-1]
 
     def write(self, user: str, text: str, to: Message | str = "C0SHOP", **fields: Any) -> Message:
@@ -149,6 +239,7 @@ class Slack(ScriptedServer):
     def wrapped(self, event: Message) -> Message:
         installation = {"team_id": TEAM, "user_id": BOT_USER, "is_bot": True, "is_enterprise_install": False}
         outer = {"type": "event_callback", "team_id": TEAM, "api_app_id": APP, "authorizations": [installation]}
+        outer["is_ext_shared_channel"] = event.get("channel") == SHARED_CHANNEL
         return {**outer, "event_id": f"Ev{next(NUMBERS)}", "event_time": int(time.time()), "event": event}
 
     def say(self, user: str, text: str, to: Message | str = "C0SHOP", **fields: Any) -> Message:
@@ -157,20 +248,23 @@ class Slack(ScriptedServer):
             self.dispatch(event)
         return message
 
-    def click(self, user: str, message: Message, title: str) -> Any:
+    def click(self, user: str, message: Message, title: str, team: str = TEAM) -> Any:
         channel, now = message["channel"], f"{time.time():.6f}"
         container = {"type": "message", "message_ts": message["ts"], "channel_id": channel, "is_ephemeral": False}
         payload = {
             "type": "block_actions",
             "api_app_id": APP,
             "team": {"id": TEAM, "domain": "shop"},
-            "user": {"id": user, "username": user.lower(), "team_id": TEAM},
+            "user": {"id": user, "username": user.lower(), "team_id": team},
             "channel": {"id": channel, "name": "shop"},
             "container": container,
             "message": message,
             "trigger_id": f"{next(NUMBERS)}.1.a",
             "actions": [{**buttons(message)[title], "block_id": "b1", "action_ts": now}],
         }
+        return self.interact(payload)
+
+    def interact(self, payload: Message) -> Any:
         return self.submit({"payload": json.dumps(payload)})
 
     def submit(self, form: dict[str, str], status: int = 200) -> Any:
@@ -194,14 +288,20 @@ class Slack(ScriptedServer):
         assert response.status == status, (response.status, answer)
         return answer
 
-    def posts(self, root: Message, count: int = 0) -> Sequence[Message]:
-        """The app's messages in a thread, once there are at least `count`."""
+    def posts(self, root: Message | str, count: int = 0) -> Sequence[Message]:
+        """The app's messages in a thread, or in a channel outside its threads, once there are at least `count`."""
+        place = (root, None) if isinstance(root, str) else (root["channel"], root["ts"])
 
         def found() -> list[Message]:
-            return [each for each in self.messages if each["user"] == BOT_USER and each.get("thread_ts") == root["ts"]]
+            own = [each for each in self.messages if each["user"] == BOT_USER]
+            return [each for each in own if (each["channel"], each.get("thread_ts")) == place]
 
         wait_until(f"the app has posted {count} messages", lambda: len(found()) >= count)
         return found()
 
-    def texts(self, root: Message, count: int = 0) -> list[str]:
+    def texts(self, root: Message | str, count: int = 0) -> list[str]:
         return [shown(each) for each in self.posts(root, count)]
+
+    def contents(self, message: Message) -> dict[str, bytes]:
+        """Those of its files, by their titles."""
+        return {each["title"]: self.files[each["id"]]["content"] for each in message["files"]}

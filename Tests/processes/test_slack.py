@@ -12,17 +12,15 @@ from slack_sdk.http_retry.builtin_handlers import RateLimitErrorRetryHandler
 from slack_sdk.models.blocks import ActionsBlock, ButtonElement, MarkdownBlock, SectionBlock
 from slack_sdk.signature import SignatureVerifier
 
-from access_support import AccessCase
-from agent_support import NUMBERS, webhook_tool
+from agent_support import webhook_tool
 from scripted import Call, ScriptedServer, Status, WebhookHandler, echo
 from sdk_support import with_mesh
 from slack_stand_in import BOT_TOKEN, BOT_USER, MENTION, SIGNING_SECRET, Slack, buttons, shown
-from support import Mesh, wait_until
+from slack_support import ANN, BOB, CFO, SlackCase
+from support import wait_until
 
 # isort: split
 from meshnode import Context, MeshError
-
-ANN, BOB, CFO = "U0ANN", "U0BOB", "U0CFO"
 
 
 def rate_limited(seconds):
@@ -73,6 +71,22 @@ class StandIn(unittest.TestCase):
                 self.client.api_call(f"chat.{method}", json={"channel": "C0SHOP", "text": "x", **arguments})
             self.assertEqual(raised.exception.response["error"], error)
 
+    def test_slacks_client_reads_members_and_threads_and_uploads(self):
+        root = self.slack.write(ANN, "Hello")
+        place = {"channel": root["channel"], "thread_ts": root["ts"]}
+        self.slack.members[ANN] = {"real_name": "Ann Lee"}
+        for call in lambda: self.client.users_info(user=ANN), lambda: self.client.files_upload_v2(content="a"):
+            self.assertRaisesRegex(SlackApiError, "missing_scope", call)
+        self.slack.scopes |= {"users:read", "files:write"}
+        self.assertEqual(self.client.users_info(user=ANN)["user"]["real_name"], "Ann Lee")
+        metadata = {"event_type": "noted", "event_payload": {"id": "1"}}
+        self.client.chat_postMessage(**place, text="Hi", metadata=metadata)
+        self.client.files_upload_v2(**place, content=b"\0\xff", filename="a.bin", title="A")
+        self.assertEqual(self.slack.contents(self.slack.posts(root)[1]), {"A": b"\0\xff"})
+        thread = self.client.conversations_replies(channel="C0SHOP", ts=root["ts"], include_all_metadata=True)
+        self.assertEqual([each.get("metadata") for each in thread["messages"]], [None, metadata, None])
+        self.assertEqual(self.client.conversations_history(channel="C0SHOP")["messages"], [root])
+
     def test_slacks_verifier_accepts_its_events(self):
         app = ScriptedServer(WebhookHandler, [["{}"]])
         self.addCleanup(app.close)
@@ -83,72 +97,24 @@ class StandIn(unittest.TestCase):
             self.assertTrue(SignatureVerifier(SIGNING_SECRET).is_valid_request(json.dumps(each.body), each.headers))
 
 
-class SlackCase(AccessCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.mesh = Mesh()
-        cls.addClassCleanup(cls.mesh.close)
-        environment = {"SLACK_SIGNING_SECRET": SIGNING_SECRET, "SLACK_BOT_TOKEN": BOT_TOKEN, "OTHER": "xoxb-revoked"}
-        cls.node = cls.mesh.create("alpha", "--http", f"{cls.mesh.address}:0", environment=environment)
-        cls.nodes, cls.url = [cls.node], cls.node.addresses["http"]
-
-    def setUp(self):
-        self.slack, self.name = Slack(), f"desk{next(NUMBERS)}"
-        self.addCleanup(self.slack.close)
-        self.slack.request_url = f"{self.node.addresses['http']}/v1/agents/{self.name}/channels/slack/webhook"
-
-    def channels(self, config=None, **rules):
-        return [{"type": "slack", "config": {"api_url": self.slack.api_url, **(config or {})}, **rules}]
-
-    def desk(self, *replies, channels=None, **spec):
-        model = self.model(*replies)
-        self.agent(model, self.name, channels=channels or self.channels(), **spec)
-        return model
-
-    def flow(self, steps, **rules):
-        self.apply_as(None, "Flow", self.name, {"flow": steps, "channels": self.channels(**rules)})
-
-    def mention(self, text="hello", user=ANN):
-        return self.slack.say(user, f"{MENTION} {text}")
-
-    def started_by(self, message):
-        return [run for event in self.slack.events_of(message) for run in self.slack.dispatch(event)["runs"]]
-
-    def only_run(self):
-        return self.runs(f"agent={self.name}", 1)[0]
-
-    def closed(self, question):
-        wait_until(
-            "the question's message is updated", lambda: " by <@" in shown(question) or "outside" in shown(question)
-        )
-        self.assertEqual(buttons(question), {})
-        return shown(question).splitlines()[-1]
-
-    def whispers(self):
-        return [(each["user"], shown(each)) for each in self.slack.ephemeral]
-
-    def warnings(self, run):
-        return " ".join(each["message"] for each in self.get(f"/v1/runs/{run}").get("warnings", []))
-
-
 class Threads(SlackCase):
     def test_a_thread_is_a_session_that_people_share(self):
         model = self.desk(echo)
         root = self.mention("is 1 &lt; 2 &amp;&amp; 3 &gt; 2?")
-        self.assertEqual(self.slack.texts(root, 1), ["re: is 1 < 2 && 3 > 2?"])
+        self.assertEqual(self.slack.texts(root, 1), [f"re: <@{ANN}>: is 1 < 2 && 3 > 2?"])
         self.slack.say(BOB, "and for me?", root)
-        self.assertEqual(self.slack.texts(root, 2)[1], "re: and for me?")
-        self.assertEqual(model.requests[1].contents("user"), ["is 1 < 2 && 3 > 2?", "and for me?"])
+        self.assertEqual(self.slack.texts(root, 2)[1], f"re: <@{BOB}>: and for me?")
+        self.assertEqual(
+            model.requests[1].contents("user"), [f"<@{ANN}>: is 1 < 2 && 3 > 2?", f"<@{BOB}>: and for me?"]
+        )
         (by_bob,) = self.runs(f"agent={self.name}&label=sender={BOB}", 1)
         run = self.get(f"/v1/runs/{by_bob}")
         self.assertEqual((run["session"], run.get("user")), (f"slack_C0SHOP_{root['ts']}", None))
         self.assertEqual(run["labels"], {"sender": BOB, "slack_channel": "C0SHOP"})
 
-        direct = self.slack.say(BOB, "", "D0BOB", subtype="file_share", files=[{"id": "F1", "name": "bill.pdf"}])
-        self.assertIn("bill.pdf", self.slack.texts(direct, 1)[0])
-        self.assertEqual(
-            (self.slack.posts(direct)[0]["channel"], len(model.requests[2].contents("user"))), ("D0BOB", 1)
-        )
+        self.slack.say(BOB, "", "D0BOB", subtype="file_share", files=[{"id": "F1", "name": "bill.pdf"}])
+        self.assertIn("bill.pdf", self.slack.texts("D0BOB", 1)[0])
+        self.assertEqual(len(model.requests[2].contents("user")), 1)
 
     def test_the_events_of_one_mention_and_their_retries_start_one_run(self):
         model = self.desk(echo)
@@ -160,7 +126,8 @@ class Threads(SlackCase):
         answers += [self.slack.dispatch(event, retry=1) for event in events]
         self.assertEqual([answer["runs"] for answer in answers], [[self.only_run()]] * 6)
         self.slack.say(ANN, "bye", root)
-        self.assertEqual((self.slack.texts(root, 2), len(model.requests)), (["re: hello", "re: bye"], 2))
+        self.assertEqual(self.slack.texts(root, 2), [f"re: <@{ANN}>: hello", f"re: <@{ANN}>: bye"])
+        self.assertEqual(len(model.requests), 2)
 
     def test_what_starts_no_run(self):
         self.desk([f"Ask {MENTION} again."])
@@ -231,14 +198,14 @@ class Threads(SlackCase):
         self.assertIn(f"{run[:12]} has failed with {self.wait_run(run, 'failed')['error']['code']}", notice)
         self.assertNotIn("Wrong key", notice)
         self.assertEqual(len(self.started_by(self.slack.write(ANN, "and now?", root))), 1)
-        self.assertEqual(self.slack.texts(root, 2)[1], "re: and now?")
+        self.assertEqual(self.slack.texts(root, 2)[1], f"re: <@{ANN}>: and now?")
 
     def test_the_answer_of_a_retry_is_posted(self):
         self.desk([Status(401, {"error": {"message": "Wrong key."}})], echo)
         root = self.mention()
         self.slack.posts(root, 1)
         self.request("POST", f"/v1/runs/{self.only_run()}/retry", {}, status=202)
-        self.assertEqual(self.slack.texts(root, 2)[1:], ["re: hello"])
+        self.assertEqual(self.slack.texts(root, 2)[1:], [f"re: <@{ANN}>: hello"])
 
     def test_an_outage_shows_on_the_run_and_delays_the_answer(self):
         self.flow([])
@@ -281,7 +248,7 @@ class Threads(SlackCase):
 
         (run,) = self.slack.click(CFO, question, "Approve")["runs"]
         self.assertEqual(self.closed(question), f"Approved by <@{CFO}>.")
-        self.assertEqual(sorted(self.slack.texts(root, 3)[1:]), ["re: paid", "re: true"])
+        self.assertEqual(sorted(self.slack.texts(root, 3)[1:]), [f"re: <@{CFO}>: true", "re: paid"])
         self.slack.click(CFO, before, "Reject")
         self.assertEqual((self.whispers()[2], len(bank.requests)), ((CFO, "This question is no longer open."), 1))
         audit = f"/v1/audit?action=question&credential=slack:{CFO}"
