@@ -159,8 +159,9 @@ package final class LocalDirectory: Sendable {
         try checked(unsafe utimensat(self.handle.descriptor, name, [time, time], AT_SYMLINK_NOFOLLOW), "change", name)
     }
 
-    package func rename(_ name: String, to other: String) throws {
-        try checked(unsafe renameat(self.handle.descriptor, name, self.handle.descriptor, other), "replace", other)
+    package func rename(_ name: String, to other: String, in directory: LocalDirectory? = nil) throws {
+        let target = (directory ?? self).handle.descriptor
+        try checked(unsafe renameat(self.handle.descriptor, name, target, other), "replace", other)
     }
 
     /// Removes an entry and all below it, however deep that is. A missing one is no error.

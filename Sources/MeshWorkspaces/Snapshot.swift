@@ -7,10 +7,28 @@ package struct Snapshot: Codable, Hashable, Sendable {
     package var store: String
     /// Lists the buckets of its `Manifest`. Nil if it has no files.
     package var root: Piece?
+    /// The scratch space that goes with these files. It needs `MeshFeature.scratchSpace`.
+    package var scratch: ScratchMark?
 
     package init(emptyIn store: String) { self.store = store }
 
-    private enum CodingKeys: String, CodingKey { case store, root }
+    /// It says nothing that a session would have to keep.
+    package var isBlank: Bool { self.root == nil && self.scratch == nil }
+
+    private enum CodingKeys: String, CodingKey { case store, root, scratch }
+}
+
+/// Names the scratch space as one call of a sandbox has left it. A stored format, like `JournalEntry`.
+///
+/// Each call leaves a new mark, so after a crash or a rewind the snapshot no longer matches what the node has.
+package struct ScratchMark: Codable, Hashable, Sendable {
+    /// The id of the node that has it.
+    package let node: String
+    private let id: String
+
+    package init(node: String, id: String) { (self.node, self.id) = (node, id) }
+
+    private enum CodingKeys: String, CodingKey { case node, id }
 }
 
 /// A snapshot with all packs that it needs, for an actor that is to keep it. A stored format, like `JournalEntry`.

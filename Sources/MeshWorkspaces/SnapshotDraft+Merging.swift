@@ -9,6 +9,7 @@ extension SnapshotDraft {
     /// Applies what `other` has changed since `ancestor`. Where this draft has changed a path too, its version stays, and
     /// the other one gets a name that ends with `.from-` and the label. The draft must have no unsaved change.
     package func merge(_ other: Manifest, since ancestor: Manifest, label: String) -> [Conflict] {
+        if self.base.snapshot.scratch == ancestor.snapshot.scratch { self.setScratch(other.snapshot.scratch) }
         let ours = self.base
         // The directories in which this side has put something.
         let occupied = Set(

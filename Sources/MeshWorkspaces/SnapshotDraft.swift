@@ -119,6 +119,13 @@ package final class SnapshotDraft {
         return self.base
     }
 
+    /// It takes effect in `base` at once.
+    package func setScratch(_ mark: ScratchMark?) {
+        var snapshot = self.base.snapshot
+        snapshot.scratch = mark
+        self.base = Manifest(snapshot, buckets: self.base.buckets)
+    }
+
     /// Frees all that it has stored. None of its snapshots may be used afterwards.
     package func discard() { self.writer.discard() }
 

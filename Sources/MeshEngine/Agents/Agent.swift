@@ -34,6 +34,8 @@ public struct Agent: Sendable {
     package var exchangeStyle = ExchangeStyle.remembered
     /// Its runs go to the members that advertise `sandboxField`, if there are any.
     package var needsSandbox = false
+    /// Its runs prefer the node that has their workspace's scratch space.
+    package var hasScratch = false
 
     package static let sandboxField = "mesh.sandbox"
 

@@ -49,6 +49,7 @@ package enum MeshFeature: String {
     case diskReports = "reports of the disk's use"
     // Need protocol 11.
     case rewoundPuts
+    case scratchSpace = "tools with scratch space"
     case callRecords
     case skillCategories = "skills in directories of categories"
     case repairs
@@ -73,7 +74,7 @@ extension MeshClient {
     package func supports(_ feature: MeshFeature) -> Bool {
         switch feature {
         case .skillCategories: self.usesFifthRunFormat
-        case .uninvitedNames: self.usesFifthRunFormat
+        case .uninvitedNames, .scratchSpace: self.usesFifthRunFormat
         case .clientConversations: self.usesFifthRunFormat
         case .callRecords, .repairs, .rewoundPuts: self.usesFifthRunFormat
         case .lentWorkspaces, .sessionTraces, .appliedWrites: self.usesFifthRunFormat

@@ -49,6 +49,10 @@ enum NewerFields {
         return self.first(of: self.paths[kind], in: document)
     }
 
+    static func hasScratch(_ document: JSONValue) -> Bool {
+        self.first(of: ["tools.*.config.scratch", "tools.*.sandbox.scratch"], in: document) != nil
+    }
+
     /// Questions stand at any depth of a flow.
     private static func asksEndUser(_ value: JSONValue) -> Bool {
         value["end_user"]?.bool != nil || (value.array ?? value.object?.values ?? []).contains(where: self.asksEndUser)
@@ -68,6 +72,9 @@ enum NewerFields {
 extension MeshClient {
     /// Refuses definitions that some member could not obey.
     package func awaitSupport(of definitions: [ActorDefinition]) async throws {
+        if !self.supports(.scratchSpace), definitions.contains(where: { NewerFields.hasScratch($0.json ?? .null) }) {
+            try await self.awaitSupport(of: .scratchSpace)
+        }
         for definition in definitions where !self.supports(.conversations) {
             if definition.kind == NamespaceBudget.kind { try await self.awaitSupport(of: .namespaceBudgets) }
             let document = definition.json ?? .null

@@ -141,7 +141,7 @@ struct Dispatcher: MeshService {
         let executor = self.engine.executor
         let local = self.engine.mesh.localNode
         let route = offer.needsWorker ? self.engine.route(of: offer.agent, offer.need) : nil
-        let hosts = executor.hosts(for: offer.run, of: offer.agent, route: route)
+        let hosts = await executor.byScratch(of: offer, executor.hosts(for: offer.run, of: offer.agent, route: route))
         for host in hosts.prefix(Self.hostsMax) {
             if let hosted = await executor.send(offer, to: host) { return hosted }
         }

@@ -55,7 +55,7 @@ package struct FileTable: Codable, Sendable {
         let loose = try Self.load(turn).files.keys.filter { WorkPath(inTable: $0) != nil }
         try Self.apply(loose.sorted().map { FileChange(path: $0) }, in: &turn)
         var table = try Self.load(turn)
-        let snapshot = files.snapshot.root == nil ? nil : files.snapshot
+        let snapshot = files.snapshot.isBlank ? nil : files.snapshot
         let store = files.snapshot.store
         if snapshot != table.snapshot { turn.hold(files.packs, in: store, as: Self.holders.files, replaces: true) }
         table.snapshot = snapshot

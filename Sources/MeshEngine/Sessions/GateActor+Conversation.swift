@@ -85,7 +85,7 @@ extension GateActor.Record {
         in turn: inout ActorTurn
     ) throws(MeshError) {
         let table = try FileTable.load(turn)
-        let new = files.snapshot.root == nil ? nil : files.snapshot
+        let new = files.snapshot.isBlank ? nil : files.snapshot
         // The command is a repeat.
         if new != old, table.snapshot == new { return }
         if let run = self.running.first { throw .sessionHasOpenRun(run) }

@@ -1,4 +1,4 @@
-internal import MeshAPI
+package import MeshAPI
 internal import MeshRuns
 internal import MeshStore
 package import MeshWorkspaces
@@ -17,6 +17,9 @@ extension Workspace {
             return value
         }
     }
+
+    /// What hides the node's and the team's secrets in a tool's result.
+    package var redactors: [Redactor] { [Secrets.freshRedactor, self.attempt.teamsRedactor(forStepOfKind: .tool)] }
 
     private func checkSecrets(in draft: SnapshotDraft, since before: Manifest) async throws {
         let written = draft.base.changes(since: before).filter { path in

@@ -129,6 +129,9 @@ package struct Workspace: Sendable {
 
     package var namespace: String? { self.attempt.record.tags?.namespace }
 
+    /// False while an older member limits it to loose files.
+    package var hasSnapshots: Bool { self.shared.state.withLock { $0 }.isUpgraded(in: self.attempt.actors.mesh) }
+
     /// Whether a worker's function sees these files as its `/state`.
     package var isWorkersState: Bool { self.attempt.session != nil || self.attempt.record.hasLentWorkspace }
 
@@ -168,7 +171,7 @@ package struct Workspace: Sendable {
         }
         if !state.isUpgraded(in: actors.mesh) {
             changes = try await state.loose.changes(leaving: draft, since: before, mediaType: self.mediaType, actors)
-        } else if !changed.isEmpty || start != nil {
+        } else if !changed.isEmpty || start != nil || after.snapshot.scratch != before.snapshot.scratch {
             if state.changes % Self.changesPerCheck == 0 { try await self.checkRoom(in: after.snapshot.store) }
             let files = try await self.listing(written, in: draft)
             let names = Set(files.map(\.name))
@@ -192,7 +195,8 @@ package struct Workspace: Sendable {
         var room = ListedFiles()
         var bytes = 0
         var chosen = [(path: WorkPath, entry: FileEntry)]()
-        let candidates = written.filter { !$0.isOfGit }.map { (depth: $0.text.names.count, path: $0) }
+        let candidates = written.filter { !$0.isOfGit && !$0.isSavedOutput }
+            .map { (depth: $0.text.names.count, path: $0) }
         for (_, path) in candidates.sorted(by: { ($0.depth, $0.path) < ($1.depth, $1.path) }) {
             guard let entry = draft[path], entry.size > 0, bytes < Self.listBytesMax, room.take(entry.size) else {
                 continue
