@@ -20,6 +20,7 @@ from scripted import Call
 RUN_CODE = {"name": "run_code", "type": "builtin"}
 SMALL = {**RUN_CODE, "config": {"memory": "64MiB", "processes": 8}}
 STOPPED = "the sandbox has stopped the program"
+TOO_MUCH_OUTPUT = "head -c 65M /dev/zero"
 FILE_LIMITS = "50,000 files and directories, or 2 GiB"
 
 
@@ -111,8 +112,9 @@ class Promises:
                 except OSError: return False
                 return True
             print(json.dumps({{
-                "paths": [p for p in [{str(self.node.data)!r}, "/proc", "/sys", "/run", "/var", "/home", "/root",
-                                      "/etc/shadow", "/usr/src"] if os.path.lexists(p)],
+                "paths": [p for p in [{str(self.node.data)!r}, "/sys", "/run", "/var", "/home", "/root", "/usr/src",
+                                      "/etc/shadow", "/etc/ssl/private", "/etc/pip.conf", "/etc/npmrc"]
+                          if os.path.lexists(p)],
                 "writable": [p for p in ["/", "/bin", "/etc", "/dev", "/state", "/tmp"] if os.access(p, os.W_OK)],
                 "descriptors": [n for n in range(3, 1024) if can(os.fstat, n)],
                 "processes": [n for n in range(1, 40000) if can(os.kill, n, 0)],
@@ -123,9 +125,42 @@ class Promises:
         self.assertEqual(found, {**wanted, "host": "sandbox"})
         self.assertEqual(
             {name for name in environment if not name.startswith("PYTHON")},
-            {"HOME", "LANG", "OMP_NUM_THREADS", "PATH", "PWD"},
+            {"HOME", "JAVA_TOOL_OPTIONS", "LANG", "OMP_NUM_THREADS", "PATH", "PWD"},
         )
         self.assertNotIn(API_KEY, environment.values())
+
+    def test_proc_shows_only_the_sandbox_and_changes_nothing_of_the_node(self):
+        code = """if True:
+            import glob, json, os
+            found = {"processes": glob.glob("/proc/[0-9]*"), "program": os.readlink("/proc/self/exe")}
+            found["secrets"] = open("/proc/cmdline").read() + open("/proc/keys").read()
+            paths = [f"{top}/{name}" for top, _, names in os.walk("/proc") for name in names]
+            others = [path for path in paths if os.path.isfile(path) and not path.startswith("/proc/2/")]
+            found["writable"] = [path for path in others if os.access(path, os.W_OK)]
+            found["root"] = os.listdir("/proc/self/root") == os.listdir("/")
+            found["interfaces"] = [line.split(":")[0].strip() for line in open("/proc/net/dev") if ":" in line]
+            print(json.dumps(found))"""
+        found = json.loads(self.result(python(code)))
+        self.assertEqual(sorted(found.pop("processes")), ["/proc/1", "/proc/2"])
+        self.assertIn("python3", found.pop("program"))
+        self.assertEqual(found, {"secrets": "", "writable": [], "root": True, "interfaces": ["lo"]})
+
+    def test_a_debugger_traces_the_programs_but_not_the_first_process(self):
+        code = """if True:
+            import ctypes, os, subprocess
+            libc, seize = ctypes.CDLL(None, use_errno=True), 0x4206
+            child = subprocess.Popen(["sleep", "25"]).pid
+            for process in child, 1:
+                print(libc.ptrace(seize, process, 0, 0), os.path.exists(f"/proc/{process}/mem"))
+            print(libc.process_vm_writev(1, 0, 0, 0, 0, 0), os.listdir("/proc/1"))"""
+        self.assertEqual(self.result(python(code)), "0 True\n-1 False\n-1 []")
+
+    def test_it_has_what_a_shell_has(self):
+        code = """diff <(echo a) <(echo a) && echo same >/dev/stdout
+            python3 -c 'import os; print(os.ttyname(os.openpty()[1]))'
+            python3 -c 'import mmap; print(len(mmap.mmap(-1, 1 << 30, mmap.MAP_PRIVATE)) >> 30, "GiB reserved")'
+            grep -c @ /etc/gitconfig"""
+        self.assertEqual(self.result(shell(code), SMALL), "same\n/dev/pts/0\n1 GiB reserved\n1")
 
     def test_it_reaches_no_socket(self):
         tcp = self.enterContext(socket.create_server(("127.0.0.1", 0)))
@@ -173,6 +208,7 @@ class Promises:
                     held = b"x" * (30 << 20)
                     break
             time.sleep(25)"""
+        large = "import time; held = b'x' * (100 << 20); time.sleep(25)"
         files = "head -c 40M /dev/zero >/tmp/a; head -c 40M /dev/zero >/dev/shm/a; sleep 25"
         unseen = """if True:
             import mmap, os
@@ -180,12 +216,19 @@ class Promises:
                          lambda: mmap.mmap(os.open("/dev/zero", os.O_RDWR), 4096)):
                 try: make()
                 except OSError: print("refused")"""
-        calls = python("b'x' * (100 << 20)"), python(children), shell(files), python(unseen)
+        calls = python(large), python(children), shell(files), python(unseen)
         one, several, in_files, shared = self.results(self.coder(SMALL), *calls)
-        self.assertIn("MemoryError", one)
-        for said in several, in_files:
+        for said in one, several, in_files:
             self.assertRegex(said, f"{STOPPED}.*64 MiB of memory")
         self.assertEqual(shared.split(), ["refused"] * 3)
+
+    def test_the_number_of_sockets_is_limited(self):
+        code = """if True:
+            import os, socket, time
+            for _ in range(17):
+                if not os.fork(): held = [socket.socketpair() for _ in range(500)]; break
+            time.sleep(25)"""
+        self.assertRegex(self.result(python(code)), f"{STOPPED}.*memory")
 
     def test_a_program_holds_no_memory_in_its_input(self):
         script = "cat; for n in 0 3 4 5 6 7 8 9; do (head -c 1M /dev/zero >&$n) 2>/dev/null && echo $n; done; true"
@@ -204,17 +247,17 @@ class Promises:
 
     def test_output_is_limited(self):
         long, endless = self.results(
-            self.coder(), python("print('first' + 'x' * 200000 + 'last')"), shell("yes | head -c 8M; sleep 25")
+            self.coder(), python("print('first' + 'x' * 200000 + 'last')"), shell(f"{TOO_MUCH_OUTPUT}; sleep 25")
         )
-        self.assertRegex(long, r"^firstx+\n\[truncated: \d+ bytes are left out\]\nx+last$")
+        self.assertRegex(long, r"^firstx+\n\[truncated: \d+ bytes are left out\]\nx+last\n\[the whole output is in ")
         self.assertLess(len(long), 64 << 10)
-        self.assertRegex(endless, f"{STOPPED}.*printed more than 4 MiB")
+        self.assertRegex(endless, f"{STOPPED}.*printed more than 64 MiB")
 
     def test_files_are_limited_and_a_stopped_program_changes_none(self):
         many = "import os; os.rename('a', 'b')\nfor number in range(50_000): os.link('b', str(number))"
         calls = [
             shell("echo kept >a"),
-            shell("head -c 80M /dev/zero >/tmp/big"),
+            shell("head -c 260M /dev/zero >/tmp/big"),
             shell("truncate -s 1T sparse; fallocate --keep-size -l 1M sparse; rm sparse"),
             python(many),
             shell("rm a; truncate -s 1500M one two"),
@@ -261,7 +304,7 @@ class Promises:
         plain = "rm -rf d f; mkdir d; echo 1 >d/file; echo 2 >d/new; echo 3 >f"
         links = f"rm -r d f; ln -s {outside} d; ln -s {outside}/file f"
         # The node undoes the changes of a stopped program, and so writes where the links are.
-        calls = plain, f"{links}; yes | head -c 8M; sleep 25", "cat d/* f", links, "readlink d f; cat f"
+        calls = plain, f"{links}; {TOO_MUCH_OUTPUT}; sleep 25", "cat d/* f", links, "readlink d f; cat f"
         run = self.ask(agent, rounds(*map(shell, calls)), session="links")
         _, stopped, restored, _, kept = json.loads(run["output"])
         self.assertIn(STOPPED, stopped)
@@ -282,7 +325,7 @@ class Promises:
                 os.mkdir("deep" * 25), os.chdir("deep" * 25), os.chmod("..", 0o100)
         """
         agent, count = self.coder(), shell("find . -mindepth 1 | wc -l")
-        stopped = python(deep + "    print('x' * (5 << 20)); import time; time.sleep(25)")
+        stopped = python(deep + "    print('x' * (65 << 20)); import time; time.sleep(25)")
         said = self.results(agent, stopped, count, python(deep), count, session="deep")
         self.assertIn(STOPPED, said[0])
         self.assertIn("[not kept:", said[2])

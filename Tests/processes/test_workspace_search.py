@@ -19,7 +19,7 @@ from urllib.parse import quote
 
 from agent_support import NUMBERS
 from plain_directory import RESERVED, SURVEY, Listing, Operations, PlainDirectory, read_archive, read_survey
-from sandbox_support import RUN_CODE, SandboxCase, processes_with, rounds, shell
+from sandbox_support import RUN_CODE, TOO_MUCH_OUTPUT, SandboxCase, processes_with, rounds, shell
 from scripted import Call, Request, Status
 from support import wait_until
 
@@ -157,7 +157,7 @@ class Search:
         return self.call(tool, code=f"set -e; umask 022; echo {name}; {SURVEY}\n{script}\n{last}".strip())
 
     def stopped_program(self, files: PlainDirectory, tool: str | None = None) -> Call:
-        endings = {"brief": "sleep 100", "program": "echo as planned >&2; exit 1", "run_code": "yes | head -c 8M"}
+        endings = {"brief": "sleep 100", "program": "echo as planned >&2; exit 1", "run_code": TOO_MUCH_OUTPUT}
         tool = tool or self.random.choice(list(endings))
         return self.program(files.copy(), tool, endings[tool] + "; sleep 100")
 

@@ -156,7 +156,8 @@ indirect enum TeamFields: Sendable {
             // `TeamDefinitions` refuses a program without it. Its limits and paths are an admin's choice.
             "sandbox": .oneOf(["true"]), "environment": .withoutVariables,
             "builtin": .oneOf(builtins), "url": .withoutVariables, "headers": .withoutVariables,
-            "api_key": .withoutVariables, "oauth": .oauth, "config": .fields("pipeline filter ttl max_response_bytes"),
+            "api_key": .withoutVariables, "oauth": .oauth,
+            "config": .fields("pipeline filter ttl max_response_bytes scratch"),
         ])
 
     private static let oauth = fields(

@@ -51,6 +51,7 @@ extension Agent {
         self.flowControl = spec.flowControl
         self.retention = spec.retention
         self.needsSandbox = spec.tools.contains(where: \.needsSandbox)
+        self.hasScratch = spec.tools.contains(where: \.hasScratch)
         self.hasWorkspace = hasWorkspace
         self.isGuarded = spec.guardrails.hidesText
         self.checksInput = !spec.guardrails.inputRules.isEmpty

@@ -43,6 +43,7 @@ extension Toolbox {
                 toolbox.tools.append(tool)
             case .sandboxed(let confined) where confined.program == nil:
                 var tool = entry
+                tool.description += " " + confined.limits(timeout: entry.timeout)
                 tool.description += await SandboxLibraries.description(of: confined.confinement).map { " " + $0 } ?? ""
                 toolbox.tools.append(tool)
             default: toolbox.tools.append(entry)

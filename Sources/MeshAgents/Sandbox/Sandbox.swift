@@ -24,25 +24,35 @@ package struct Sandbox: Sendable {
         var tree: String?
         var used: [Int] = []
         var skills = false
+        /// The paths below `/state` that are scratch space. With them, `/tmp` is in the tree too.
+        var scratch: [String]?
         /// The free bytes that must remain on the tree's disk.
         var reserve = 0
         private let disk = Manifest.bytesMax
         private let count = Manifest.countMax
-        private let scratch = 68 << 20
+        private let scratchBytes = ScratchSpace.bytesMax
         private let output = Sandbox.outputBytesMax
 
         init(command: [String]) { self.command = command }
     }
 
-    static let outputBytesMax = 4 << 20
+    static let outputBytesMax = 64 << 20
     private static let systemPath = ["/usr/local/bin", "/usr/bin", "/bin"]
     private static let supervisorScript = String(decoding: PackageResources.sandbox_supervisor_py, as: UTF8.self)
     private static let nodePaths = Mutex<[String]>([])
     private static let offered = Mutex<[String]>([])
+    private static let procFact = Mutex<Bool?>(nil)
+
+    /// Whether the host has let the latest sandbox mount `/proc`. Nil until one has run, as in `obstacle`.
+    package internal(set) static var hasProc: Bool? {
+        get { Self.procFact.withLock { $0 } }
+        set { Self.procFact.withLock { $0 = newValue } }
+    }
 
     var memory = 512 << 20
-    private(set) var processes = 64
+    private(set) var processes = 256
     private(set) var read: [String] = []
+    private(set) var scratch: ScratchSpace?
 
     init(limits fields: FieldReader?) throws {
         guard let fields else { return }
@@ -53,6 +63,7 @@ package struct Sandbox: Sendable {
             self.memory = bytes
         }
         self.processes = try fields.integer("processes", in: 1...4_096) ?? self.processes
+        self.scratch = try ScratchSpace(in: fields)
         self.read = try fields.optional("read") ?? []
         guard self.read.count <= 64, self.read.allSatisfy(Self.mayShow) else {
             throw fields.error("read", "must list up to 64 absolute paths", hint: Self.pathHint)
@@ -113,6 +124,8 @@ package struct Sandbox: Sendable {
             "LANG": "C.UTF-8", "PYTHONDONTWRITEBYTECODE": "1", "PYTHONUNBUFFERED": "1",
             // Numerical libraries would start a thread for each processor, and threads count as processes.
             "OMP_NUM_THREADS": "1",
+            // Java would size its heap by the node's memory, and exceed the limit with garbage alone.
+            "JAVA_TOOL_OPTIONS": "-XX:MaxRAM=\(self.memory) -XX:MaxRAMPercentage=40",
         ]
         job.environment.merge(standard) { own, _ in own }
         let path = Self.systemPath.joined(separator: ":")

@@ -6,23 +6,32 @@ internal import MeshWorkspaces
 
 /// Runs one program in a new sandbox.
 struct SandboxCall: Sendable {
-    enum Limit: String, Decodable { case time, memory, output, files, disk }
+    enum Limit: String, Decodable { case time, memory, output, files, scratch, disk }
 
     struct Result: Sendable {
         var status: Int
-        /// The limit that has stopped the program. Its changes are then lost.
+        /// The limit that has stopped the program.
         var limit: Limit?
-        /// For a script, `output` has both streams.
+        /// The last 128 KiB of each stream. For a script, `output` has both.
         var output: [UInt8]
         var errors: [UInt8]
+        /// The size of all output, which is in a file of the job's tree.
+        var outputBytes: Int
+        var scratchBytes: Int
+
+        var lastWords: [UInt8] { self.errors.isEmpty ? self.output : self.errors }
     }
 
     private struct Report: Decodable {
         var status: Int
         var limit: Limit?
         var printed: [Int]
+        var outputBytes: Int
+        var scratchBytes: Int
+        var hasProc: Bool
     }
 
+    private static let reportBytesMax = 1 << 20
     /// For starting and ending the sandbox.
     private static let grace = Duration.seconds(60)
 
@@ -42,7 +51,7 @@ struct SandboxCall: Sendable {
         let late = AgentError(.toolTimeout, "the sandbox did not end within \(self.timeout + Self.grace)")
         let outcome = try await withTimeout(self.timeout + Self.grace, throwing: late) {
             await ProgramRun.run(
-                self.sandbox.supervisor(of: self.job), input: input, outputBytesMax: 4 * Sandbox.outputBytesMax,
+                self.sandbox.supervisor(of: self.job), input: input, outputBytesMax: Self.reportBytesMax,
                 guardian: guardian)
         }
         try Task.checkCancellation()
@@ -62,6 +71,7 @@ struct SandboxCall: Sendable {
             case .memory: "its processes and files needed more than \(self.sandbox.memory >> 20) MiB of memory"
             case .output: "it printed more than \(Sandbox.outputBytesMax >> 20) MiB"
             case .files: "the workspace had more than \(Manifest.limits)"
+            case .scratch: "its scratch space had more than \(ScratchSpace.bytesMax >> 30) GiB"
             case .disk: "the node's disk was running out of space"
             }
         let last = String(
@@ -84,12 +94,13 @@ struct SandboxCall: Sendable {
             report.printed.count == 2,
             report.printed.reduce(position, +) == bytes.count
         else { throw Self.refusal("its report is incomplete") }
+        Sandbox.hasProc = report.hasProc
         func take(_ count: Int) -> [UInt8] {
             defer { position += count }
             return Array(bytes[position..<position + count])
         }
         return Result(
             status: report.status, limit: report.limit, output: take(report.printed[0]),
-            errors: take(report.printed[1]))
+            errors: take(report.printed[1]), outputBytes: report.outputBytes, scratchBytes: report.scratchBytes)
     }
 }

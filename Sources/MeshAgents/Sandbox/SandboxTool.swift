@@ -13,18 +13,17 @@ public struct SandboxTool: Sendable {
     static let description = """
         Runs a Python or shell program in a sandbox without network, and returns what it prints. The working directory \
         has the user's files. Files there last between calls and are offered to the user; variables and processes do \
-        not last. Use /tmp for scratch files.
+        not last.
         """
     static let parameters: JSONValue = [
         "type": "object", "required": ["code"],
         "properties": [
             "code": ["type": "string"],
             "language": ["type": "string", "enum": ["python", "shell"], "description": "The default is python."],
+            "timeout": ["type": "number", "description": "In seconds. The default is the most that a call may take."],
+            "include_ignored": ["type": "boolean", "description": "Also name the written files that git ignores."],
         ],
     ]
-
-    /// How much is shown of the start and of the end of a long output.
-    private static let shownBytes = 24 << 10
 
     let sandbox: Sandbox
     /// Nil if the model gives the code.
@@ -33,53 +32,127 @@ public struct SandboxTool: Sendable {
     /// The node's environments are for the model's code. A program has the paths of its own definition.
     var confinement: Sandbox { self.program == nil ? self.sandbox.withOffered : self.sandbox }
 
+    /// The part of the description that depends on the tool's settings.
+    func limits(timeout: Duration) -> String {
+        let scratch = self.sandbox.scratch.map {
+            "These paths are scratch space for builds and caches: \($0.text). They last from call to call unless a result "
+                + "says otherwise, and only this tool sees them. The home directory is /tmp."
+        }
+        return (scratch ?? "/tmp is the home directory, and lasts for only one call.")
+            + " A call has up to \(Self.text(of: timeout)), \(self.sandbox.memory >> 20) MiB of memory, and "
+            + "\(self.sandbox.processes) processes and threads. A call that times out keeps its files and its output. "
+            + "Output beyond \((2 * SandboxAnswer.shownBytes) >> 10) KiB is saved in a file that the result names, up to "
+            + "\(Sandbox.outputBytesMax >> 20) MiB."
+    }
+
     func call(
         _ arguments: JSONValue, timeout: Duration, as step: RunStep, in workspace: Workspace, skills: SkillSet?,
         owner: String?, using environment: ToolEnvironment
     ) async throws -> StepResult<String> {
         guard let trees = TreeCache.ofNode else { throw AgentError(.toolUnavailable, "a sandbox needs a node") }
         var (job, input) = try self.job(for: arguments, key: step.idempotencyKey)
+        let chosen = try self.timeout(for: arguments, upTo: timeout)
         let slot = try await SandboxSlots.take(for: self.confinement, as: step, in: workspace, owner: owner)
         defer { slot.release() }
         let (changed, written) = try await workspace.changeKeepingSecrets { draft in
             // A program that was stopped, or has failed, leaves a tree that can be brought back, unless that is too large.
-            try await trees.withTree(for: draft) { tree -> Result<(SandboxCall.Result, [String]), AgentError> in
+            let answer = try await trees.withTree(for: draft) { tree -> Result<SandboxAnswer, AgentError> in
                 if let skills { try await tree.unpack(skills) }
                 job.use(tree, reserve: trees.reserve)
                 job.skills = skills != nil
+                job.scratch = self.sandbox.scratch?.paths.map(\.text)
                 tree.isDirty = true
-                let call = SandboxCall(slot.sandbox, job, timeout: timeout)
+                let notes = try await self.sandbox.scratch?.enter(&tree) ?? []
+                let call = SandboxCall(slot.sandbox, job, timeout: chosen)
+                defer { SavedOutput.removeFile(from: tree) }
                 let result = try await call.run(input: input, guardian: environment.guardian)
-                let last = result.errors.isEmpty ? result.output : result.errors
-                if let limit = result.limit, limit == .files || limit == .disk {
-                    throw call.error(for: limit, printed: last)
+                if let limit = result.limit, [.files, .scratch, .disk].contains(limit) {
+                    throw call.error(for: limit, printed: result.lastWords)
                 }
-                if let limit = result.limit { return .failure(call.error(for: limit, printed: last)) }
-                if let program = self.program, result.status != 0 {
-                    let status = "the program '\(job.command[0])' exited with status \(result.status) in its sandbox"
-                    var error = program.failure(.toolFailed, status, lastOutput: last)
-                    error.hint =
-                        "of the node it has only /usr, its 'directory', the paths in sandbox.read and its 'environment'"
+                try await self.sandbox.scratch?.leave(tree)
+                if let error = self.failure(of: call, with: result) {
+                    // What was built from the dropped changes would look newer than the restored files.
+                    try await self.sandbox.scratch?.drop(from: &tree)
                     return .failure(error)
                 }
-                guard let skipped = try await tree.collect(into: draft) else {
-                    throw call.error(for: .files, printed: last)
-                }
-                return .success((result, skipped))
+                var answer = SandboxAnswer(result: result, notes: notes)
+                if result.limit == .time { answer.notes.insert(Self.timedOut(after: chosen, of: timeout), at: 0) }
+                try await self.keep(&tree, of: call, as: step, in: draft, of: workspace, telling: &answer)
+                return .success(answer)
             }.get()
+            return (answer: answer, git: GitIgnore(of: draft.base, reading: draft.reader))
         }
-        return changed.map { result, skipped in self.answer(result, written: written, skipped: skipped) }
+        var answer = changed.value.answer
+        guard self.program == nil else {
+            for note in answer.notes { StepActivity.current?.warn(note) }
+            return changed.map { _ in answer.textOfProgram }
+        }
+        if answer.result.limit == .time { StepActivity.current?.warn("the program timed out, and its files are kept") }
+        try await answer.note(written: written, leavingOut: arguments["include_ignored"] == true ? nil : changed.value.git)
+        return changed.map { _ in answer.textOfCode }
     }
 
-    private func answer(_ result: SandboxCall.Result, written: [WorkPath], skipped: [String]) -> String {
-        if !skipped.isEmpty { StepActivity.current?.warn("special files or odd names are not kept") }
-        guard self.program == nil else {
-            return ToolLimits.text(
-                of: Array(result.output.dropLast(result.output.last == 0x0A ? 1 : 0).prefix(ToolLimits.readBytesMax)))
+    /// Nil if the call's changes are kept.
+    private func failure(of call: SandboxCall, with result: SandboxCall.Result) -> AgentError? {
+        if let limit = result.limit {
+            return limit == .time && self.program == nil ? nil : call.error(for: limit, printed: result.lastWords)
         }
-        let note =
-            "not kept: \(skipped.joined(separator: ", ")); only files, directories and links with plain names are"
-        return Self.text(of: result, written: written, notes: skipped.isEmpty ? [] : [note])
+        guard let program = self.program, result.status != 0 else { return nil }
+        let status = "the program '\(program.exec.command[0])' exited with status \(result.status) in its sandbox"
+        var error = program.failure(.toolFailed, status, lastOutput: result.lastWords)
+        error.hint = "of the node it has only /usr, its 'directory', the paths in sandbox.read and its 'environment'"
+        return error
+    }
+
+    /// Stores what the call has left: its files, the mark of its scratch space, and a long output.
+    private func keep(
+        _ tree: inout WorkTree, of call: SandboxCall, as step: RunStep, in draft: SnapshotDraft,
+        of workspace: Workspace,
+        telling answer: inout SandboxAnswer
+    ) async throws {
+        let result = answer.result
+        if self.sandbox.scratch != nil {
+            let mark = try await workspace.newScratchMark()
+            tree.scratch = ScratchSpace.Kept(
+                mark: mark, owner: try await workspace.scratchOwner(), bytes: result.scratchBytes)
+            draft.setScratch(mark)
+        }
+        guard let skipped = try await tree.collect(into: draft) else {
+            throw call.error(for: .files, printed: result.lastWords)
+        }
+        if !skipped.isEmpty { StepActivity.current?.warn("special files or odd names are not kept") }
+        if !skipped.isEmpty, self.program == nil {
+            let names = skipped.joined(separator: ", ")
+            answer.notes.append("not kept: \(names); only files, directories and links with plain names are")
+        }
+        // A program's last line end is no part of its result.
+        let shownBytes = self.program == nil ? 2 * SandboxAnswer.shownBytes : ToolLimits.resultBytesMax + 1
+        guard result.outputBytes > shownBytes else { return }
+        let name = String(contentDigest(of: Array(step.idempotencyKey.utf8)).prefix(8))
+        answer.saved = try await SavedOutput(of: tree, size: result.outputBytes, named: name, in: draft, of: workspace)
+        try await tree.restore(try await draft.save(), reading: draft.reader)
+    }
+
+    /// A model's choice is cut to the tool's limit, which the result names if it matters.
+    private func timeout(for arguments: JSONValue, upTo limit: Duration) throws(AgentError) -> Duration {
+        guard self.program == nil, let seconds = arguments["timeout"]?.double else { return limit }
+        guard seconds > 0 else {
+            throw AgentError(
+                .invalidArguments, "'timeout' must be above 0", hint: "leave it out to get \(Self.text(of: limit))")
+        }
+        return seconds < limit / .seconds(1) ? .seconds(seconds) : limit
+    }
+
+    private static func timedOut(after timeout: Duration, of limit: Duration) -> String {
+        let advice =
+            timeout < limit ? "a call may take up to \(Self.text(of: limit))" : "no call of this tool may take longer"
+        return "timed out: the sandbox has stopped the program, which did not finish within \(Self.text(of: timeout)); "
+            + "\(advice). Its output so far and its changes to files are kept, and a file may be half written"
+    }
+
+    private static func text(of duration: Duration) -> String {
+        let seconds = (duration / .milliseconds(1)).rounded() / 1_000
+        return (Int(exactly: seconds).map { "\($0)" } ?? "\(seconds)") + (seconds == 1 ? " second" : " seconds")
     }
 
     private func job(for arguments: JSONValue, key: String) throws(AgentError) -> (Sandbox.Job, input: [UInt8]) {
@@ -96,29 +169,11 @@ public struct SandboxTool: Sendable {
         (job.script, job.environment["PYTHONPATH"]) = (job.command[1], job.directory)
         return (job, Array(code.utf8))
     }
-
-    /// A traceback is at the end, so a long output loses its middle.
-    private static func text(of result: SandboxCall.Result, written: [WorkPath], notes: [String]) -> String {
-        var output = Secrets.freshRedactor.redact(result.output)
-        var notes = notes
-        if case let cut = output.count - 2 * self.shownBytes, cut > 0 {
-            output.replaceSubrange(
-                self.shownBytes..<self.shownBytes + cut, with: "\n[truncated: \(cut) bytes are left out]\n".utf8)
-        }
-        let names = written.filter { !$0.isOfGit }.map(\.text)
-        if !names.isEmpty {
-            let more = names.count > 20 ? " and \(names.count - 20) more" : ""
-            notes.insert("written: \(names.prefix(20).joined(separator: ", "))\(more)", at: 0)
-        }
-        if result.status != 0 { notes.insert("exit status \(result.status)", at: 0) }
-        if output.last == 0x0A { output.removeLast() }
-        let lines = (output.isEmpty ? [] : [ToolLimits.text(of: output)]) + notes.map { "[\($0)]" }
-        return lines.isEmpty ? "[no output]" : lines.joined(separator: "\n")
-    }
 }
 
 extension ToolSpec {
     var isSandboxed: Bool { if case .sandboxed = self.action { true } else { false } }
+    var hasScratch: Bool { if case .sandboxed(let tool) = self.action { tool.sandbox.scratch != nil } else { false } }
     var needsSandbox: Bool {
         if case .mcp(let server) = self.action { server.sandbox != nil } else { self.isSandboxed }
     }

@@ -1,6 +1,7 @@
 internal import Glibc
 internal import MeshAPI
 internal import MeshCore
+internal import MeshEngine
 internal import MeshRuns
 internal import MeshServices
 package import MeshStore
@@ -56,8 +57,13 @@ package final class TreeCache: Sendable {
         let wanted = draft.base
         let name = randomID()
         let known = self.state.withLock { state -> WorkTree? in
+            let mark = wanted.snapshot.scratch
             let index =
-                state.idle.lastIndex { $0.tree.manifest.snapshot == wanted.snapshot }
+                state.idle.lastIndex {
+                    mark != nil && $0.tree.scratch?.mark == mark
+                        && $0.tree.manifest.snapshot.store == wanted.snapshot.store
+                }
+                ?? state.idle.lastIndex { $0.tree.manifest.snapshot == wanted.snapshot }
                 ?? state.idle.lastIndex { $0.tree.manifest.snapshot.store == wanted.snapshot.store }
             if index == nil { state.names.insert(name) }
             return index.map { state.idle.remove(at: $0).tree }
@@ -84,19 +90,20 @@ package final class TreeCache: Sendable {
             let due = self.state.withLock { $0.idle.filter { .now - $0.since >= Self.tidyPeriod } }
             var gone = Set<String>()
             for idle in due {
-                let snapshot = idle.tree.manifest.snapshot
                 // A tree that cannot be asked about is removed too, so that an erasure reaches a node that is cut off.
                 let actors = ActorClient(mesh: self.actors.mesh, timeout: .seconds(gone.isEmpty ? 20 : 2))
-                if let root = snapshot.root, !idle.tree.isDirty || .now - idle.since < .seconds(60),
-                    (try? await actors.keeps([root.pack], in: snapshot.store)) == true
-                {
-                    continue
-                }
-                gone.insert(idle.tree.name)
+                if (try? await Self.isNeeded(idle, using: actors)) != true { gone.insert(idle.tree.name) }
             }
             self.evict { gone.contains($0.tree.name) && .now - $0.since >= Self.tidyPeriod }
             await self.removeUnused()
         } while (try? await Task.sleep(for: Self.tidyPeriod * 2)) != nil
+    }
+
+    private static func isNeeded(_ idle: Idle, using actors: ActorClient) async throws -> Bool {
+        if let scratch = idle.tree.scratch { return try await scratch.owner.needs(scratch.mark, using: actors) }
+        let snapshot = idle.tree.manifest.snapshot
+        guard let root = snapshot.root, !idle.tree.isDirty || .now - idle.since < .seconds(60) else { return false }
+        return try await actors.keeps([root.pack], in: snapshot.store)
     }
 
     private func directory() throws -> LocalDirectory {
@@ -120,7 +127,7 @@ package final class TreeCache: Sendable {
             var kept = [Idle]()
             var bytes = 0
             for idle in state.idle.reversed() {
-                let size = idle.tree.manifest.size + idle.tree.manifest.count * 4_096
+                let size = idle.tree.manifest.size + idle.tree.manifest.count * 4_096 + (idle.tree.scratch?.bytes ?? 0)
                 if isGone(idle) || kept.count == Self.idleMax.count || bytes + size > Self.idleMax.bytes
                     || .now - idle.since > Self.idleMax.time
                 {

@@ -17,9 +17,9 @@ struct WorkTree: Sendable {
     }
 
     let name: String
-    /// Has `state`, and `skills` if those were unpacked.
+    /// Has `state`, `skills` if those were unpacked, and what `ScratchSpace` and `SavedOutput` keep there.
     let path: String
-    private let top: LocalDirectory
+    let top: LocalDirectory
     private(set) var manifest: Manifest
     /// The status of each entry that is as the manifest says, by its directory and the bytes of its name.
     private var statuses: [WorkPath?: [[UInt8]: LocalDirectory.Status]] = [:]
@@ -29,6 +29,7 @@ struct WorkTree: Sendable {
     private var skills: String?
     /// A program has run, and its changes were not collected.
     var isDirty = false
+    var scratch: ScratchSpace.Kept?
 
     init(named name: String, in cache: LocalDirectory, at path: String, store: String) throws {
         try cache.createDirectory(name)

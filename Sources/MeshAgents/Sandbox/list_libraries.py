@@ -1,10 +1,14 @@
 """Tells a model which programs and libraries a sandbox has. The daemon embeds this file, and runs it in the sandbox."""
 
+import os
 import shutil
 import sys
 from importlib import metadata
 
-PROGRAMS = "git make gcc g++ cargo go java node ruby perl sqlite3 jq pandoc ffmpeg pdftotext"
+PROGRAMS = "git make gcc g++ gdb cargo go java mvn node ruby perl sqlite3 jq pandoc ffmpeg pdftotext chromium soffice"
+
+if not os.path.exists("/proc/self"):
+    print("This host allows no /proc and no terminals, so Java, Go, Rust, browsers and ps may not start.", end=" ")
 
 programs = ", ".join(filter(shutil.which, PROGRAMS.split()))
 print("Programs besides the usual shell tools:", programs or "none", end=". ")

@@ -31,6 +31,9 @@ public struct MCPServer: Sendable {
             self.oauth = nil
             self.identity = program.identity
             self.sandbox = try Sandbox(ofTool: fields, exec: program.exec)
+            guard self.sandbox?.scratch == nil else {
+                throw fields.error("sandbox", "cannot have scratch, since a server has no workspace", hint: "remove it")
+            }
         } else {
             let endpoint = try ToolEndpoint(fields)
             self.transport = type == "mcp_sse" ? .sse(endpoint) : .http(endpoint)

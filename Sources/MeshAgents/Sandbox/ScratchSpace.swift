@@ -1,0 +1,126 @@
+internal import MeshAPI
+internal import MeshDocuments
+internal import MeshEngine
+internal import MeshServices
+internal import MeshWorkspaces
+
+/// A tool's `scratch`: `/tmp` and some paths of the workspace, which last from call to call on one node's disk.
+///
+/// They lie in the directory `scratch` of a `WorkTree`. The paths move into `state` for a call, and out again before its
+/// changes are collected. Unlike a mount point, such a path can be removed and renamed, as build tools do.
+struct ScratchSpace: Sendable {
+    /// What a call has left in a tree.
+    struct Kept: Sendable {
+        var mark: ScratchMark
+        var owner: ScratchOwner
+        var bytes: Int
+    }
+
+    /// With the largest workspace, it still fits into the cache.
+    static let bytesMax = 5 << 30
+    private static let pathsMax = 32
+    private static let name = "scratch"
+
+    let paths: [WorkPath]
+
+    /// Nil if the limits have no `scratch`.
+    init?(in fields: FieldReader) throws {
+        guard let texts = try fields.optional("scratch", as: [String].self) else { return nil }
+        guard texts.count <= Self.pathsMax else {
+            throw fields.error("scratch", "has more than \(Self.pathsMax) paths", hint: "name their common directory")
+        }
+        var paths = [WorkPath]()
+        for text in texts {
+            guard let path = try? WorkPath.parse(text), !text.hasPrefix("~"), !text.contains(where: "*?".contains)
+            else {
+                throw fields.error(
+                    "scratch", "has \(String(text.prefix(80)).debugDescription), which is no path below the workspace",
+                    hint:
+                        "name a relative path without wildcards, such as target; /tmp and the home are always included")
+            }
+            guard !path.isOfGit, !path.isSavedOutput, !WorkPath.savedOutputs.isWithin(path) else {
+                throw fields.error("scratch", "has \(path), which must stay in the workspace", hint: "remove it")
+            }
+            if let other = paths.first(where: { $0.isWithin(path) || path.isWithin($0) }) {
+                throw fields.error("scratch", "has \(other) and \(path), which overlap", hint: "keep the outer one")
+            }
+            paths.append(path)
+        }
+        self.paths = paths
+    }
+
+    /// Prepares the tree for a call. Returns what the model must be told.
+    func enter(_ tree: inout WorkTree) async throws -> [String] {
+        let wanted = tree.manifest.snapshot.scratch
+        let isReused = wanted != nil && tree.scratch?.mark == wanted
+        if !isReused { try await self.drop(from: &tree) }
+        tree.scratch = nil
+        try await BlockingWork.run { [top = tree.top] _ in
+            if !isReused { try top.createDirectory(Self.name) }
+            let store = try top.directory(WorkPath(Self.name))
+            if !isReused { try store.createDirectory("tmp") }
+            try store.set("tmp", mode: 0o755)
+            for path in self.paths {
+                let slot = Self.slot(of: path)
+                guard let parent = try Self.parent(of: path, in: top) else {
+                    try store.remove(Array(slot.utf8))
+                    continue
+                }
+                try Self.move(path.name, from: parent, to: store, as: slot + "-own")
+                try Self.move(slot, from: store, to: parent, as: path.name)
+            }
+        }
+        let hidden = self.paths.filter { tree.manifest[$0] != nil }.map {
+            "\($0) is scratch space, so programs neither see nor change what the workspace itself has there"
+        }
+        let lost = "the scratch space (\(self.text)) started empty: what earlier calls left there is gone"
+        return (wanted == nil || isReused ? [] : [lost]) + hidden
+    }
+
+    /// Takes the paths out of `state`, and puts back what the workspace has there. No process of the call may be left.
+    func leave(_ tree: WorkTree) async throws {
+        try await BlockingWork.run { [top = tree.top] _ in
+            let store = try top.directory(WorkPath(Self.name))
+            for path in self.paths {
+                let slot = Self.slot(of: path)
+                guard let parent = try Self.parent(of: path, in: top) else {
+                    try store.remove(Array((slot + "-own").utf8))
+                    continue
+                }
+                try Self.move(path.name, from: parent, to: store, as: slot)
+                try Self.move(slot + "-own", from: store, to: parent, as: path.name)
+            }
+        }
+    }
+
+    func drop(from tree: inout WorkTree) async throws {
+        tree.scratch = nil
+        try await BlockingWork.run { [top = tree.top] _ in try top.remove(Array(Self.name.utf8)) }
+    }
+
+    var text: String { (["/tmp"] + self.paths.map(\.text)).joined(separator: ", ") }
+
+    private static func slot(of path: WorkPath) -> String { contentDigest(of: Array(path.text.utf8)) }
+
+    /// Nil unless all that is above the path are directories. A program may have taken away their permissions.
+    private static func parent(of path: WorkPath, in top: LocalDirectory) throws -> LocalDirectory? {
+        var directory = top
+        for name in ["state"] + path.ancestors.map(\.name) {
+            guard try Self.unlock(name, in: directory) == .directory else { return nil }
+            directory = try directory.directory(WorkPath(name))
+        }
+        return directory
+    }
+
+    private static func move(_ name: String, from: LocalDirectory, to: LocalDirectory, as other: String) throws {
+        guard try Self.unlock(name, in: from) != nil else { return }
+        try from.rename(name, to: other, in: to)
+    }
+
+    /// Lets the owner enter and move a directory. Nil if there is no such entry.
+    private static func unlock(_ name: String, in parent: LocalDirectory) throws -> LocalDirectory.Status.Kind? {
+        guard let status = parent.status(of: name) else { return nil }
+        if status.kind == .directory, status.mode & 0o700 != 0o700 { try parent.set(name, mode: status.mode | 0o700) }
+        return status.kind
+    }
+}
