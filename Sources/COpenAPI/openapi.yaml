@@ -219,6 +219,7 @@ paths:
               required: [before]
               properties:
                 before: {type: string, description: The id of a user's message.}
+                last_seen: {type: string, description: The id of the last message that the caller has seen. The rewind gets 409 unless the conversation ends with it.}
                 keep_files: {type: boolean, description: Leave the session's files as they are now.}
       responses:
         '200':
@@ -3417,6 +3418,7 @@ components:
          truncated: {type: boolean, description: The answer ended at the model's token limit.},
          unpriced: {type: boolean, description: The cost leaves out tokens whose price is unknown.},
          sources: {type: array, items: {$ref: '#/components/schemas/RunSource'}},
+         wait_reason: {type: string, description: "Only of an open run that cannot go on: `model`, `queue`, `worker`, `delay`, `stalled` or `paused`. A browser's token gets it too."},
          waiting_behind: {type: array, items: {type: string}, description: Some of the runs that hold the session or the places that it waits for.},
          page: {type: object, required: [number, count, after, next], properties: {number: {type: integer}, count: {type: integer},
            after: {type: string, description: The cursor of the run's steps at which this page begins.},

@@ -1,9 +1,11 @@
 """Sessions and steering, from the command line and from Python."""
 
 import asyncio
+import contextlib
 import json
 import subprocess
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from agent_support import AgentCase, webhook_tool
@@ -81,6 +83,9 @@ class SessionClients(AgentCase):
         self.node.wait_until("the model is called", lambda: model.requests)
         second = self.mesh.spawn("run", agent, "Two?", "--session", "s", node=self.node)
         self.node.wait_until("the command says why it waits", lambda: f"runs show {first}" in second.text())
+        (waiting,) = self.get(f"/v1/agents/{agent}/sessions/s")["waiting"]
+        reasons = [self.get(f"/v1/runs/{run}").get("wait_reason") for run in (first, waiting)]
+        self.assertEqual(reasons, [None, "queue"])
         gate.set()
         self.node.wait_until("the command prints the answer", lambda: "Two." in second.text())
 
@@ -106,6 +111,43 @@ class SessionClients(AgentCase):
         self.assertRaises(Conflict, run.retry, from_step="model#0")
         mesh.delete_session(agent, NAME)
         self.assertRaises(NotFound, run.get)
+
+    def test_a_rewind_removes_nothing_that_its_caller_has_not_seen(self) -> None:
+        agent = self.agent(self.model(echo))
+        mesh = self.enterContext(SyncClient(data=self.node.data))
+
+        def ids() -> list[str]:
+            return [each.id for each in mesh.get_session(agent, "s").messages]
+
+        for text in ("One", "Two"):
+            self.ask(agent, text, session="s")
+        before = ids()
+        for outdated in (*before[:3], "9.0"):
+            self.assertRaises(Conflict, mesh.rewind_session, agent, "s", before=before[0], last_seen=outdated)
+        self.assertRaises(InvalidInput, mesh.rewind_session, agent, "s", before=before[0], last_seen="")
+        arguments = "rewind", "s", "--agent", agent, "--before", before[2], "--last-seen"
+        self.assertIn(f"ends with message {before[3]}", self.sessions(*arguments, before[1]).stderr)
+        self.assertEqual(ids(), before)
+
+        self.succeed(self.sessions(*arguments, before[3]))
+        # A conversation of the same length has other ids.
+        self.ask(agent, "Three", session="s")
+        self.assertRaises(Conflict, mesh.rewind_session, agent, "s", before=before[0], last_seen=before[3])
+        rewind = mesh.rewind_session(agent, "s", before=before[0], last_seen=ids()[-1], keep_files=True)
+        self.assertEqual(rewind.messages, 4)
+
+    def test_a_message_beside_a_rewind_is_never_removed(self) -> None:
+        agent = self.agent(self.model(echo))
+        mesh = self.enterContext(SyncClient(data=self.node.data))
+        for number in range(8):
+            self.ask(agent, "Seen", session="s")
+            *_, question, answer = mesh.get_session(agent, "s").messages
+            with ThreadPoolExecutor() as pool:
+                sending = pool.submit(self.ask, agent, f"Unseen {number}", session="s")
+                with contextlib.suppress(Conflict):
+                    mesh.rewind_session(agent, "s", before=question.id, last_seen=answer.id)
+                sending.result()
+            self.assertEqual(mesh.get_session(agent, "s").messages[-2].content, f"Unseen {number}")
 
     @with_mesh
     async def test_a_chat_is_steered_and_replayed(self, mesh: AgentMesh) -> None:

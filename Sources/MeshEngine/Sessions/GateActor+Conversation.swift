@@ -64,16 +64,20 @@ extension GateActor.Record {
         self.conversation.append(entry, blob: change?.body, attached: attached, in: &turn)
     }
 
+    /// Throws if a run holds the session, or if it no longer has `count` entries.
+    package func checkIsIdle(with count: Int) throws(MeshError) {
+        if let run = self.running.first { throw .sessionHasOpenRun(run) }
+        guard count == self.conversation.count else { throw .sessionHasChanged }
+    }
+
     /// Empties the entries from `position`. The turn's entry, if it has one, follows the gap. False for a repeat.
     mutating func rewind(from position: Int, of count: Int, _ change: EntryChange, in turn: inout ActorTurn)
         throws(MeshError) -> Bool
     {
         let isRepeat = self.gaps?.contains { $0.rewound != nil && $0.from <= position && $0.to == count } == true
         guard !isRepeat else { return false }
-        if let run = self.running.first { throw .sessionHasOpenRun(run) }
-        guard count == self.conversation.count, 0..<count ~= position else {
-            throw MeshError(.conflict, "the session has changed meanwhile", hint: "read it again")
-        }
+        try self.checkIsIdle(with: count)
+        guard 0..<count ~= position else { throw .sessionHasChanged }
         self.empty(from: position, releasing: change.releases, rewound: turn.now, in: &turn)
         if self.exchangeCount == 0 { self.opening = nil }
         if let entry = turn.entries.first { self.add(entry, change, attached: nil, in: &turn) }
@@ -111,6 +115,10 @@ extension GateActor.Record {
 }
 
 extension MeshError {
+    fileprivate static var sessionHasChanged: MeshError {
+        MeshError(.conflict, "the session has changed meanwhile", hint: "read it again")
+    }
+
     package static func sessionHasOpenRun(_ run: String) -> MeshError {
         MeshError(
             .conflict, "run \(run) of this session has not ended",

@@ -68,19 +68,22 @@ public struct SessionRoutes: RouteGroup {
     private func rewind(_ request: RoutedRequest) async throws -> Response {
         let body = (try? JSON.decode(JSONValue.self, from: request.body))?.object
         let keepsFiles = body?["keep_files"]
-        guard let id = body?["before"]?.string, body?.count == (keepsFiles == nil ? 1 : 2),
-            keepsFiles == nil || keepsFiles == true || keepsFiles == false
+        let lastSeen = body?["last_seen"]
+        guard let id = body?["before"]?.string,
+            body?.keys.allSatisfy({ ["before", "keep_files", "last_seen"].contains($0) }) == true,
+            keepsFiles == nil || keepsFiles == true || keepsFiles == false, lastSeen == nil || lastSeen?.string != nil
         else {
             throw MeshError(
                 .invalidArgument,
-                "the body is a JSON object with only the string 'before', and perhaps the boolean 'keep_files'",
+                "the body is a JSON object with only the string 'before', and perhaps the boolean 'keep_files' "
+                    + "and the string 'last_seen'",
                 hint: #"send {"before": "MESSAGE_ID"}"#)
         }
         let service = try request.owned(self.engine)
         return .json(
             try await service.sessions.rewind(
-                request["session"], of: request["name"], before: id, keepsFiles: keepsFiles == true,
-                memory: self.tools.memory().owned(by: service.caller.id)))
+                request["session"], of: request["name"], before: id, lastSeen: lastSeen?.string,
+                keepsFiles: keepsFiles == true, memory: self.tools.memory().owned(by: service.caller.id)))
     }
 
     private func delete(_ request: RoutedRequest) async throws -> Response {

@@ -46,8 +46,12 @@ extension Sessions {
     private static let noteLinesMax = 100
 
     /// Removes a user's message and all after it.
+    ///
+    /// - Parameter lastSeen: the id of the message with which the conversation must still end. The session refuses the
+    ///   command if it has got an entry since it was read here, so the check holds until the rewind.
     package func rewind(
-        _ name: String, of agent: String, before id: String, keepsFiles: Bool = false, memory: some SessionMemory
+        _ name: String, of agent: String, before id: String, lastSeen: String? = nil, keepsFiles: Bool = false,
+        memory: some SessionMemory
     ) async throws -> Rewind {
         try self.caller.checkMayChange()
         try self.engine.mesh.require(.conversations)
@@ -68,6 +72,7 @@ extension Sessions {
                 .invalidArgument, "message \(id) is not a user's",
                 hint: "name the user's message that has led to it" + (asked.map { ", which is \($0)" } ?? ""))
         }
+        if let lastSeen { try self.check(exchanges, of: agent, endWith: lastSeen) }
         // A message that has steered a turn stands inside its exchange, and the part before it stays.
         var kept = Exchange(run: exchanges[0].run, messages: exchanges[0].messages.filter { $0.place < place })
         if !kept.messages.contains(where: { $0.chat.role == .user }) { kept.messages = [] }
@@ -82,6 +87,8 @@ extension Sessions {
         if let note = Self.note(of: exchanges) { kept.messages.append(note) }
         let runs = try await self.runs(
             of: exchanges, in: name, at: agent, since: conversation.gate.history(ofRunsAt: place.exchange))
+        // A run that has begun meanwhile may be among them, and must keep its memories.
+        try await Conversation(at: path, using: self.actors).gate.checkIsIdle(with: conversation.count)
         try await memory.forget(runs: runs, ofSession: name, at: agent, user: conversation.gate.user)
         try await self.forget(self.descendants(of: Array(runs)), in: memory)
         kept.messages = kept.messages.numbered(in: conversation.count)
@@ -101,6 +108,19 @@ extension Sessions {
                 Rewind.Call(id: $0.id, name: $0.name, arguments: $0.arguments, run: exchange.run)
             }
         }
+    }
+
+    private func check(_ exchanges: [Exchange], of agent: String, endWith lastSeen: String) throws(MeshError) {
+        guard let seen = Place(id: lastSeen) else {
+            throw MeshError(
+                .invalidArgument, "'last_seen' is not the id of a message",
+                hint: "pass the id of the last message that you have read, such as 3.1")
+        }
+        let shown = exchanges.flatMap { self.service.permissions.shown($0, of: agent) }
+        guard let last = shown.last?.place, last != seen else { return }
+        throw MeshError(
+            .conflict, "the conversation ends with message \(last.id) and not with \(seen.id), so nothing was removed",
+            hint: "read the session again")
     }
 
     /// The session's files when the message came. Nil if no run has changed them since, or if that run is no longer kept.

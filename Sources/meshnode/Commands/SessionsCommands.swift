@@ -104,10 +104,13 @@ struct SessionsRewindCommand: DataDirectoryCommand {
     @OptionGroup var selection: SessionSelection
     @Option(help: ArgumentHelp("The first message to remove; 'sessions show' prints the ids.", valueName: "ID"))
     var before: String
+    @Option(help: ArgumentHelp("Remove nothing unless the conversation ends with this message.", valueName: "ID"))
+    var lastSeen: String?
     @Flag(help: "Leave the session's files as they are now.") var keepFiles = false
 
     func run() async throws {
         var body: [String: JSONValue] = ["before": .string(self.before)]
+        if let lastSeen = self.lastSeen { body["last_seen"] = .string(lastSeen) }
         if self.keepFiles { body["keep_files"] = true }
         let path = self.selection.path + "/rewind" + query(["owner": self.selection.owner])
         try await self.printResponse(

@@ -121,14 +121,22 @@ class Sessions:
         return current
 
     async def rewind_session(
-        self, agent: Target, session: str, *, before: str, keep_files: bool = False, owner: str | None = None
+        self,
+        agent: Target,
+        session: str,
+        *,
+        before: str,
+        last_seen: str | None = None,
+        keep_files: bool = False,
+        owner: str | None = None,
     ) -> Rewind:
         """Removes a user's message and all after it: `await mesh.rewind_session("support", "ann", before=message.id)`.
 
         It puts the files back unless `keep_files` is set, and undoes no other effect. Raises `Conflict` while the
-        session has an open run.
+        session has an open run, or if `last_seen` is given and is not the id of its last message.
         """
-        fields = {"before": before, "keep_files": keep_files} if keep_files else {"before": before}
+        given = {"last_seen": last_seen, "keep_files": keep_files or None}
+        fields = {"before": before} | {name: value for name, value in given.items() if value is not None}
         path, body = _path(agent, session) + "/rewind", _json.encode_input(fields, "the message's id")
         response = await self._transport.request("POST", path, body, query={"owner": owner}, repeatable=False)
         return Rewind.model_validate(response.json())
