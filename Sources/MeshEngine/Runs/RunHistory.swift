@@ -191,6 +191,7 @@ public struct RunHistory: Sendable {
         view.user = tags?.user
         view.version = (open?.stall == nil ? open?.claim?.code ?? self.record.code : self.record.code)?.name
         view.stalled = open == nil ? nil : self.record.stall?.withoutValues
+        view.waitReason = open == nil ? nil : WaitReason(of: self.record)?.rawValue
         view.forkedFrom = lineage?.forkedFrom
         view.continuedFrom = lineage?.continuedFrom
         if self.status == .completed { view.continuedAs = lineage?.next }

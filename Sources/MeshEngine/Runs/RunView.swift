@@ -46,6 +46,8 @@ public struct RunView: Boxable, Codable, Sendable {
     @Nullable public var ended: String?
     /// What an open run waits for, in words.
     @Nullable public var waitingFor: String?
+    /// Only of an open run that cannot go on: a `WaitReason`.
+    public var waitReason: String?
     /// Only of a run that belongs to a trace.
     public var traceID: String?
     /// Only of a completed run whose answer ended at the model's token limit.
@@ -99,6 +101,7 @@ public struct RunView: Boxable, Codable, Sendable {
         case continuedAs = "continued_as"
         case continuedFrom = "continued_from"
         case waitingFor = "waiting_for"
+        case waitReason = "wait_reason"
         case traceID = "trace_id"
         case omittedSteps = "omitted_steps"
     }
@@ -178,13 +181,17 @@ extension RunView {
 extension RunView {
     package static let pauseText = "the end of the mesh's pause ('meshnode resume')"
 
-    /// An open run of a paused mesh or queue waits for that above all.
+    /// An open run of a paused mesh or queue waits for that above all. A caller that gets no `waitingFor` gets none here.
     package func noting(pauseOf engine: Engine) -> RunView {
         var view = self
         if self.status == .pending, engine.isPaused(self.agent) {
-            view.waitingFor = "the end of its queue's pause ('meshnode queue resume \(self.agent)')"
+            view.waitingFor? = "the end of its queue's pause ('meshnode queue resume \(self.agent)')"
+            view.waitReason = WaitReason.paused.rawValue
         }
-        if engine.mesh.isPaused, !self.status.isFinal { view.waitingFor = Self.pauseText }
+        if engine.mesh.isPaused, !self.status.isFinal {
+            view.waitingFor? = Self.pauseText
+            view.waitReason = WaitReason.paused.rawValue
+        }
         return view
     }
 }
