@@ -41,6 +41,7 @@ class DashboardFiles(AgentCase):
                 policy = dict(rule.split(" ", 1) for rule in response.headers["Content-Security-Policy"].split("; "))
                 self.assertEqual(policy.pop("require-trusted-types-for"), "'script'")
                 self.assertEqual((policy["default-src"], policy["frame-ancestors"]), ("'none'", "'none'"))
+                self.assertEqual(policy.pop("img-src"), "'self' data:")
                 self.assertEqual(set(policy.values()), {"'none'", "'self'"})
 
     def test_the_files_name_no_other_host_and_parse_no_html(self):

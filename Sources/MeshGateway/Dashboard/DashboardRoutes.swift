@@ -10,8 +10,9 @@ internal import NIOCore
 public struct DashboardRoutes: RouteGroup {
     /// Only this node's files and API. Trusted types make the browser refuse to parse any string as HTML.
     private static let policy = """
-        default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
-        form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'
+        default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
+        base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
+        trusted-types 'none'
         """
 
     private static let mediaTypes: [Substring: String] = [
