@@ -37,6 +37,15 @@ const tailor = agent({
     yield `Size ${(await ctx.ask("Which size?", { endUser: true })).value}.`;
   },
 });
+const talker = agent({
+  name: "talker",
+  input: { type: "string" },
+  async *run(text, ctx) {
+    yield `About ${text}`;
+    await ctx.receive("go");
+    yield ", that is all.";
+  },
+});
 const endings = ["a draft", "the answer"];
 const writer = agent({
   name: "writer",
@@ -70,7 +79,7 @@ const model = await startModel(({ messages }) => {
 });
 const ORIGIN = "http://127.0.0.1:8080";
 const mesh = await startTestMesh({
-  agents: [cashier, manager, tailor, writer],
+  agents: [cashier, manager, tailor, talker, writer],
   flags: ["--cors-origin", ORIGIN],
   env: { MESHLOCAL_PARTITIONS: "8" },
 });
@@ -337,8 +346,85 @@ test("a new message ends a turn that waits for an approval", async () => {
   replies.push(write("a"));
   await page.send("Save it.");
   await page.send("Never mind.");
-  assert.equal(page.lines.at(-1), "re: Never mind.");
+  assert.deepEqual(page.lines, ["> Save it.", written("a", "output-denied"), "> Never mind.", "re: Never mind."]);
+  const questions = page.messages[1]?.parts.flatMap((part) => (part.type === "data-question" ? part.data.isOpen : []));
+  assert.deepEqual(questions, [false]);
   assert.equal((await open("moves-on").load()).lines[1], written("a", "output-error"));
+});
+
+test("a message or a regeneration during an answer shows each message once", async () => {
+  const page = open("impatient", "talker");
+  const interrupted = async (sending: Promise<void>) => assert.rejects(sending, { name: "AbortError" });
+  const begun = (text: string) => until("the answer has begun", () => page.lines.at(-1) === `About ${text}`);
+  const first = interrupted(page.send("one"));
+  await begun("one");
+  const second = interrupted(page.send("two"));
+  await begun("two");
+  const again = page.regenerate();
+  await Promise.all([first, second, begun("two")]);
+  await mesh.run(await openRun("talker", "impatient")).signal("go", null);
+  await again;
+  assert.deepEqual(page.lines, ["> one", "About one", "> two", "About two, that is all."]);
+  const states = page.messages.flatMap(({ parts }) => parts.flatMap((part) => ("state" in part ? part.state : [])));
+  assert.deepEqual(states, ["done", "done"]);
+});
+
+test("quick messages keep their order, and only the last one is answered on the page", async () => {
+  const page = open("quick");
+  // Reading a file delays the first message.
+  const file = { type: "file", filename: "a.txt", mediaType: "text/plain", url: "data:,a" } as const;
+  const outcomes = await Promise.allSettled([page.send("one", [file]), page.send("two")]);
+  assert.deepEqual(
+    outcomes.map(({ status }) => status),
+    ["rejected", "fulfilled"],
+  );
+  assert.deepEqual(page.lines, ["> a.txt", "> one", "> two", "re: two"]);
+  assert.deepEqual((await open("quick").load()).lines.slice(-2), ["> two", "re: two"]);
+});
+
+test("an old tab removes no message that it has not shown, and stops no answer", async () => {
+  const first = open("tabs");
+  await first.send("one");
+  const load = () => open("tabs").load();
+  const [regenerating, editing, sending] = [await load(), await load(), await load()];
+  const outdated = { code: "conflict", message: /does not show/ };
+  const held = Promise.withResolvers<Reply>();
+  replies.push(held.promise);
+  const answering = first.send("two");
+  await until("the model is asked", () => replies.length === 0);
+  await assert.rejects(regenerating.regenerate(), outdated);
+  held.resolve("re: two");
+  await answering;
+  await assert.rejects(editing.edit(0, "first"), outdated);
+
+  // The unseen message lies between two that the tab shows.
+  await sending.send("three");
+  await sending.regenerate();
+  await assert.rejects(sending.edit(0, "first"), outdated);
+  await assert.rejects(first.regenerate(), outdated);
+  const current = await load();
+  assert.deepEqual(current.lines, ["> one", "re: one", "> two", "re: two", "> three", "re: three"]);
+
+  // A server has read the messages for this page.
+  const { messages } = current;
+  const rendered = new Page(new MeshChatTransport({ url, agent: "notes", session: "tabs", token: key, messages }));
+  rendered.messages = messages;
+  await rendered.edit(2, "second");
+  assert.deepEqual((await load()).lines, ["> one", "re: one", "> second", "re: second"]);
+});
+
+test("a message that comes just before a rewind is kept", async (context) => {
+  const [first, second] = [open("race"), open("race")];
+  await first.send("one");
+  await second.load();
+  const { fetch: send } = globalThis;
+  context.after(() => Object.assign(globalThis, { fetch: send }));
+  globalThis.fetch = async (address, options) => {
+    if (String(address).endsWith("/rewind")) await first.send("two").then(() => open("race").load());
+    return send(address, options);
+  };
+  await assert.rejects(second.regenerate(), { code: "conflict", message: /nothing was removed/ });
+  assert.deepEqual((await open("race").load()).lines, ["> one", "re: one", "> two", "re: two"]);
 });
 
 test("a lost response starts no second run, and a broken stream goes on at the next node", async (context) => {

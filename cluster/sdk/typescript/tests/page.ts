@@ -58,12 +58,15 @@ export class Page {
 
   async read(stream: ReadableStream<UIMessageChunk> | null): Promise<void> {
     this.chunks = [];
+    const last = this.messages.at(-1);
+    const answer: UIMessage = last?.role === "assistant" ? last : { id: "", role: "assistant", parts: [] };
     for await (const chunk of stream ?? []) {
       this.chunks.push(chunk);
       recorded.chunks.push(structuredClone(chunk));
-      if (this.messages.at(-1)?.role !== "assistant") this.messages.push({ id: "", role: "assistant", parts: [] });
+      // This is how `useChat` repeats an answer whose stream goes on after a later message.
+      if (this.messages.at(-1) !== answer) this.messages.push(answer);
       if (chunk.type === "start-step") assert(!this.parts.some(isUnfinished), "a step begins after an unfinished part");
-      applyChunk(this.messages.at(-1) as UIMessage, chunk);
+      applyChunk(answer, chunk);
     }
     assert(!this.parts.some((part) => !isTool(part) && isUnfinished(part)), "a text has no end");
     recorded.messages.push(...structuredClone(this.messages));

@@ -5,6 +5,7 @@ import type { SessionInfo } from "../client/types.ts";
 import { MeshError } from "../errors.ts";
 import { checkOptions, text } from "../worker/options.ts";
 import { FILE_URL, toUIMessages, userMessage } from "./history.ts";
+import { endInterrupted, UNFINISHED_CALL } from "./interrupted.ts";
 import {
   type FilePart,
   type GivenMessage,
@@ -14,11 +15,14 @@ import {
   type UIMessageChunk,
 } from "./protocol.ts";
 import { RunReader } from "./reader.ts";
+import { ShownMessages } from "./shown.ts";
 import { MessageWriter } from "./writer.ts";
 
 export interface ChatOptions extends ClientOptions {
   agent: string;
   session: string;
+  /** The messages that the page begins with, if another transport has read them, such as one on your server. */
+  messages?: readonly GivenMessage[];
 }
 
 interface SendOptions {
@@ -54,15 +58,17 @@ export class MeshChatTransport {
   readonly #agent: string;
   readonly #name: string;
   readonly #session: Session;
-  /** In the order of the conversation: the runs of the user's messages that do not have the session's ids. */
-  #sent: { id: string; run?: string }[] = [];
+  #shown: ShownMessages;
+  /** Ends the streams so far. `useChat` would go on reading them, and add their messages again after a later one. */
+  #streams = new AbortController();
   /** A run whose message the page has without the answer. It may end before the page reconnects. */
   #unread: string | undefined;
-  #starting: Promise<unknown> | undefined;
+  #starting: Promise<unknown> = Promise.resolve();
 
   constructor(options: ChatOptions) {
-    checkOptions(options, "agent session url token data caFile namespace", "a chat's transport");
-    const { agent, session, ...others } = options;
+    checkOptions(options, "agent session messages url token data caFile namespace", "a chat's transport");
+    const { agent, session, messages = [], ...others } = options;
+    this.#shown = new ShownMessages(messages);
     this.client = new Client(others);
     [this.#agent, this.#name] = [text(agent, "an agent's name"), text(session, "a session's name")];
     this.#session = this.client.session(agent, session);
@@ -73,23 +79,34 @@ export class MeshChatTransport {
     const state = await this.#read();
     const open = unanswered(state);
     const runs = await Promise.all(open.map((id) => this.client.run(id).get()));
-    this.#sent = open.map((run) => ({ id: run, run }));
     this.#unread = open.at(-1);
     const waiting = runs.map(({ id, input, files }) => {
       const own = files?.filter(({ step }) => !step);
       return userMessage(id, id, typeof input === "string" ? input : JSON.stringify(input), own);
     });
-    return [...toUIMessages(state.messages), ...waiting];
+    const stored = toUIMessages(state.messages);
+    this.#shown = new ShownMessages(stored, open);
+    return [...stored, ...waiting];
   }
 
-  /** Sends the last message if it is the user's. Otherwise it sends that message's approvals, and continues it. */
+  /**
+   * Sends the last message if it is the user's. Otherwise it sends that message's approvals, and continues it. Earlier
+   * streams end with an `AbortError`. The unfinished parts of an interrupted answer are ended in `messages` itself.
+   */
   async sendMessages(options: SendOptions): Promise<ReadableStream<UIMessageChunk>> {
     const { messages, trigger, messageId, abortSignal } = options;
     const last = messages.at(-1) as UIMessage | undefined;
+    this.#streams.abort();
+    this.#streams = new AbortController();
+    const ends = [this.#streams.signal, abortSignal];
     if (last?.role === "user") {
-      const starting = this.#start(last, trigger === "regenerate-message" || messageId === last.id);
+      const replaces = trigger === "regenerate-message" || messageId === last.id;
+      // Two quick messages must reach the session in their order.
+      const starting = this.#starting.then(() => this.#start(last, replaces));
       this.#starting = starting.catch(() => {});
-      return this.#stream(await starting, abortSignal, { isNew: true });
+      const run = await starting;
+      endInterrupted(messages, last);
+      return this.#stream(run, ends, { isNew: true });
     }
     const run = last?.metadata?.run;
     if (!run) throw new TypeError("the last message is neither the user's nor an answer from this transport");
@@ -97,15 +114,16 @@ export class MeshChatTransport {
       if (part.state !== "approval-responded") continue;
       await this.answer({ run, id: part.approval.id }, part.approval.approved, part.approval.reason);
     }
-    return this.#stream(run, abortSignal, { shown: last });
+    return this.#stream(run, ends, { shown: last });
   }
 
   /** The answer that is in progress, from its start, or null if there is none. */
   async reconnectToStream(
     options: { chatId?: string; abortSignal?: AbortSignal | undefined } = {},
   ): Promise<ReadableStream<UIMessageChunk> | null> {
+    const ends = [this.#streams.signal, options.abortSignal];
     const run = this.#unread ?? unanswered(await this.#read()).at(-1);
-    return run === undefined ? null : this.#stream(run, options.abortSignal, {});
+    return run === undefined ? null : this.#stream(run, ends, {});
   }
 
   /** Answers a part `data-question`, unless somebody was faster. `sendMessage()` then continues the message. */
@@ -146,57 +164,58 @@ export class MeshChatTransport {
     for (const id of runs.toReversed()) await this.client.run(id).cancel();
   }
 
-  /** Returns the messages once the session is free, which may be a moment after its runs have ended. */
-  async #free(): Promise<SessionInfo["messages"]> {
+  async #start({ id, parts }: UIMessage, replaces: boolean): Promise<string> {
+    if (!replaces) this.#shown.addSent(id);
+    // A file that cannot be read must not cost the conversation its end.
+    const files = await Promise.all(parts.flatMap((part) => (part.type === "file" ? this.file(part) : [])));
+    if (replaces) {
+      await this.#rewind(id);
+      this.#shown.replaceFrom(id);
+    }
+    const input = parts.flatMap((part) => (part.type === "text" ? part.text : [])).join("\n\n");
+    const options = { session: this.#name, onBusy: "interrupt", ...(files.length > 0 && { files }) } as const;
+    const run = (await this.client.start(this.#agent, input, options)).id;
+    this.#shown.addRun(run, id);
+    this.#unread = run;
+    return run;
+  }
+
+  /** Removes a user's message and all after it. The session is free a moment after its runs have ended. */
+  async #rewind(id: string): Promise<void> {
     const deadline = new Deadline("the cancellation of the session's runs", {});
     while (true) {
       const { messages, open } = await this.#read();
-      if (open.length === 0) return messages;
+      // Before any cancel, so that an outdated page does not stop the answer in another one.
+      const removed = this.#shown.removedWith(id, messages, open);
+      if (open.length === 0) return this.#remove(removed);
       deadline.check();
       await this.#cancel(open);
       await deadline.sleep(50);
     }
   }
 
-  async #start({ id, parts }: UIMessage, replaces: boolean): Promise<string> {
-    const sent: { id: string; run?: string } = { id };
-    if (!replaces) this.#sent.push(sent);
-    // A file that cannot be read must not cost the conversation its end.
-    const files = await Promise.all(parts.flatMap((part) => (part.type === "file" ? this.file(part) : [])));
-    if (replaces) {
-      await this.#rewind(id);
-      this.#sent.push(sent);
+  async #remove(messages: SessionInfo["messages"]): Promise<void> {
+    const [first, last] = [messages[0], messages.at(-1)];
+    if (!first || !last) return;
+    try {
+      await this.#session.rewind(first.id, { lastSeen: last.id });
+    } catch (error) {
+      // A node of 0.4.0 refuses the field.
+      const isUnknown = error instanceof MeshError && /only the string 'before'(?!.*last_seen)/.test(error.message);
+      if (!isUnknown) throw error;
+      await this.#session.rewind(first.id);
     }
-    const input = parts.flatMap((part) => (part.type === "text" ? part.text : [])).join("\n\n");
-    const options = { session: this.#name, onBusy: "interrupt", ...(files.length > 0 && { files }) } as const;
-    sent.run = (await this.client.start(this.#agent, input, options)).id;
-    this.#unread = sent.run;
-    return sent.run;
   }
 
-  /** Removes a user's message and all after it. A run that has failed may have left no message. */
-  async #rewind(id: string): Promise<void> {
-    const place = this.#sent.findIndex((sent) => sent.id === id);
-    // Before any cancel, so that an outdated page does not stop the answer in another one.
-    if (place < 0 && !(await this.#read()).messages.some((message) => message.id === id)) {
-      const hint = "reload the page, and keep one transport for a conversation";
-      throw new MeshError("conflict", "the conversation no longer has this message", { hint });
-    }
-    const messages = await this.#free();
-    const runs = this.#sent.slice(Math.max(place, 0)).flatMap(({ run }) => run ?? []);
-    const first = messages.find((message) =>
-      place < 0 ? message.id === id : message.role === "user" && runs.includes(message.run ?? ""),
-    );
-    if (first) await this.#session.rewind(first.id);
-    this.#sent.length = Math.max(place, 0);
-  }
-
-  #stream(run: string, abortSignal: AbortSignal | undefined, start: { shown?: UIMessage; isNew?: boolean }) {
+  #stream(run: string, ends: (AbortSignal | undefined)[], start: { shown?: UIMessage; isNew?: boolean }) {
     const { shown = { id: `${run}.answer`, role: "assistant", parts: [] }, isNew = false } = start;
     const reading = new AbortController();
-    const signal = AbortSignal.any([reading.signal, ...(abortSignal ? [abortSignal] : [])]);
+    const signal = AbortSignal.any([reading.signal, ...ends.flatMap((end) => end ?? [])]);
     return new ReadableStream<UIMessageChunk>({
       start: (controller) => {
+        if (signal.aborted) return controller.error(signal.reason);
+        // An error also drops the chunks that the page has not read yet.
+        signal.addEventListener("abort", () => controller.error(signal.reason));
         const writer = new MessageWriter(shown, (chunk) => controller.enqueue(chunk));
         writer.write({ type: "start", messageId: shown.id, messageMetadata: { run } });
         this.#follow(run, writer, signal, isNew)
@@ -213,6 +232,7 @@ export class MeshChatTransport {
 
   /** Returns the stream's last chunk. */
   async #follow(id: string, writer: MessageWriter, signal: AbortSignal, isNew: boolean): Promise<UIMessageChunk> {
+    this.#shown.addRun(id);
     const reader = new RunReader(this.client.run(id), writer, signal);
     if (!isNew) await reader.preload();
     const end = await reader.read();
@@ -224,7 +244,7 @@ export class MeshChatTransport {
       writer.addOutput(id, end.output);
       return { type: "finish", finishReason: "stop" };
     }
-    writer.endCalls({ type: "tool-output-error", errorText: "the run ended before this call did" });
+    writer.endCalls({ type: "tool-output-error", errorText: UNFINISHED_CALL });
     return end.status === "canceled" ? { type: "abort" } : { type: "error", errorText: end.error?.message ?? "" };
   }
 }

@@ -46,12 +46,22 @@ export class Session {
 
   /**
    * Removes the user's message with this id, and all after it. It restores the workspace unless `keepFiles` is set, and
-   * undoes no other effect of a tool. The error's code is `conflict` while the session has an open run.
+   * undoes no other effect of a tool. The error's code is `conflict` while the session has an open run, or if
+   * `lastSeen` is given and is not the id of its last message.
    */
-  async rewind(before: string, options: WaitOptions & { keepFiles?: boolean } = {}): Promise<Rewind> {
-    const fields = options.keepFiles ? { before, keep_files: options.keepFiles } : { before };
+  async rewind(
+    before: string,
+    options: WaitOptions & { lastSeen?: string; keepFiles?: boolean } = {},
+  ): Promise<Rewind> {
+    const { lastSeen, keepFiles } = options;
+    const deadline = this.#deadline(options, " lastSeen keepFiles");
+    const fields = {
+      before,
+      ...(lastSeen !== undefined && { last_seen: lastSeen }),
+      ...(keepFiles && { keep_files: keepFiles }),
+    };
     const [path, body] = [this.#route("/rewind"), encode(fields, "the message's id")];
-    return this.#transport.json({ method: "POST", path, body, once: true }, this.#deadline(options, " keepFiles"));
+    return this.#transport.json({ method: "POST", path, body, once: true }, deadline);
   }
 
   /** A handle to the files that the session's runs work on. It makes no request. */

@@ -79,6 +79,8 @@ export interface RunInfo<Output = unknown> {
   created: string;
   ended: string | null;
   waiting_for: string | null;
+  /** Why an open run cannot go on. Unlike `waiting_for`, a browser's token gets it. */
+  wait_reason?: "model" | "queue" | "worker" | "delay" | "stalled" | "paused";
   version?: string | null;
   labels?: Record<string, string>;
   progress?: unknown;
