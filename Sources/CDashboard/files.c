@@ -49,6 +49,8 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../Sources/MeshGateway/Dashboard/Files/context.js" suffix(,)
 0}}, {"controls.js", (const unsigned char[]){
 #embed "../../Sources/MeshGateway/Dashboard/Files/controls.js" suffix(,)
+0}}, {"conversation.js", (const unsigned char[]){
+#embed "../../Sources/MeshGateway/Dashboard/Files/conversation.js" suffix(,)
 0}}, {"cost.js", (const unsigned char[]){
 #embed "../../Sources/MeshGateway/Dashboard/Files/cost.js" suffix(,)
 0}}, {"deadletters.js", (const unsigned char[]){
@@ -87,6 +89,8 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../Sources/MeshGateway/Dashboard/Files/mesh.js" suffix(,)
 0}}, {"pages.css", (const unsigned char[]){
 #embed "../../Sources/MeshGateway/Dashboard/Files/pages.css" suffix(,)
+0}}, {"preview.js", (const unsigned char[]){
+#embed "../../Sources/MeshGateway/Dashboard/Files/preview.js" suffix(,)
 0}}, {"progress.js", (const unsigned char[]){
 #embed "../../Sources/MeshGateway/Dashboard/Files/progress.js" suffix(,)
 0}}, {"prompt.js", (const unsigned char[]){

@@ -3,7 +3,7 @@
 import re
 
 from agent_support import agent_tool, webhook_tool
-from browser_support import BrowserCase, expect
+from browser_support import CHART, PIXEL, BrowserCase, expect, expect_image
 from conversation_support import OVERFLOW
 from scripted import Call, ModelHandler, echo
 from support import PATIENCE
@@ -157,6 +157,43 @@ class Story(BrowserCase):
             self.visit(path)
             check_tree()
             self.assertEqual(untar(self.saved("Download workspace")), files)
+
+    def test_images_have_previews_and_a_session_is_told_like_a_run(self):
+        code = f"import os\nprint('{MARKUP}')"
+        calls = [
+            ["I need **a chart**.", Call(*write("a.py", "one\ntwo\n")), Call("execute", {"code": code})],
+            [Call(*edit("a.py", "two", "three")), Call(*edit("a.py", "absent", "x"))],
+            [Call(*write("chart.svg", CHART)), Call(*write("broken.png", "no image"))],
+        ]
+        tool = webhook_tool(self.webhook(["1\n2\n3\n4 passed"]), "execute", parameters={"type": "object"})
+        agent = self.coder(self.model(*calls, ["Here it is."], echo), tool)
+        run = self.ask(agent, f"Draw {MARKUP}", session="s", files=[attached("photo.png", PIXEL)])
+        self.ask(agent, "Thanks", session="s")
+        for name, path in {"run": f"runs/{run['id']}", "session": f"sessions/{agent}/s"}.items():
+            page = self.visit(path)
+            expect(page.locator("h1")).to_contain_text(agent if name == "run" else re.compile("^s$"))
+            log, tree = page.locator(".story-log"), page.locator(".file-tree")
+            expect(log.locator(".markdown strong")).to_have_text("a chart")
+            expect(log.locator(".call .name")).to_have_text(["write", "execute", "edit", "edit", "write", "write"])
+            expect(log.locator(".excerpt.code div")).to_have_text(code.split("\n"))
+            expect(log.locator(".excerpt.printed div")).to_have_text(["2", "3", "4 passed"])
+            expect(log.locator(".excerpt .added")).to_contain_text("three")
+            expect(log.locator(".aside-note.bad")).to_have_count(1)
+            for part in log, tree:
+                part.locator("image-preview[data-name='chart.svg']").scroll_into_view_if_needed()
+                expect_image(part, "chart.svg", 640)
+            expect(tree.get_by_text("broken.png is not a valid image")).to_be_visible()
+            self.check_layout(f"images-{name}")
+            log.get_by_role("img", name="chart.svg").click()
+            expect_image(page.get_by_role("dialog"), "chart.svg", 640)
+            self.button("Close").click()
+        expect(log.locator(".asked p")).to_have_text([f"Draw {MARKUP}", "Thanks"])
+        log.locator(".asked").first.scroll_into_view_if_needed()
+        expect_image(log, "photo.png", 1)
+        expect(log.get_by_role("link").first).to_have_attribute("href", f"#/runs/{run['id']}")
+        page.get_by_role("link", name="Continue in chat").click()
+        expect_image(page.locator(".log"), "chart.svg", 640)
+        self.check_layout("images-chat")
 
     def test_a_file_of_the_input_is_marked(self):
         run = self.ask(self.agent(self.model(["Read"])), files=[attached("note.txt", b"hello")])

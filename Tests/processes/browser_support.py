@@ -1,5 +1,6 @@
 """A test case with a page in Debian's Chromium. scripts/setup installs Chromium and Playwright."""
 
+import base64
 import itertools
 import os
 import re
@@ -15,6 +16,19 @@ FILES = ROOT / "Sources/MeshGateway/Dashboard/Files"
 LAPTOP, PHONE = {"width": 1360, "height": 850}, {"width": 390, "height": 800}
 # The browser resolves no name, so it reaches nothing but loopback.
 FLAGS = ["--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*", "--disable-gpu"]
+BARS = "".join(
+    f'<rect x="{60 + 140 * index}" y="{280 - height}" width="100" height="{height}" fill="#2f62d9"/>'
+    f'<text x="{100 + 140 * index}" y="304">Q{index + 1}</text>'
+    for index, height in enumerate([120, 180, 150, 240])
+)
+# If the browser ran its script, the test would fail with that error.
+CHART = (
+    f'<svg xmlns="http://www.w3.org/2000/svg" width="640" height="320" font-family="sans-serif">{BARS}'
+    '<script>throw new Error("a script has run")</script></svg>'
+)
+PIXEL = base64.b64decode(
+    "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg=="
+)
 
 expect.set_options(timeout=PATIENCE * 1000)
 
@@ -25,6 +39,11 @@ def chromium():
     # CI must run every check.
     error = AssertionError if os.environ.get("CI") else unittest.SkipTest
     raise error("the dashboard is tested in Chromium, which scripts/setup installs on Debian")
+
+
+def expect_image(parent, name, width):
+    """The browser has decoded it."""
+    expect(parent.get_by_role("img", name=name, exact=True)).to_have_js_property("naturalWidth", width)
 
 
 def token_of(node):

@@ -8,6 +8,7 @@ import { field, jsonOrText, simplified } from "./form.js";
 import * as format from "./format.js";
 import { showQuestions } from "./inbox.js";
 import { markdown } from "./markdown.js";
+import { runImages } from "./preview.js";
 import { stepTitle, Trace } from "./trace.js";
 import { badge, empty, icon, problem, problemArea, tone } from "./widgets.js";
 
@@ -20,16 +21,19 @@ const storageKey = (agent) => `session/${agent}`;
 /** The agent's page will show this session of the caller. */
 export const continueSession = (agent, session) => sessionStorage.setItem(storageKey(agent), session);
 
-const isJSON = (text) => /^\s*[[{]/.test(text) && typeof jsonOrText(text) !== "string";
+export const isJSON = (text) => /^\s*[[{]/.test(text) && typeof jsonOrText(text) !== "string";
 
 /** A message and its files. Only an assistant's text is Markdown. */
-export function bubble(role, content, files = []) {
+function bubble(role, content, files = []) {
   const style = typeof content !== "string" || isJSON(content) ? "mono" : role === "assistant" ? "markdown" : "prose";
   return [
     files.length > 0 && h("div.row.end", files.map((file) => fileChip(file))),
     content !== "" && h("div.bubble", { class: `${role} ${style}` }, style === "markdown" ? markdown(content) : format.text(content)),
   ].filter(Boolean);
 }
+
+/** The images that came with a run's message. */
+const sentImages = (run) => h("div.sent", runImages(run, (file) => !file.step));
 
 /** The reasoning of a run's model steps. It is open while the model thinks, until the user decides otherwise. */
 class Reasoning {
@@ -150,7 +154,7 @@ export function chat(agent, pageSignal, draft) {
       if (view && !run.ended) run = view;
       render();
     }, 400);
-    changeLog(() => log.append(...bubble("user", run.input, run.files?.filter(({ step }) => !step)), reasoning.element, content, files.element, questions));
+    changeLog(() => log.append(sentImages(run), ...bubble("user", run.input, run.files?.filter(({ step }) => !step)), reasoning.element, content, files.element, questions));
     render();
     log.scrollTop = log.scrollHeight;
     setBusy(true);
@@ -230,6 +234,7 @@ export function chat(agent, pageSignal, draft) {
       if (!said) break;
       changeLog(() => {
         for (const { role, content, files, run } of said) {
+          if (role === "user" && run && files) log.append(sentImages({ id: run, files }));
           log.append(...bubble(role, content, files));
           if (role === "assistant" && run) replies.set(run, log.lastElementChild);
         }

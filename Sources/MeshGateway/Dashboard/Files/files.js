@@ -6,6 +6,7 @@ import { patches } from "./diff.js";
 import { h, patch } from "./dom.js";
 import { download } from "./download.js";
 import * as format from "./format.js";
+import { preview } from "./preview.js";
 import { icon, problemArea } from "./widgets.js";
 
 /** A tree of up to this many files begins unfolded. */
@@ -24,7 +25,7 @@ export class FileTree {
     Object.assign(this, { pathOf, signal, report, element: h("div.files", { hidden: true }, this.#list, problems) });
   }
 
-  /** A file is `{path, size}`, and may have a `note`. */
+  /** A file is `{path, size}`, and may have a `note`, a `media_type`, and a `version` that changes with its bytes. */
   show(files) {
     if (JSON.stringify(files) === JSON.stringify(this.#files)) return;
     [this.#files, this.element.hidden] = [files, files.length === 0];
@@ -54,9 +55,13 @@ export class FileTree {
       }),
       own.map((file) => {
         const name = file.path.slice(prefix.length);
-        return actionButton("button", [
-          icon("download"), h("span.clip", name), file.note && h("span.tag", file.note), h("small.muted.number", format.bytes(file.size)),
-        ], this.report, () => save(this.pathOf(file), name, this.signal), { style, "data-key": file.path, title: file.path, "aria-label": `Download ${file.path}` });
+        const image = preview(this.pathOf(file), { ...file, name });
+        return [
+          actionButton("button", [
+            icon("download"), h("span.clip", name), file.note && h("span.tag", file.note), h("small.muted.number", format.bytes(file.size)),
+          ], this.report, () => save(this.pathOf(file), name, this.signal), { style, "data-key": file.path, title: file.path, "aria-label": `Download ${file.path}` }),
+          image && h("div.thumbnail", { style }, image),
+        ];
       }),
     ];
   }
@@ -65,7 +70,7 @@ export class FileTree {
 export const runFileTree = (signal) => new FileTree(({ run, index }) => url`/v1/runs/${run}/files/${index}`, signal);
 
 export const filesOf = (run) =>
-  (run.files ?? []).map(({ name, size, step }, index) => ({ path: name, size, run: run.id, index, note: step ? null : "input" }));
+  (run.files ?? []).map(({ name, size, step, media_type }, index) => ({ path: name, size, media_type, run: run.id, index, note: step ? null : "input" }));
 
 async function showChanges(run, signal) {
   const diff = await api(url`/v1/runs/${run}/workspace/diff?brief=true`, { signal });

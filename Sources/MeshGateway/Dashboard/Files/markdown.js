@@ -1,4 +1,5 @@
 // Markdown as elements. HTML stays text, links keep only safe schemes, and images become links.
+// The chat template has a copy, which scripts/bundle-chat renews.
 // The text is untrusted and may end anywhere, so nesting is bounded and no pattern backtracks far.
 
 import { h } from "./dom.js";
@@ -19,6 +20,13 @@ function link(address, content) {
   }
   return SCHEMES.includes(target.protocol)
     ? h("a", { href: target.href, title: target.href, target: "_blank", rel: "noopener noreferrer nofollow" }, content) : null;
+}
+
+/** Marks a link or an image that may name a file of the workspace. It stays text unless the page replaces it. */
+function fileReference(address) {
+  // Some models put this scheme before the path of a file that their code has written.
+  const path = address.replace(/^sandbox:/, "");
+  return /^[^:#?\\]+$/.test(path) && !path.startsWith("//") ? h("span", { "data-path": path }) : null;
 }
 
 // Inline content
@@ -101,12 +109,17 @@ function inline(text) {
     const index = open.findLastIndex(({ mark }) => mark.endsWith("["));
     DESTINATION.lastIndex = position;
     const found = index >= 0 && DESTINATION.exec(text);
-    const element = found && link(found[1] ?? found[2]);
+    const address = found && (found[1] ?? found[2]);
+    const element = found && (link(address) ?? fileReference(address));
     if (!element) return index >= 0 && open.splice(index, 1), parts.push("]");
-    const isImage = open[index].mark === "![";
+    const { mark } = open[index];
     const content = h("span", take(index));
     for (const inner of content.querySelectorAll("a")) inner.replaceWith(...inner.childNodes);
-    element.append(isImage ? "Image: " : "", ...(content.textContent ? content.childNodes : [element.href]));
+    if (element.href) element.append(mark === "![" ? "Image: " : "", ...(content.textContent ? content.childNodes : [element.href]));
+    else {
+      Object.assign(element.dataset, { kind: mark === "![" ? "image" : "link", label: content.textContent });
+      element.append(mark, ...content.childNodes, "]", found[0]);
+    }
     parts.push(element);
     position = DESTINATION.lastIndex;
   }

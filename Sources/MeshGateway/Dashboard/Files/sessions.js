@@ -1,14 +1,15 @@
 // The list of sessions, and one session with its conversation, its memory and its files.
 
 import { absent, api, poll, url, withQuery } from "./api.js";
-import { bubble, continueSession } from "./chat.js";
+import { continueSession } from "./chat.js";
 import { actionButton, agentField, breadcrumb, filters, isAdmin, liveArea, mayChange, textField } from "./controls.js";
+import { Conversation } from "./conversation.js";
 import { passage } from "./documents.js";
 import { h } from "./dom.js";
 import { download } from "./download.js";
 import { FileTree, save } from "./files.js";
 import * as format from "./format.js";
-import { badge, card, confirmed, empty, facts, heading, notice, problem, problemArea, table, tag, time, value } from "./widgets.js";
+import { badge, card, confirmed, empty, facts, heading, notice, problem, problemArea, table, tag, time } from "./widgets.js";
 
 const PAGE_SIZE = 25;
 const MESSAGES_SHOWN = 100;
@@ -57,13 +58,6 @@ function listPage({ name, query, caller, signal }) {
   return [heading("Sessions", "Conversations and what agents remember of them, the latest first."), form, list.element];
 }
 
-function message({ role, content, files, tool_calls: calls = [], name: tool }) {
-  const aside = (title, text) => h("details.aside", h("summary", title), value(text));
-  if (role === "system") return aside("Summary of the earlier messages", content);
-  if (role === "tool") return aside(`Result of ${tool ?? "a tool"}`, content);
-  return [bubble(role, content, files), calls.map((call) => aside(`Call of ${call.name}`, call.arguments))];
-}
-
 const episode = (each) => h("article.item",
   h("div.row.apart", badge(each.type), h("a.small", { href: url`#/runs/${each.run}` }, time(each.time))),
   h("p", format.clip(each.input, 200)), h("p.muted", format.clip(each.output, 300)), h("div.row", each.tools.map(tag)));
@@ -76,6 +70,7 @@ function sessionPage({ name: agent, rest: [session], query, caller, signal }) {
   const [base, memory] = [url`/v1/agents/${agent}/sessions/${session}`, url`/v1/memory/${agent}`];
   const [conversation, episodes, recall] = [3000, 10_000, 600_000].map((period) => liveArea(signal, period));
   const [problems, report] = problemArea();
+  const story = new Conversation(signal);
   let [messages, shown, version] = [[], MESSAGES_SHOWN, null];
 
   /** Reads all of it again only if its last page or its runs have changed. */
@@ -94,6 +89,7 @@ function sessionPage({ name: agent, rest: [session], query, caller, signal }) {
 
   conversation.show(async (current) => {
     const view = await read(current);
+    const told = await story.render(messages, shown);
     const showEarlier = () => {
       shown += MESSAGES_SHOWN;
       conversation.refresh();
@@ -103,9 +99,9 @@ function sessionPage({ name: agent, rest: [session], query, caller, signal }) {
         view.waiting.length > 0 && `. ${format.counted(view.waiting.length, "more message")} in the queue.`]),
       card("Conversation",
         h("div.schema", facts([["Title", view.title], ["Agent", h("a", { href: url`#/agents/${agent}` }, agent)], ["Owner", owner], ["User", view.user]])),
-        h("div.transcript",
-          messages.length > shown && h("button", { onclick: showEarlier }, "Show earlier messages"),
-          messages.slice(-shown).map(message), messages.length === 0 && h("p.muted", "The first exchange is not finished yet."))),
+        h("div.story-log.conversation",
+          messages.length > shown && h("button.chapter", { onclick: showEarlier }, "Show earlier messages"),
+          told, messages.length === 0 && h("p.padded.muted", "The first exchange is not finished yet."))),
     ];
   });
 
@@ -162,7 +158,7 @@ function sessionPage({ name: agent, rest: [session], query, caller, signal }) {
   files.hidden = true;
   poll(signal, 10_000, async () => {
     const list = await api(path(filesPath, { session, limit: FILES_SHOWN }), { signal }).catch(absent);
-    tree.show(list?.files ?? []);
+    tree.show((list?.files ?? []).map((file) => ({ ...file, version: file.modified })));
     [files.hidden, partial.hidden] = [!list?.files.length, !list?.next];
   }, (error) => error && tree.report(error));
 

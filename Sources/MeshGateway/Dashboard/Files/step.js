@@ -58,7 +58,7 @@ export function traceback(text) {
 }
 
 /** An argument of several lines, such as code, stands by itself, since JSON would put it on one line. */
-function readableArguments(input) {
+export function readableArguments(input) {
   const entries = input?.constructor === Object ? Object.entries(input) : [];
   const isLong = ([name, part]) => typeof part === "string" && (name === "code" || part.includes("\n"));
   if (!entries.some(isLong)) return value(input);

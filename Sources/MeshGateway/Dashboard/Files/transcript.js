@@ -4,6 +4,7 @@ import { changedLines, diffLines } from "./diff.js";
 import { h, patch, patchList } from "./dom.js";
 import * as format from "./format.js";
 import { markdown } from "./markdown.js";
+import { runImages } from "./preview.js";
 import { indent } from "./steplist.js";
 import { stepTitle } from "./trace.js";
 import { keyOf } from "./tree.js";
@@ -17,8 +18,8 @@ const [CODE_LINES, RESULT_LINES, OPEN_CALLS] = [8, 3, 4];
 const isLandmark = ({ step }) => step.kind === "cut" || step.kind === "steer";
 export const isCall = ({ kind }) => ["tool", "agent", "a2a", "recall"].includes(kind);
 const isEdit = (input) => [input?.path, input?.old_string, input?.new_string].every((part) => typeof part === "string");
-const oneLine = (text) => format.clip(text.slice(0, 1000).replace(/\s+/g, " "), 160);
-const dot = (status) => h("span.dot", { class: tone(status), role: "img", "aria-label": stateName(status) });
+export const oneLine = (text) => format.clip(text.slice(0, 1000).replace(/\s+/g, " "), 160);
+export const dot = (status) => h("span.dot", { class: tone(status), role: "img", "aria-label": stateName(status) });
 
 /** A cut or a correction is recorded after the start of the model's step that it precedes. */
 function inOrder(rows) {
@@ -52,9 +53,26 @@ function codeExcerpt(code) {
 const resultExcerpt = (text) => text.trim() && h("pre.excerpt.printed",
   text.trim().slice(-2000).split("\n").slice(-RESULT_LINES).map((line) => h("div", format.clip(line, 300))));
 
+/** A call's arguments on one line. */
+export function inputLine(input) {
+  if (isEdit(input)) return oneLine(input.path);
+  const parts = input?.constructor === Object ? Object.values(input) : [input ?? ""];
+  return oneLine(parts.map((part) => format.text(part, 0)).join(" "));
+}
+
+/** What stands below a call: the lines that it has edited or the start of its code, and the end of what it has printed. */
+export const excerpts = (input, printed, isCompleted) => [
+  isEdit(input) && isCompleted && diffLines(changedLines(input.old_string, input.new_string), CODE_LINES),
+  typeof input?.code === "string" && codeExcerpt(input.code),
+  resultExcerpt(printed),
+];
+
+export const hasCodeExcerpt = (input) => typeof input?.code === "string" && input.code.trim().includes("\n");
+
 export class Transcript {
   #unfolded = new Map();
   #rows = [];
+  #run;
   #isFollowing;
   #log = h("div.story-log", { tabindex: 0, role: "region", "aria-label": "Transcript" });
   #count = h("span.muted.small");
@@ -89,7 +107,7 @@ export class Transcript {
       this.#isFollowing = !run.ended && this.list.opened.size === 0 && !this.list.trace.pageOf(run.id)?.next;
     }
     const rows = inOrder(this.list.tree.rows(run.id, { isGrouped: false }));
-    this.#rows = rows;
+    [this.#rows, this.#run] = [rows, run];
     const tail = new Set(rows.slice(-TAIL_ROWS));
     const items = chaptersOf(rows).flatMap((chapter) => {
       if (rows.length <= CHAPTER_ROWS || isLandmark(chapter[0])) return this.#items(chapter);
@@ -123,9 +141,7 @@ export class Transcript {
 
   #preview(step) {
     const input = this.records.input(step);
-    if (isEdit(input)) return oneLine(input.path);
-    const parts = input?.constructor === Object ? Object.values(input) : [input ?? ""];
-    return this.records.of(step.run, step.key)?.preview ?? oneLine(parts.map((part) => format.text(part, 0)).join(" "));
+    return (isEdit(input) ? null : this.records.of(step.run, step.key)?.preview) ?? inputLine(input);
   }
 
   #chapter(rows, key, isUnfolded) {
@@ -146,7 +162,8 @@ export class Transcript {
       const leadsCall = step.kind === "model" && rows[index + 1]?.step.run === step.run && rows[index + 1].step.call?.step === step.key;
       const record = this.records.of(step.run, step.key);
       const version = step.ended && record?.ended && !this.list.isOpen(step)
-        && [step.ended, record.ended, record.redacted, row.isUnfolded, leadsCall, this.list.trace.pageOf(step.child)?.count].join();
+        && [step.ended, record.ended, record.redacted, row.isUnfolded, leadsCall, this.list.trace.pageOf(step.child)?.count,
+          this.#run.files?.flatMap((file, place) => (file.step === step.key ? place : []))].join();
       return { key: keyOf(step), run: step.run, child: row.isUnfolded && step.child, version, build: () => this.#row(row, record, leadsCall) };
     });
   }
@@ -193,17 +210,14 @@ export class Transcript {
   #call(row, record) {
     const { step } = row;
     const input = this.records.input(step);
-    const code = typeof input?.code === "string" && codeExcerpt(input.code);
     const printed = typeof input?.code === "string" && typeof record?.output === "string" ? record.output : this.records.said(step);
     return [
       h("div.call", this.list.foldButton({ ...row, depth: 0 }), this.list.button(row,
         h("span.name", dot(step.status), h("span.clip", stepTitle(step)),
           step.name && step.kind !== "tool" && h("small.muted", step.kind), step.copied && h("small.muted", "copied"), this.list.pageNote(step)),
-        h("code.clip", !code && this.#preview(step)), this.#move(step), h("span.muted.number", format.elapsed(step.started, step.ended)))),
-      !this.list.isOpen(step) && [
-        isEdit(input) && step.status === "completed" && diffLines(changedLines(input.old_string, input.new_string), CODE_LINES),
-        code, resultExcerpt(printed),
-      ],
+        h("code.clip", !hasCodeExcerpt(input) && this.#preview(step)), this.#move(step), h("span.muted.number", format.elapsed(step.started, step.ended)))),
+      !this.list.isOpen(step) && excerpts(input, printed, step.status === "completed"),
+      step.run === this.#run.id && runImages(this.#run, (file) => file.step === step.key),
     ];
   }
 }
