@@ -35,12 +35,22 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../cluster/templates/chat/agent.yaml" suffix(,)
 0}}, {"chat/backend.py", (const unsigned char[]){
 #embed "../../cluster/templates/chat/backend.py" suffix(,)
+0}}, {"chat/static/composer.js", (const unsigned char[]){
+#embed "../../cluster/templates/chat/static/composer.js" suffix(,)
+0}}, {"chat/static/dom.js", (const unsigned char[]){
+#embed "../../cluster/templates/chat/static/dom.js" suffix(,)
+0}}, {"chat/static/files.js", (const unsigned char[]){
+#embed "../../cluster/templates/chat/static/files.js" suffix(,)
 0}}, {"chat/static/index.html", (const unsigned char[]){
 #embed "../../cluster/templates/chat/static/index.html" suffix(,)
+0}}, {"chat/static/markdown.js", (const unsigned char[]){
+#embed "../../cluster/templates/chat/static/markdown.js" suffix(,)
 0}}, {"chat/static/meshnode-chat.js", (const unsigned char[]){
 #embed "../../cluster/templates/chat/static/meshnode-chat.js" suffix(,)
 0}}, {"chat/static/page.js", (const unsigned char[]){
 #embed "../../cluster/templates/chat/static/page.js" suffix(,)
+0}}, {"chat/static/status.js", (const unsigned char[]){
+#embed "../../cluster/templates/chat/static/status.js" suffix(,)
 0}}, {"chat/static/style.css", (const unsigned char[]){
 #embed "../../cluster/templates/chat/static/style.css" suffix(,)
 0}}, {"chat/static/view.js", (const unsigned char[]){

@@ -10,7 +10,7 @@ import threading
 import unittest
 from pathlib import Path
 
-from browser_support import FLAGS, LAPTOP, Browser, chromium, expect, sync_playwright
+from browser_support import CHART, FLAGS, LAPTOP, PIXEL, Browser, chromium, expect, expect_image, sync_playwright
 from scripted import Call, ModelHandler, ScriptedServer, Status
 from support import MARK, PATIENCE, MeshCase, Spawned, wait_until
 from template_support import copy_template
@@ -19,6 +19,25 @@ from template_support import copy_template
 import agent_client
 
 TEMPLATE_MODEL = 'provider: ollama, endpoint: "http://127.0.0.1:11434"'
+REPORT = """## Sales
+
+They rose by **100%**, says <b>this</b> `script`:
+
+```python
+for quarter, total in sales.groupby("quarter")["amount"].sum().items():  # <i>a line that is wider than a phone</i>
+    print(quarter, total)
+```
+
+| quarter | total |
+|---|--:|
+| Q1 | 120 |
+| Q4 | 240 |
+
+![Sales by quarter](sandbox:/state/chart.svg)
+
+- [The data](chart.svg), [a script](javascript:alert(1))
+- ![Tracker](ORIGIN/tracker.png) <img src="ORIGIN/tag.png"> ![Own](/tracker.png)
+"""
 
 
 def keep_notes(request):
@@ -89,10 +108,16 @@ class ChatTemplate(MeshCase):
         self.page.get_by_label("Message").fill(text)
         self.button("Send").click()
 
+    def edit(self, text):
+        self.button("Edit").first.click()
+        self.page.get_by_label("Edited text").fill(text)
+        self.button("Save").click()
+
     def expect_log(self, *lines, is_over=True):
         expect(self.page.locator("#log p, #log h2")).to_have_text(lines)
         if is_over:
             expect(self.button("Send")).to_be_enabled()
+            expect(self.button("Stop")).to_be_hidden()
         expect(self.page.get_by_role("alert")).to_be_empty()
 
     def download(self, button):
@@ -111,8 +136,7 @@ class ChatTemplate(MeshCase):
         self.expect_log("note <b>Buy milk</b>", "write: needs your approval")
         page.reload()
         self.expect_log("note <b>Buy milk</b>", "write: needs your approval")
-        page.once("dialog", lambda dialog: dialog.accept("note Buy tea"))
-        self.button("Edit").click()
+        self.edit("note Buy tea")
         self.expect_log("note Buy tea", "write: needs your approval")
         self.button("Approve").click()
         saved = ["note Buy tea", "write: done", "I have saved the note."]
@@ -145,6 +169,82 @@ class ChatTemplate(MeshCase):
         expect(self.page.locator("nav a")).to_have_text(["Hi"])
         self.page.wait_for_load_state("networkidle")
         expect(self.page.get_by_role("alert")).to_have_text("the agent could not finish this")
+
+    def test_markdown_lines_and_images(self):
+        chart = Call("write", {"path": "chart.svg", "content": CHART})
+        replies = [[chart], lambda _: [REPORT.replace("ORIGIN", self.origin)]]
+        model = self.start([*replies, [Call("write", {"path": "b.svg", "content": CHART})], ["Drawn."]], "alpha")
+        page, log, requests = self.page, self.page.get_by_role("log"), []
+        page.on("request", lambda sent: requests.append(sent.url))
+        page.get_by_label("Attach files").set_input_files({"name": "a.png", "mimeType": "image/png", "buffer": PIXEL})
+        expect(self.button("Send")).to_be_enabled()
+        page.get_by_label("Message").fill("Draw **this**:")
+        for key in ("Shift+Enter", "x", "Enter"):
+            page.keyboard.press(key)
+        self.button("Approve").click()
+        for _ in range(2):
+            expect(self.button("Regenerate")).to_be_visible()
+            expect_image(log, "a.png", 1)
+            expect_image(log, "Sales by quarter", 640)
+            expect(log.locator("small", has_text="Own")).to_be_visible()
+            expect(log.locator("img")).to_have_count(2)
+            self.assertEqual(log.locator(".user p").inner_text(), "Draw **this**:\nx")
+            expect(log.locator("strong, td")).to_have_text(["100%", "Q1", "120", "Q4", "240"])
+            expect(log.locator("pre")).to_contain_text("<i>a line that")
+            expect(log.locator("b, i, script, a[href^=javascript]")).to_have_count(0)
+            expect(log.get_by_role("link", name="Image: Tracker")).to_be_visible()
+            self.assertEqual(self.download(self.button("The data")), CHART)
+            self.check_layout("chat-template-report")
+            self.assertEqual(log.evaluate("log => log.scrollWidth - log.clientWidth"), 0)
+            page.reload()
+        self.assertEqual([url for url in requests if re.match(f"{self.origin}/(tracker|tag)", url)], [])
+        self.assertIn("Draw **this**:\\nx", json.dumps(model.requests[0].body))
+        # An answer need not name the image that it has written.
+        self.say("Another")
+        self.button("Approve").click()
+        expect_image(log, "b.svg", 640)
+
+    def test_a_message_during_an_answer_or_an_approval_and_an_old_tab(self):
+        never = threading.Event()
+        self.addCleanup(never.set)
+        self.start([["Once upon", never], keep_notes], "alpha")
+        self.say("A story")
+        self.expect_log("A story", "Once upon", is_over=False)
+        self.say("note tea")
+        self.expect_log("A story", "Once upon", "note tea", "write: needs your approval")
+        self.say("No")
+        lines = ["A story", "Once upon", "note tea", "write: rejected", "No", "You wrote: No"]
+        self.expect_log(*lines)
+
+        old, self.page = self.page, self.page.context.new_page()
+        self.page.goto(old.url)
+        self.say("Later")
+        expect(self.page.get_by_text("You wrote: Later")).to_be_visible()
+        self.page = old
+        self.edit("A poem")
+        expect(old.get_by_role("alert")).to_contain_text("has changed in another tab")
+        expect(old.locator(".user p")).to_have_text(["A story", "note tea", "No", "Later"])
+        expect(old.get_by_label("Message")).to_have_value("A poem")
+        self.edit("A poem")
+        self.expect_log("A poem", "You wrote: A poem")
+
+    def test_it_says_that_the_models_server_is_down(self):
+        model = self.start([keep_notes], "alpha")
+        self.say("One")
+        self.expect_log("One", "You wrote: One")
+        address = model.server_address
+        model.close()
+        self.say("Two")
+        expect(self.page.get_by_role("status")).to_contain_text("The model's server is down")
+        self.check_layout("chat-template-waiting")
+        self.addCleanup(ScriptedServer(ModelHandler, [keep_notes], address).close)
+        self.expect_log("One", "You wrote: One", "Two", "You wrote: Two")
+        expect(self.page.get_by_role("status")).to_be_hidden()
+
+    def test_a_model_that_has_never_answered_is_named_as_the_cause(self):
+        self.start([keep_notes], "alpha").close()
+        self.say("Hi")
+        expect(self.page.get_by_role("alert")).to_contain_text("The model's server is down")
 
     def test_a_reload_a_killed_node_and_a_stop(self):
         never = threading.Event()
