@@ -17,10 +17,20 @@ enum SandboxCheck {
         restart the node. Outside the Debian package, see docs/reference/sandbox.md; Ubuntu's profile \
         bwrap-userns-restrict also serves
         """
+    private static let procFix = """
+        uncover the node's own /proc: in Docker with --security-opt systempaths=unconfined, in the chart with \
+        sandbox.proc, and under systemd with this version's sandbox.conf
+        """
 
     static func finding() async -> Finding {
         guard let reason = await Sandbox.obstacle(in: TreeCache.ofNode) else {
-            return Finding(.fine, "sandbox", "bubblewrap", "has confined a program")
+            guard Sandbox.hasProc == false else {
+                return Finding(.fine, "sandbox", "bubblewrap", "has confined a program")
+            }
+            return Finding(
+                .warning, "sandbox", "bubblewrap",
+                "has confined a program, but the host forbids it /proc, without which Cargo, Go, Java, Chromium and "
+                    + "other programs do not start", fix: self.procFix)
         }
         return Finding(
             .warning, "sandbox", "bubblewrap", "run_code and tools with a sandbox are refused, because \(reason)",
