@@ -98,7 +98,7 @@ class Admission(SandboxCase):
         run = self.ask(self.limited(4096), rounds(shell("echo ran"), python(fill)))
         modest, greedy = json.loads(run["output"])
         self.assertEqual(modest, "ran")
-        self.assertRegex(greedy, f"{STOPPED}.*150 MiB of memory|MemoryError")
+        self.assertRegex(greedy, f"{STOPPED}.*150 MiB of memory")
         warning = "the sandbox has 150 MiB of memory instead of 4096 MiB, since this node can spare no more"
         self.assertEqual(self.warnings(run["id"]), [warning] * 2)
 

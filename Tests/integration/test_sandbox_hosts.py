@@ -9,6 +9,7 @@ import types
 import unittest
 from pathlib import Path
 
+import toolchain_projects as projects
 from deployment_support import require_sandbox, run
 from one_node_cluster import PLUGINS, own_cgroups
 from sandbox_support import RUN_CODE, Promises, SandboxCase, require_namespaces, shell
@@ -122,6 +123,15 @@ class Unit(Promises, UnitCase):
         self.assertRegex(status, r"(?s)Uid:\t7946\t.*CapBnd:\t0+\n.*NoNewPrivs:\t1\nSeccomp:\t2")
 
 
+class UnitWithToolchains(UnitCase):
+    def test_the_unit_forbids_nothing_that_they_need(self):
+        for name in "NODE", "C", "GO", "RUST", "JAVA", "CHROMIUM", "LIBREOFFICE", "GIT":
+            project = getattr(projects, name)
+            with self.subTest(name):
+                require_sandbox(**{path: each for path, each in project.packages.items() if not os.path.exists(path)})
+                self.assertRegex(self.result(shell(project.script), {**RUN_CODE, "timeout": "5m"}), project.expected)
+
+
 class UnitWithoutTheDropIn(UnitCase):
     drop_ins = ()
 
@@ -164,7 +174,7 @@ class Image(ChartCase):
         levels = [f"pod-security.kubernetes.io/{mode}-" for mode in ("enforce", "warn")]
         self.kubectl("label", "namespace", self.namespace, *levels)
         self.install("upgrade", sandbox={"enabled": True})
-        self.assertEqual(self.finding()["severity"], "fine", self.finding())
+        self.assertIn("has confined a program, but the host forbids it /proc", self.finding()["what"])
         code = "hostname; ls /data /etc/meshnode 2>/dev/null; env | grep MESHNODE; ulimit -u; python3 -c 'print(6 * 7)'"
         self.wait("the agent exists", lambda: "coder" in self.execute("meshnode", "agents"))
         said = self.execute("python3", "-c", ASK, json.dumps(shell(code)[1]))
