@@ -184,8 +184,8 @@ class ChatTemplate(MeshCase):
         self.button("Approve").click()
         for _ in range(2):
             expect(self.button("Regenerate")).to_be_visible()
-            expect_image(log, "a.png", 1)
-            expect_image(log, "Sales by quarter", 640)
+            expect_image(log, "a.png")
+            expect_image(log, "Sales by quarter")
             expect(log.locator("small", has_text="Own")).to_be_visible()
             expect(log.locator("img")).to_have_count(2)
             self.assertEqual(log.locator(".user p").inner_text(), "Draw **this**:\nx")
@@ -202,7 +202,7 @@ class ChatTemplate(MeshCase):
         # An answer need not name the image that it has written.
         self.say("Another")
         self.button("Approve").click()
-        expect_image(log, "b.svg", 640)
+        expect_image(log, "b.svg")
 
     def test_a_message_during_an_answer_or_an_approval_and_an_old_tab(self):
         never = threading.Event()

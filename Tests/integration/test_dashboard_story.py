@@ -181,18 +181,18 @@ class Story(BrowserCase):
             expect(log.locator(".aside-note.bad")).to_have_count(1)
             for part in log, tree:
                 part.locator("image-preview[data-name='chart.svg']").scroll_into_view_if_needed()
-                expect_image(part, "chart.svg", 640)
+                expect_image(part, "chart.svg")
             expect(tree.get_by_text("broken.png is not a valid image")).to_be_visible()
             self.check_layout(f"images-{name}")
             log.get_by_role("img", name="chart.svg").click()
-            expect_image(page.get_by_role("dialog"), "chart.svg", 640)
+            expect_image(page.get_by_role("dialog"), "chart.svg")
             self.button("Close").click()
         expect(log.locator(".asked p")).to_have_text([f"Draw {MARKUP}", "Thanks"])
         log.locator(".asked").first.scroll_into_view_if_needed()
-        expect_image(log, "photo.png", 1)
+        expect_image(log, "photo.png")
         expect(log.get_by_role("link").first).to_have_attribute("href", f"#/runs/{run['id']}")
         page.get_by_role("link", name="Continue in chat").click()
-        expect_image(page.locator(".log"), "chart.svg", 640)
+        expect_image(page.locator(".log"), "chart.svg")
         self.check_layout("images-chat")
 
     def test_a_file_of_the_input_is_marked(self):

@@ -21,9 +21,9 @@ BARS = "".join(
     f'<text x="{100 + 140 * index}" y="304">Q{index + 1}</text>'
     for index, height in enumerate([120, 180, 150, 240])
 )
-# If the browser ran its script, the test would fail with that error.
+# Like many that models write, it has no size. If the browser ran its script, the test would fail with that error.
 CHART = (
-    f'<svg xmlns="http://www.w3.org/2000/svg" width="640" height="320" font-family="sans-serif">{BARS}'
+    f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 640 320" font-family="sans-serif">{BARS}'
     '<script>throw new Error("a script has run")</script></svg>'
 )
 PIXEL = base64.b64decode(
@@ -41,9 +41,11 @@ def chromium():
     raise error("the dashboard is tested in Chromium, which scripts/setup installs on Debian")
 
 
-def expect_image(parent, name, width):
-    """The browser has decoded it."""
-    expect(parent.get_by_role("img", name=name, exact=True)).to_have_js_property("naturalWidth", width)
+def expect_image(parent, name):
+    """The browser has decoded it, and has given it room."""
+    image = parent.get_by_role("img", name=name, exact=True)
+    expect(image).to_be_visible()
+    expect(image).not_to_have_js_property("naturalWidth", 0)
 
 
 def token_of(node):

@@ -51,7 +51,7 @@ class ImagePreview extends HTMLElement {
       const src = await dataURL(new Blob([await response.blob()], { type }));
       const onerror = () => this.#root.replaceChildren(`${name} is not a valid image.`);
       this.#root.replaceChildren(h("button", { part: "button", type: "button", title: name, onclick: () => enlarge(src, name) },
-        h("img", { part: "image", src, alt: name, onerror })));
+        h("img", { part: type === TYPES.get("svg") ? "image vector" : "image", src, alt: name, onerror })));
     } catch (error) {
       if (!loading.signal.aborted) this.#root.replaceChildren(`No preview of ${name}: ${error.message}`);
     }
