@@ -50,10 +50,15 @@ package struct TextFormat: Sendable {
         // The other half of this surrogate pair is still to come.
         if !isAtEnd, let last = units.last, 0xD800..<0xDC00 ~= last { units.removeLast() }
         bytes.removeFirst(units.count * size)
-        let text =
-            size == 2
-            ? String(decoding: units.map { UInt16($0) }, as: UTF16.self) : String(decoding: units, as: UTF32.self)
-        return Array(text.utf8)
+        var body: [UInt8] = []
+        if size == 2 {
+            let halves = units.lazy.map { UInt16($0) }.makeIterator()
+            _ = transcode(halves, from: UTF16.self, to: UTF8.self, stoppingOnError: false) { body.append($0) }
+        } else {
+            let scalars = units.makeIterator()
+            _ = transcode(scalars, from: UTF32.self, to: UTF8.self, stoppingOnError: false) { body.append($0) }
+        }
+        return body
     }
 
     /// Without the byte order mark.
