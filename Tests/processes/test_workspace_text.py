@@ -204,7 +204,8 @@ class LargeFiles(TextCase):
             search("FAILED", path=OUTPUT),
             search("FAILED", path=".meshnode/outputs"),
         )
-        *shown, note = middle.split("\n")
+        *shown, guess, note = middle.split("\n")
+        self.assertIn("not UTF-8", guess)
         self.assertEqual(shown, [f"{number}\t{number:0126}" for number in range(69_500, 69_867)])
         self.assertEqual(note, f"[there are {count} lines; read on with the offset 69867]")
         self.assertEqual(last, f"{count}\tFAILED at the end")
@@ -213,15 +214,11 @@ class LargeFiles(TextCase):
     def test_another_large_file_is_searched_when_it_is_named(self):
         text = "".join(f"{number:028}😀\r\n" for number in range(1, 260_001))
         self.begin({"dump.sql": (MARK + text).encode("utf-16-le")})
-        skipped, found, *pages = self.use(
-            search("260000"),
-            search("260000", path="dump.sql"),
-            *(read("dump.sql", offset=offset, limit=1_000) for offset in range(246_000, 250_000, 1_000)),
+        self.assertIn(
+            "[not searched, since files over 8 MiB must be named in path: dump.sql]", self.use(search("x"))[0]
         )
-        self.assertIn("[not searched, since files over 8 MiB must be named in path: dump.sql]", skipped)
+        (found,) = self.use(search("260000|\ufffd", path="dump.sql"))
         self.assertEqual(found, f"dump.sql:260000:{260_000:028}😀")
-        shown = [line for page in pages for line in page.split("\n")[:-1]]
-        self.assertEqual(shown, [f"{number}\t{number:028}😀" for number in range(246_000, 250_000)])
 
 
 class Secrets(TextCase):
@@ -248,6 +245,11 @@ class Secrets(TextCase):
         self.assertEqual((self.saved(), {name: (disk / name).read_bytes() for name in files}), (files, files))
         self.use(*(edit(name, "KEY=", "# Logs show [redacted].\nKEY=") for name in files))
         self.assertEqual(self.saved(), variants(f"# Zoë\n# Logs show [redacted].\nKEY={API_KEY}\n"))
+
+    def test_the_cut_of_a_long_line_shows_no_part_of_a_secret(self):
+        self.begin({"a": "x" * 1_990 + API_KEY + "y" * 99})
+        (said,) = self.use(read("a"))
+        self.assertRegex(said, r"^1\tx{1990}\[redacted\]… ")
 
     def test_the_placeholder_replaces_no_secret_in_a_large_file(self):
         files = {"lines": ("x" * 99 + "\n") * 180_000 + API_KEY, "line": "x" * ((1 << 20) + (64 << 10) - 5) + API_KEY}

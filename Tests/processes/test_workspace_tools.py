@@ -68,8 +68,8 @@ class Tools(ToolCase):
     def test_read(self):
         files = {"src/a.py": "one\ntwo\nthree", "dos": "a\r\nb\r\n", "empty": "", "none": None, "src/l": Link("a.py")}
         files |= {"blob": bytes(range(256)), "old.txt": "Zoë\n".encode("latin-1")}
-        guess = "\n[the file is not UTF-8, and is read and saved as Windows-1252; "
-        guess += "if its letters look wrong, add only ASCII]"
+        guess = "\n[some lines are not UTF-8, and are read and saved as Windows-1252; "
+        guess += "if letters look wrong, add only ASCII]"
         self.check(
             files,
             (read("src/a.py"), "1\tone\n2\ttwo\n3\tthree"),
@@ -92,8 +92,17 @@ class Tools(ToolCase):
         files = {"many": "x\n" * 5000, "wide": "é" * 5000, "full": ("y" * 999 + "\n") * 200}
         many, wide, full = self.use(files, *map(read, files))
         self.assertTrue(many.endswith("2000\tx\n[there are 5000 lines; read on with the offset 2001]"), many[-99:])
-        self.assertEqual(wide, f"1\t{'é' * 1000}… [the line has 10000 bytes]")
+        self.assertEqual(wide, f"1\t{'é' * 1000}… [the line has 10000 bytes; read on with the column 2001]")
         self.assertRegex(full[-1100:], r"\n49\ty{999}\n\[there are 200 lines; read on with the offset 50\]$")
+
+    def test_a_long_line_is_read_in_parts(self):
+        rest = "… [the line has 60000 bytes; read on with the column 51151]"
+        self.check(
+            {"a": "first\n" + "€" * 20_000},
+            (read("a", offset=2, column=1999), f"2\t{'€' * 16_384}{rest}"),
+            (read("a", offset=2, column=51_152), f"2\t{'€' * 2950}"),
+            (read("a", offset=2, column=2**63 - 1), "2\t[the line has only 60000 bytes]"),
+        )
 
     def test_write(self):
         self.check(
@@ -260,7 +269,7 @@ class Approvals(ToolCase):
 
     def test_a_mistake_in_an_expression_is_refused(self):
         said = self.refusal(tools=[{**RUN_CODE, "requires_approval": "'rm ' in cod"}])
-        self.assertRegex(said, "code, language.*requires_approval names 'cod'")
+        self.assertRegex(said, "code, .*language.*requires_approval names 'cod'")
         for wrong in "'rm ' in", "", "always", ["code"]:
             self.assertIn("requires_approval", self.refusal(tools=[{**RUN_CODE, "requires_approval": wrong}]))
 

@@ -81,9 +81,11 @@ struct FileReading {
 private struct Page {
     private static let shown = (lines: 2_000, lineBytes: 2_000, bytes: 48 << 10)
     private static let guessNote =
-        "[the file is not UTF-8, and is read and saved as Windows-1252; if its letters look wrong, add only ASCII]"
+        "[some lines are not UTF-8, and are read and saved as Windows-1252; if letters look wrong, add only ASCII]"
 
     private let wanted: Range<Int>
+    /// With it, the page is a part of one long line.
+    private let column: Int?
     private let isNumbered: Bool
     private var lines: [String] = []
     private var bytes = 0
@@ -92,7 +94,9 @@ private struct Page {
 
     init(_ arguments: JSONValue, isNumbered: Bool = true) {
         let first = min(max(1, arguments["offset"]?.integer ?? 1), .max - Self.shown.lines)
-        self.wanted = first..<first + min(max(1, arguments["limit"]?.integer ?? .max), Self.shown.lines)
+        let limit = min(max(1, arguments["limit"]?.integer ?? .max), Self.shown.lines)
+        self.column = arguments["column"]?.integer.flatMap { $0 > 1 ? $0 : nil }
+        self.wanted = first..<first + (self.column == nil ? limit : 1)
         self.isNumbered = isNumbered
     }
 
@@ -104,11 +108,27 @@ private struct Page {
     mutating func add(_ block: TextBlock) {
         self.total = block.numbers.upperBound - 1
         for line in block.lines(self.wanted) where self.bytes < Self.shown.bytes {
-            let start = String(decoding: line, as: UTF8.self).shortenedLine(to: Self.shown.lineBytes)
+            let start = self.shownPart(of: line)
             self.lines.append(self.isNumbered ? "\(self.wanted.lowerBound + self.lines.count)\t\(start)" : start)
             self.bytes += start.utf8.count + 8
             self.isGuessed = self.isGuessed || block.isGuessed
         }
+    }
+
+    private func shownPart(of line: ArraySlice<UInt8>) -> String {
+        guard self.column != nil || line.count > Self.shown.lineBytes else {
+            return String(decoding: line, as: UTF8.self)
+        }
+        // The halves of a secret would not be recognized.
+        let bytes = Secrets.freshRedactor.redact(Array(line))
+        func character(at offset: Int) -> Int {
+            offset < bytes.count ? bytes[...offset].lastIndex { !UTF8.isContinuation($0) } ?? 0 : bytes.count
+        }
+        let start = character(at: (self.column ?? 1) - 1)
+        let end = character(at: start + (self.column == nil ? Self.shown.lineBytes : Self.shown.bytes))
+        let part = String(decoding: bytes[start..<end], as: UTF8.self)
+        guard end < bytes.count else { return start < end ? part : "[the line has only \(bytes.count) bytes]" }
+        return part + "… [the line has \(bytes.count) bytes; read on with the column \(end + 1)]"
     }
 
     func text() throws(AgentError) -> String {

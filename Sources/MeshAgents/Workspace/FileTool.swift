@@ -53,6 +53,7 @@ public enum FileTool: String, CaseIterable, Sendable {
                     [
                         "path": path, "offset": field("integer", "The first line, counted from 1."),
                         "limit": field("integer", "How many lines."),
+                        "column": field("integer", "Only to continue the long line at offset, from this byte."),
                     ], ["path"]
                 )
             case .write: (["path": path, "content": field("string")], ["path", "content"])
