@@ -84,10 +84,14 @@ def mcp(request: Request, tools: dict[str, Any] | None = None, result: Any = Non
         return Status(405)
     if "id" not in request.body:
         return Status(202)
-    parameters = request.body["params"]
+    parameters = request.body.get("params", {})
     repeated = json.dumps([parameters.get("name"), parameters.get("arguments")])
     results = {
-        "initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}}},
+        "initialize": {
+            "protocolVersion": "2025-11-25",
+            "capabilities": {"tools": {}},
+            "serverInfo": {"name": "stand-in", "version": "1"},
+        },
         "tools/list": {
             "tools": [{"name": name, "inputSchema": each} for name, each in (tools or {"look": {}}).items()]
         },

@@ -205,6 +205,12 @@ class Served(ScriptedServingCase):
         with self.assertRaisesRegex(openai.BadRequestError, "'truncation' must be auto or disabled"):
             self.client.responses.create(input="hi", truncation="some", **options)
 
+    def test_a_conversation_that_has_lost_its_first_message_keeps_its_rounds(self) -> None:
+        engine = self.serve("m", ["A summary."])
+        self.events([*rounds(2)[1:], user("Summarize.")])
+        roles = [role for role, _ in sent(engine.requests[0])]
+        self.assertEqual(roles, ["user", "assistant", "tool", "assistant", "tool", "user"])
+
     def test_an_overflow_has_each_apis_form(self) -> None:
         self.serve("m", [json.dumps(overflow(900, 500)).encode()], window=500)
         long = [user("word " * 1_000)]

@@ -86,6 +86,10 @@ struct ChatCall: Sendable {
         let turn = Array(dialog[(position + 1)...])
         try self.check(turn)
         var earlier = self.start.session == nil || self.client.hasHistory == true ? Array(dialog[..<position]) : []
+        // A model's history begins with a user's message, which a client that shortens its own may have removed.
+        if self.client.truncation != nil, let first = earlier.first, first.role != .user {
+            earlier.insert(ChatMessage(.user, "[Earlier messages, if any, are left out.]"), at: 0)
+        }
         if self.clientObstacle != nil {
             earlier = earlier.filter { $0.role != .tool }.map { ChatMessage($0.role, $0.content, files: $0.files) }
             // A function's history is then this conversation.
