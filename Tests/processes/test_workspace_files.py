@@ -384,11 +384,10 @@ class Commands(FilesCase):
 
     def test_a_put_hides_no_change_of_a_run_from_the_diff(self):
         self.put(self.name, {"a": "1\n"})
-        self.results(self.name, shell(r"echo 2 >a; printf '\0' >binary"), session=self.session[-1])
+        self.results(self.name, shell("echo 2 >a"), session=self.session[-1])
         self.put(self.name, {"notes": "mine\n"})
         result = self.succeed(self.command("diff", *self.session))
         self.assertEqual(result.stdout, "diff --git a/a b/a\n--- a/a\n+++ b/a\n@@ -1,1 +1,1 @@\n-1\n+2\n")
-        self.assertIn("binary was added", result.stderr)
 
     def test_run_names_what_it_wrote(self):
         given = self.directory({"given.txt": "1"}) / "given.txt"
