@@ -77,7 +77,7 @@ class Output(WorkspaceCase):
         code = f"""if True:
             print("x" * ((1 << 20) - 10) + {API_KEY[::-1]!r}[::-1])
             for number in range(8_000): print(number, "y" * 1000)"""
-        agent = self.coder()
+        agent = self.coder(primary={"api_key_file": str(self.directory({"key": API_KEY}) / "key")})
         (said,) = self.results(agent, python(code), session="s")
         first, second = saved(said)
         check = shell(

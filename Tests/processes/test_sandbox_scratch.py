@@ -137,11 +137,17 @@ class Placement(Working, SandboxCase):
     node_names = ("alpha", "beta", "gamma")
 
     def test_a_sessions_runs_go_to_the_node_that_has_its_scratch_space(self):
-        agent = self.coder(with_scratch())
+        ask = {"name": "ask", "type": "exec", "command": ["true"], "requires_approval": True}
+        agent = self.coder(with_scratch(), ask)
         count = shell("echo >>/tmp/runs; wc -l </tmp/runs")
-        for number, node in enumerate(self.nodes * 2, 1):
-            run = self.post_run(agent, {"input": rounds(count), "session": "s"}, node=node)
-            self.assertEqual(json.loads(run["output"]), [str(number)])
+        counts = []
+        for node in self.nodes:
+            # The run is placed twice, since it gives up its node while it waits.
+            run = self.post_run(agent, {"input": rounds(count, ["ask", {}], count), "session": "s"}, node=node)
+            self.assertEqual(run["status"], "input_required")
+            self.request("POST", f"/v1/runs/{run['id']}/resume", {"input": True}, node=node)
+            counts += json.loads(self.wait_run(run["id"])["output"])[::2]
+        self.assertEqual(counts, ["1", "2", "3", "4", "5", "6"])
         self.assertEqual(sum(len(holding(node, "runs")) for node in self.nodes), 1)
 
 
