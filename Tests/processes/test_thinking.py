@@ -151,10 +151,10 @@ class Thinking(TalkCase):
 
     @for_each(KINDS)
     def test_a_gateway_gets_the_same_from_every_kind_of_agent(self, kind: str) -> None:
-        talk, claude = self.talk(kind, primary={"context_tokens": 8_000}), ClaudeAtGateway()
+        talk, claude = self.talk(kind, primary={"context_tokens": 4_000}), ClaudeAtGateway()
         talk.model.reply_to = claude
         talk.results = {order: [page(order)] for order in range(30)}
-        talk.ask("Read 24 pages.")
+        talk.ask("Read 12 pages.")
         talk.ask("Read 1 more.")
         self.assertGreater(claude.summaries, 1)
         self.assertEqual((claude.refusals, claude.lost), (1, 0))

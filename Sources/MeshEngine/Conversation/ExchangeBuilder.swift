@@ -56,6 +56,9 @@ struct ExchangeBuilder {
         for index in opening.indices { opening[index].time = self.history.record.created }
         var ending =
             isAnswered || style == .remembered ? Self.closed(remembered.filter { $0.chat.role != .system }) : []
+        if style == .chats, let index = ending.indices.last {
+            ending[index].chat.reasoning = self.reasoning(behind: ending[index].chat.content)
+        }
         guard let last = ending.last ?? rounds.last?.messages.last ?? opening.last else { return nil }
         // Some models require alternating roles, so a run that has no answer still ends with a message of the assistant.
         if !isAnswered, last.chat.role != .assistant || partialText != nil {
@@ -63,6 +66,14 @@ struct ExchangeBuilder {
             ending.append(ExchangeMessage(ChatMessage(.assistant, text), time: time))
         }
         return (opening, rounds, ending)
+    }
+
+    /// That of a worker's last chat, if the function has returned the model's answer unchanged.
+    private func reasoning(behind output: String) -> Reasoning? {
+        guard let step = self.history.orderedSteps.last(where: { self.keeps($0, as: .chats) }), let reply = step.reply,
+            reply.calls == nil, reply.text ?? step.end?.text == output
+        else { return nil }
+        return reply.reasoning
     }
 
     /// Gives each call that a function has remembered a result.

@@ -242,9 +242,10 @@ package struct Turn: Sendable {
         var messages: [ChatMessage] = []
         for entry in try await conversation.entries(in: conversation.start(ofLast: count, before: end)..<end).entries {
             let withWork = entry.exchange.isWorkers != true
-            messages += try await conversation.load(entry, withWork: withWork).messages.filter {
+            let shown = try await conversation.load(entry, withWork: withWork).messages.filter {
                 $0.mark != .note && $0.mark != .unchecked && (withWork || $0.isTalk && $0.run == nil)
             }.map(\.chat)
+            messages += withWork ? shown : shown.withoutReasoning
         }
         return messages
     }
