@@ -1,17 +1,17 @@
-"""Slack's Socket Mode in a mesh of three nodes, one of which is killed around an event."""
+"""Slack's Socket Mode when nodes die, leave or are restored, and when the network goes silent."""
 
 import json
 import threading
 
 from slack_socket_stand_in import Delivery, Link, SocketSlack
 from slack_stand_in import MENTION, Message
-from support import PATIENCE, MeshCase, wait_until
-
-NAMES = ["alpha", "beta", "gamma"]
+from support import PATIENCE, Failure, MeshCase, wait_until
 
 
-class Failover(MeshCase):
+class SocketCase(MeshCase):
     """Each node has tokens of its own, which tell the stand-in who calls."""
+
+    names: tuple[str, ...]
 
     def setUp(self) -> None:
         super().setUp()
@@ -19,7 +19,7 @@ class Failover(MeshCase):
         self.addCleanup(self.slack.close)
         self.roots: list[Message] = []
         self.by_token = {}
-        for name in NAMES:
+        for name in self.names:
             tokens = {"APP_TOKEN": f"xapp-1-of-{name}", "SLACK_BOT_TOKEN": f"xoxb-1-of-{name}"}
             self.slack.app_tokens.add(tokens["APP_TOKEN"])
             self.slack.bot_tokens.add(tokens["SLACK_BOT_TOKEN"])
@@ -40,6 +40,10 @@ class Failover(MeshCase):
         roots = [self.slack.write(f"U{len(self.roots) + each}", f"{MENTION} number {each}") for each in range(count)]
         self.roots += roots
         return [self.slack.send("events_api", event, link) for root in roots for event in self.slack.events_of(root)]
+
+
+class Failover(SocketCase):
+    names = ("alpha", "beta", "gamma")
 
     def recover(self) -> None:
         """The other two nodes must answer everything before the killed one returns."""
@@ -107,9 +111,42 @@ class Failover(MeshCase):
             self.assertEqual(self.slack.texts(root), [root["text"].removeprefix(f"{MENTION} ")])
         self.assertEqual(len(self.mesh.nodes[0].request("GET", "/v1/runs?agent=desk").json["runs"]), len(self.roots))
 
-    def test_the_connection_moves_when_its_node_stops(self) -> None:
+    def test_the_connection_moves_when_its_node_is_drained_or_stops(self) -> None:
+        first = self.only_link()
+        drained = self.by_token[first.token]
+        self.succeed(drained.command("drain", drained.name))
+        wait_until("the drained node lets go", lambda: first not in self.slack.links)
+        second = self.only_link()
+        self.assertNotEqual(second.token, first.token)
+        self.send(5, second)
+        self.assertEqual(self.by_token[second.token].stop(), 0)
+        self.slack.link(besides=second)
+        wait_until("all events are acknowledged", lambda: not self.slack.retry(), poll=3)
+        self.assertEqual({len(self.slack.posts(root, 1)) for root in self.roots}, {1})
+
+
+class OneNode(SocketCase):
+    names = ("alpha",)
+
+    def test_a_silent_connection_is_replaced(self) -> None:
         link = self.only_link()
-        self.send(5, link)
-        self.assertEqual(self.by_token[link.token].stop(), 0)
-        self.recover()
-        self.assertEqual({len(self.slack.posts(root)) for root in self.roots}, {1})
+        # With this lock, the server neither sends nor answers a ping.
+        with link.socket.protocol_mutex:
+            wait_until("a second connection", lambda: len(self.slack.links) == 2, seconds=30 + PATIENCE)
+        for delivery in self.send(1, self.slack.link(besides=link)):
+            delivery.wait()
+
+    def test_a_restored_copy_connects_only_when_it_is_resumed(self) -> None:
+        (original,), backup = self.mesh.nodes, self.mesh.folder / "backup"
+        self.succeed(original.command("backup", backup))
+        original.kill()
+        wait_until("the connection ends", lambda: not self.slack.links)
+        copy = self.mesh.node("copy", environment=original.environment)
+        self.succeed(self.mesh.command("restore", backup, "--paused", "--data", copy.data))
+        copy.start()
+        self.mesh.wait_replicas()
+        with self.assertRaises(Failure):
+            wait_until("a connection", lambda: self.slack.links, seconds=3)
+        self.succeed(copy.command("resume"))
+        for delivery in self.send(1, self.only_link()):
+            delivery.wait()

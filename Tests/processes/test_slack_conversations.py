@@ -78,7 +78,7 @@ class Content(SlackCase):
         self.desk(echo, input_schema={"type": "string", "pattern": "^[0-9]+$"})
         self.assertEqual(self.slack.texts(self.mention("42"), 1), ["re: 42"])
         self.node.command("delete", f"agent/{self.name}")
-        self.flow({"map": "[channel.sender_name, input]"})
+        self.flow({"map": "[context.channel.sender_name, input]"})
         self.assertEqual(json.loads(self.slack.texts(self.mention(), 1)[0]), ["Ann Lee", "hello"])
 
     def test_forwarded_messages(self) -> None:
@@ -210,18 +210,20 @@ class Answers(SlackCase):
 
     def test_a_post_whose_response_is_lost_is_not_repeated(self) -> None:
         self.flow({"approval": "Pay?", "end_user": True})
-        lost = {"chat.postMessage": Status(504)}
-        self.slack.before_response = lambda method, _: lost.get(method)
-        for place in self.mention(), self.slack.say(ANN, "hello", "D0ANN")["channel"]:
-            (question,) = self.slack.posts(place, 1)
-            self.slack.click(ANN, question, "Approve")
-            self.slack.posts(place, 2)
-        # Each post of these runs has been tried again by the time that a later one has failed three times.
-        self.slack.faults += [Status(503)] * 100
-        late = self.started_by(self.slack.write(BOB, "late", "D0BOB"))[0]
-        wait_until("the third failure", lambda: "not delivered yet" in self.warnings(late))
-        self.assertEqual(len([each for each in self.slack.messages if "bot_id" in each]), 4)
-        self.assertEqual(len(self.slack.faults), 97)
+        methods: list[str] = []
+
+        def lose_posts(method: str, _: str) -> Status | None:
+            methods.append(method)
+            return Status(504) if method == "chat.postMessage" else None
+
+        self.slack.before_response = lose_posts
+        first, second = "a" * 7000, "b" * 7000
+        for lookup, channel in ("conversations.replies", "C0SHOP"), ("conversations.history", "D0ANN"):
+            message = self.slack.say(ANN, f"{MENTION} {first}\n\n{second}", channel)
+            place = channel if channel == "D0ANN" else message
+            wait_until("the node looks for its question", lambda lookup=lookup: lookup in methods)
+            self.slack.click(ANN, self.slack.posts(place, 1)[0], "Approve")
+            self.assertEqual(self.slack.texts(place, 3), [f"Pay?\nApproved by <@{ANN}>.", first, second])
 
 
 class Files(SlackCase):

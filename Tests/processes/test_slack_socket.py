@@ -74,7 +74,7 @@ class SocketMode(SlackCase):
         return super().channels({"app_token": f"${{secret:{self.name}}}", **(config or {})}, **rules)
 
     def troubles(self) -> str:
-        return "\n".join(each for each in self.node.status()["warnings"] if self.name in each)
+        return "\n".join(each for each in self.node.status()["node"]["warnings"] if self.name in each)
 
     def send(self, text: str, link: Link | None = None) -> Delivery:
         (event,) = self.slack.events_of(self.slack.write(ANN, text, "D0ANN"))
@@ -251,10 +251,10 @@ class BehindAProxy(MeshCase):
         self.assertEqual(node.request("POST", "/v1/definitions", body).status, 200)
 
         node.wait_until(
-            "the proxy's refusal", lambda: "of https_proxy did not connect" in str(node.status()["warnings"])
+            "the proxy's refusal", lambda: "of https_proxy did not connect" in str(node.status()["node"]["warnings"])
         )
         slack.socket_origin = "wss://other.test"
-        node.wait_until("the wrong name's refusal", lambda: "TLS" in str(node.status()["warnings"]))
+        node.wait_until("the wrong name's refusal", lambda: "TLS" in str(node.status()["node"]["warnings"]))
         self.assertEqual(slack.links, [])
         slack.socket_origin = "wss://wss.test"
         self.assertEqual(slack.texts(slack.say(ANN, f"{MENTION} hello"), 1), ["hello"])

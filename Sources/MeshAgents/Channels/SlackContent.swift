@@ -36,7 +36,7 @@ enum SlackContent {
             self.unescaped("\($0.string(at: "title")): \($0.string(at: "value"))")
         }
         var parts = headings + [text] + fields
-        for message in [attachment] + self.list(attachment["message_blocks"]).compactMap({ $0["message"] }) {
+        for message in self.list(attachment["message_blocks"]).compactMap({ $0["message"] }) + [attachment] {
             // `text` repeats the rich text, but an app's other blocks may say more than its `text`.
             let blocks = self.list(message["blocks"]).filter {
                 $0["type"] != "table" && ($0["type"] != "rich_text" || text.isEmpty)
