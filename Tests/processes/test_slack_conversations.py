@@ -81,6 +81,12 @@ class Content(SlackCase):
         self.flow({"map": "[context.channel.sender_name, input]"})
         self.assertEqual(json.loads(self.slack.texts(self.mention(), 1)[0]), ["Ann Lee", "hello"])
 
+    def test_an_agent_that_a_flow_calls_can_name_the_speaker(self) -> None:
+        model = self.model(["Noted."])
+        self.flow([self.agent(model, prompts={"system": "You talk to {{ channel.sender_name }}."})])
+        self.slack.posts(self.mention(), 1)
+        self.assertEqual(model.requests[0].contents("system"), [f"You talk to {ANN}."])
+
     def test_forwarded_messages(self) -> None:
         self.flow([])
         table = {"type": "table", "rows": [[{"type": "raw_text", "text": "R-1"}]]}
