@@ -56,11 +56,12 @@ class Codex(ScriptedServingCase):
         # It passes nothing on, and shows whether Codex has tried to reach another host.
         self.proxy = self.enterContext(Service(lambda _: Status(403)))
 
-    def codex(self, *arguments: str, settings: tuple[str, ...] = (), succeeds: bool = True) -> list[dict[str, Any]]:
-        """The items and errors of one turn."""
+    def tearDown(self) -> None:
+        self.assertEqual([request.path for request in self.proxy.requests], [])
+
+    def launch(self, command: str, *arguments: str, settings: tuple[str, ...] = ()) -> subprocess.Popen[str]:
         server = f'mcp_servers.tickets={{url="{self.tickets.url}/mcp",required=true}}'
         options = [word for each in (*OFFLINE, server, *settings) for word in ("-c", each)]
-        options += ["--json", "--skip-git-repo-check", "--sandbox", "danger-full-access"]
         environment = {
             "PATH": os.environ["PATH"],
             "HOME": str(self.home),
@@ -70,19 +71,45 @@ class Codex(ScriptedServingCase):
             "HTTPS_PROXY": self.proxy.url,
             "NO_PROXY": f"127.0.0.1,{self.mesh.address}",
         }
-        result = subprocess.run(
-            [self.program, "exec", *options, *arguments],
+        process = subprocess.Popen(
+            [self.program, command, *options, *arguments],
             cwd=self.home / "project",
             env=environment,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
             text=True,
-            timeout=300,
         )
-        self.assertEqual(result.returncode == 0, succeeds, result.stdout[-3000:] + result.stderr[-3000:])
-        self.assertEqual(self.proxy.requests, [])
-        events = [json.loads(line) for line in result.stdout.splitlines()]
+        self.enterContext(process)
+        self.addCleanup(process.kill)
+        deadline = threading.Timer(300, process.kill)
+        deadline.start()
+        self.addCleanup(deadline.cancel)
+        return process
+
+    def codex(self, *arguments: str, settings: tuple[str, ...] = (), succeeds: bool = True) -> list[dict[str, Any]]:
+        """The items and errors of one turn."""
+        options = ["--json", "--skip-git-repo-check", "--sandbox", "danger-full-access"]
+        process = self.launch("exec", *options, *arguments, settings=settings)
+        output, _ = process.communicate()
+        self.assertEqual(process.returncode == 0, succeeds, output[-3000:])
+        events = [json.loads(line) for line in output.splitlines()]
+        self.thread = events[0]["thread_id"]
         return [event.get("item", event) for event in events if event["type"] in ("item.completed", "error")]
+
+    def compact(self) -> None:
+        """Sends what the terminal interface sends for `/compact`."""
+        process = self.launch("app-server")
+        messages = map(json.loads, process.stdout)
+        for method, parameters in [
+            ("initialize", {"clientInfo": {"name": "test", "version": "1"}}),
+            ("thread/resume", {"threadId": self.thread}),
+            ("thread/compact/start", {"threadId": self.thread}),
+        ]:
+            print(json.dumps({"id": method, "method": method, "params": parameters}), file=process.stdin, flush=True)
+            self.assertIn("result", next(each for each in messages if each.get("id") == method))
+        end = next(each for each in messages if each.get("method") == "turn/completed")
+        self.assertEqual(end["params"]["turn"]["status"], "completed", end)
+        process.communicate()
 
     def texts(self, items: list[dict[str, Any]], kind: str) -> list[str]:
         return [item["text"] for item in items if item["type"] == kind]
@@ -139,18 +166,21 @@ class Codex(ScriptedServingCase):
         return self.serve("small", reply, window=window)
 
     def test_it_compacts_before_the_window_of_the_guide_is_full(self) -> None:
-        engine = self.reader(files=20, window=32_768)
+        engine = self.reader(files=12, window=32_768)
         self.assertEqual(self.texts(self.codex("Read the files."), "agent_message")[-1], "Read.")
         compactions = [index for index, request in enumerate(engine.requests) if is_compaction(request)]
-        self.assertIn(len(compactions), (1, 2, 3))
+        self.assertEqual((len(compactions), engine.refused), (1, []))
         self.assertIn(SUMMARY, last(engine.requests[compactions[0] + 1]))
-        self.assertEqual(len(engine.requests), 21 + len(compactions))
+        self.assertEqual(len(engine.requests), 14)
 
-    def test_it_compacts_after_an_overflow(self) -> None:
-        engine = self.reader(files=8, window=24_000)
+    def test_it_reports_an_overflow_and_goes_on_after_a_compaction(self) -> None:
+        engine = self.reader(files=6, window=20_000)
         error = self.codex("Read the files.", succeeds=False)[-1]
         self.assertIn("context window", error["message"])
         self.assertEqual((len(engine.refused), any(map(is_compaction, engine.requests))), (1, False))
+        self.compact()
+        self.assertTrue(is_compaction(engine.requests[-1]))
+        self.assertIn("file-04", engine.requests[-1].contents("tool")[-1])
         self.assertEqual(self.texts(self.codex("resume", "--last", "Go on."), "agent_message")[-1], "Read.")
         self.assertIn(SUMMARY, " ".join(engine.requests[-1].contents("user")))
 
