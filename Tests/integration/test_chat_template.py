@@ -52,6 +52,14 @@ def keep_notes(request):
     return ["You wrote: ", text]
 
 
+class ClosingHandler(ModelHandler):
+    """Keeps no connection that would outlast its server."""
+
+    def do_POST(self):
+        super().do_POST()
+        self.close_connection = True
+
+
 class ChatTemplate(MeshCase):
     button, check_layout = Browser.button, Browser.check_layout
 
@@ -149,7 +157,7 @@ class ChatTemplate(MeshCase):
         file = {"name": "list.txt", "mimeType": "text/plain", "buffer": b"eggs and rice"}
         page.get_by_label("Attach files").set_input_files(file)
         self.say("Read this")
-        self.expect_log("Read this", re.compile("You wrote: .*eggs and rice", re.S))
+        self.expect_log("Read this", "You wrote: Read this", re.compile("list.txt"), re.compile("eggs and rice"))
         page.reload()
         self.assertEqual(self.download(page.get_by_role("log").get_by_role("button", name="list.txt")), "eggs and rice")
         expect(links).to_have_text(["Read this", "note Buy tea"])
@@ -230,6 +238,7 @@ class ChatTemplate(MeshCase):
 
     def test_it_says_that_the_models_server_is_down(self):
         model = self.start([keep_notes], "alpha")
+        model.RequestHandlerClass = ClosingHandler
         self.say("One")
         self.expect_log("One", "You wrote: One")
         address = model.server_address

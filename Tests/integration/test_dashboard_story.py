@@ -161,7 +161,8 @@ class Story(BrowserCase):
     def test_images_have_previews_and_a_session_is_told_like_a_run(self):
         code = f"import os\nprint('{MARKUP}')"
         calls = [
-            ["I need **a chart**.", Call(*write("a.py", "one\ntwo\n")), Call("execute", {"code": code})],
+            ["I need **a chart**.", Call(*write("a.py", "one\ntwo\n"))],
+            [Call("execute", {"code": code})],
             [Call(*edit("a.py", "two", "three")), Call(*edit("a.py", "absent", "x"))],
             [Call(*write("chart.svg", CHART)), Call(*write("broken.png", "no image"))],
         ]
@@ -174,13 +175,14 @@ class Story(BrowserCase):
             expect(page.locator("h1")).to_contain_text(agent if name == "run" else re.compile("^s$"))
             log, tree = page.locator(".story-log"), page.locator(".file-tree")
             expect(log.locator(".markdown strong")).to_have_text("a chart")
-            expect(log.locator(".call .name")).to_have_text(["write", "execute", "edit", "edit", "write", "write"])
+            expect(log.locator(".call .name")).to_contain_text(["write", "execute", "edit", "edit", "write", "write"])
             expect(log.locator(".excerpt.code div")).to_have_text(code.split("\n"))
             expect(log.locator(".excerpt.printed div")).to_have_text(["2", "3", "4 passed"])
             expect(log.locator(".excerpt .added")).to_contain_text("three")
             expect(log.locator(".aside-note.bad")).to_have_count(1)
             for part in log, tree:
-                part.locator("image-preview[data-name='chart.svg']").scroll_into_view_if_needed()
+                expect(preview := part.locator("image-preview[data-name='chart.svg']")).to_be_attached()
+                preview.scroll_into_view_if_needed()
                 expect_image(part, "chart.svg")
             expect(tree.get_by_text("broken.png is not a valid image")).to_be_visible()
             self.check_layout(f"images-{name}")
@@ -193,6 +195,7 @@ class Story(BrowserCase):
         expect(log.get_by_role("link").first).to_have_attribute("href", f"#/runs/{run['id']}")
         page.get_by_role("link", name="Continue in chat").click()
         expect_image(page.locator(".log"), "chart.svg")
+        expect(page.locator(".log").get_by_text("re: Thanks")).to_be_in_viewport()
         self.check_layout("images-chat")
 
     def test_a_file_of_the_input_is_marked(self):

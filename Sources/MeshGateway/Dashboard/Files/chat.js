@@ -137,6 +137,10 @@ export function chat(agent, pageSignal, draft) {
     if (isAtEnd) log.scrollTop = log.scrollHeight;
   }
 
+  log.addEventListener("grown", ({ detail: height }) => {
+    if (log.scrollHeight - log.scrollTop - log.clientHeight < height + 60) log.scrollTop = log.scrollHeight;
+  });
+
   async function watch(run) {
     const [trace, content, questions, current] = [new Trace(), h("div.reply"), h("div.stack"), signal];
     const [reasoning, files] = [new Reasoning(), runFileTree(current)];

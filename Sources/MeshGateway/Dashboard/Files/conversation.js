@@ -7,7 +7,7 @@ import { h } from "./dom.js";
 import { jsonOrText } from "./form.js";
 import * as format from "./format.js";
 import { markdown } from "./markdown.js";
-import { imageType, runImages } from "./preview.js";
+import { runImages } from "./preview.js";
 import { readableArguments } from "./step.js";
 import { dot, excerpts, hasCodeExcerpt, inputLine, oneLine } from "./transcript.js";
 import { time, value } from "./widgets.js";
@@ -33,14 +33,17 @@ const folded = (title, ...content) => h("details.call", h("summary", title), h("
 
 const labeled = (label, content) => h("section.part", h("h3", label), content);
 
+const mentions = ({ arguments: text, result }, name) => text.includes(name) || result?.content.includes(name);
+
 function callView({ name, arguments: text, result }, images) {
   const input = jsonOrText(text);
   // A note in brackets may precede an error, as for a call that was undone.
   const error = /^(?:\[[^\]]*\] )?Error: (.*)/s.exec(result?.content ?? "")?.[1];
   const status = !result ? "canceled" : error === undefined ? "completed" : "failed";
   const printed = status === "completed" && typeof input?.code === "string" ? result.content : "";
+  const isWrite = typeof input?.path === "string" && typeof input.content === "string";
   return h("div.told",
-    folded([h("span.name", dot(status), h("span.clip", name)), h("code.clip", !hasCodeExcerpt(input) && inputLine(input))],
+    folded([h("span.name", dot(status), h("span.clip", name)), h("code.clip", !hasCodeExcerpt(input) && inputLine(isWrite ? input.path : input))],
       labeled("Arguments", readableArguments(input)), result && labeled("Result", value(result.content))),
     excerpts(input, printed, status === "completed"),
     error && h("p.aside-note.clip.bad", oneLine(error)),
@@ -48,7 +51,7 @@ function callView({ name, arguments: text, result }, images) {
 }
 
 export class Conversation {
-  /** The files of the runs whose calls have returned images, by run. */
+  /** The files of the runs that have made calls, by run. */
   #files = new Map();
   #signal;
 
@@ -58,7 +61,7 @@ export class Conversation {
   async render(messages, count) {
     const start = messages.findLastIndex(({ role }, index) => role !== "tool" && index <= messages.length - count);
     const shown = messages.slice(Math.max(start, 0));
-    const runs = new Set(shown.filter(({ role, run, files }) => role === "tool" && run && files?.some(imageType)).map(({ run }) => run));
+    const runs = new Set(shown.filter(({ role, run }) => role === "tool" && run).map(({ run }) => run));
     await Promise.all([...runs].filter((id) => !this.#files.has(id)).map(async (id) => {
       const run = await api(url`/v1/runs/${id}?steps=0`, { signal: this.#signal }).catch(absent);
       this.#files.set(id, run?.files ?? []);
@@ -68,14 +71,18 @@ export class Conversation {
 
   #exchange(messages) {
     const [{ id, run, time: moment }] = messages;
-    const calls = messages.flatMap((message) => message.calls).length;
+    const calls = messages.flatMap((message) => message.calls);
+    const source = calls[0]?.result?.run;
+    // A session does not say which call has written a file, so an image follows the last call that names it.
+    const images = (call) => runImages({ id: source, files: this.#files.get(source) },
+      ({ name, step }) => step && calls.findLast((each) => mentions(each, name)) === call);
     return h("section.exchange", { "data-key": id },
-      h("header.small.muted", h("span", moment && time(moment), calls > 1 && ` · ${format.counted(calls, "call")}`),
+      h("header.small.muted", h("span", moment && time(moment), calls.length > 1 && ` · ${format.counted(calls.length, "call")}`),
         run && h("a", { href: url`#/runs/${run}` }, `Run ${format.shortID(run)}`)),
-      messages.map((message) => this.#message(message)));
+      messages.map((message) => this.#message(message, images)), h("div.told", images(undefined)));
   }
 
-  #message({ role, content, files = [], run, calls, name }) {
+  #message({ role, content, files = [], run, calls, name }, images) {
     if (role === "system") return h("div.told", folded("Summary of the earlier messages", value(content)));
     if (role === "tool") return h("div.told", folded(`Result of ${name ?? "a tool"}`, value(content)));
     const text = isJSON(content) ? h("p.prose.mono", format.text(content))
@@ -84,12 +91,6 @@ export class Conversation {
       return speech(".asked", "user", text, run && runImages({ id: run, files }, () => true),
         files.length > 0 && h("div.row", files.map((file) => fileChip(file))));
     }
-    return [content.trim() && speech("", "model", text), calls.map((call) => callView(call, this.#images(call.result)))];
-  }
-
-  /** A run keeps only the last version of a file. */
-  #images(result) {
-    const isOwn = (file) => file.step && result.files.some(({ name, size }) => name === file.name && size === file.size);
-    return result?.files && runImages({ id: result.run, files: this.#files.get(result.run) }, isOwn);
+    return [content.trim() && speech("", "model", text), calls.map((call) => callView(call, images(call)))];
   }
 }

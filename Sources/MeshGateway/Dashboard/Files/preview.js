@@ -27,7 +27,7 @@ function enlarge(src, name) {
   document.body.appendChild(dialog).showModal();
 }
 
-/** Loads its image when it comes into view. That is in a shadow tree, which `patch` leaves alone. */
+/** Loads its image when it comes into view, and then sends `grown` with its height. `patch` leaves its shadow tree alone. */
 class ImagePreview extends HTMLElement {
   #root = this.attachShadow({ mode: "open" });
   #loading;
@@ -49,11 +49,12 @@ class ImagePreview extends HTMLElement {
     try {
       const response = await send(path, { signal: AbortSignal.any([loading.signal, AbortSignal.timeout(60_000)]) });
       const src = await dataURL(new Blob([await response.blob()], { type }));
-      const onerror = () => this.#root.replaceChildren(`${name} is not a valid image.`);
+      const onerror = () => this.#root.replaceChildren(h("span", `${name} is not a valid image.`));
+      const onload = () => this.dispatchEvent(new CustomEvent("grown", { bubbles: true, detail: this.offsetHeight }));
       this.#root.replaceChildren(h("button", { part: "button", type: "button", title: name, onclick: () => enlarge(src, name) },
-        h("img", { part: type === TYPES.get("svg") ? "image vector" : "image", src, alt: name, onerror })));
+        h("img", { part: type === TYPES.get("svg") ? "image vector" : "image", src, alt: name, onload, onerror })));
     } catch (error) {
-      if (!loading.signal.aborted) this.#root.replaceChildren(`No preview of ${name}: ${error.message}`);
+      if (!loading.signal.aborted) this.#root.replaceChildren(h("span", `No preview of ${name}: ${error.message}`));
     }
   }
 }
