@@ -11,6 +11,7 @@ from protocol_support import ProtocolCase
 from scripted import Call, Status, echo
 from sdk_support import start_worker
 from service_mocks import Request, Service, mcp
+from slack_stand_in import Slack
 from support import Mesh, actor_yaml, wait_until
 
 PASSWORD = "Pw-of-the-database-77"
@@ -21,6 +22,7 @@ SECRETS = {
     "OTHER_HOOK": 'zk-hook/"7c3e+1f0a',
     "OTHER_HEADER": "zk-header-5e82b0d4a917",
     "OTHER_DATABASE": f"postgres://app:{PASSWORD}@127.0.0.1:1/shop",
+    "OTHER_SLACK_APP": "zk-socket-61b7d09e4c3a",
     "WHATSAPP_ACCESS_TOKEN": "zk-chat-33ac81f5d2e6",
 }
 KEY = SECRETS["OTHER_MODEL_KEY"]
@@ -72,7 +74,8 @@ class Secrets(AgentCase):
         cls.file = cls.mesh.folder / "key"
         cls.file.write_text("zk-file-0a6b92ce71d3\n")
 
-        url = "http://127.0.0.1:1"
+        url, slack = "http://127.0.0.1:1", Slack()
+        cls.addClassCleanup(slack.close)
         model = {"endpoint": url, "model": "m"}
         oauth = {"token_url": url, "client_id": "a", "client_secret_env": "OTHER_CLIENT"}
         agent = {
@@ -86,7 +89,11 @@ class Secrets(AgentCase):
                 {"name": "c", "type": "mcp_http", "url": url, "oauth": oauth},
                 {"name": "sql_query", "type": "builtin", "config": {"connection_string_env": "OTHER_DATABASE"}},
             ],
-            "channels": [{"type": "webhook", "config": {"secret": "${OTHER_HOOK}"}}, {"type": "whatsapp"}],
+            "channels": [
+                {"type": "webhook", "config": {"secret": "${OTHER_HOOK}"}},
+                {"type": "whatsapp"},
+                {"type": "slack", "config": {"app_token": "${OTHER_SLACK_APP}", "api_url": slack.api_url}},
+            ],
         }
         pipeline = {"embeddings": {"provider": "openai_compat", **model, "api_key_env": "OTHER_EMBEDDINGS"}}
         for kind, spec in ("Agent", agent), ("RAGPipeline", pipeline):

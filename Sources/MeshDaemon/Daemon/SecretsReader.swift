@@ -22,6 +22,18 @@ final class SecretsReader: Sendable {
     }
 
     private static func secrets(of definition: ActorDefinition) -> NamedSecrets {
+        var named = Self.secrets(inFieldsOf: definition)
+        named.variables.formUnion(Self.appTokenVariables(of: definition))
+        return named
+    }
+
+    /// A program that inherited a Slack app's token could connect, and take the channel's events.
+    private static func appTokenVariables(of definition: ActorDefinition) -> Set<String> {
+        let tokens = (definition.json?["spec"]?["channels"]?.array ?? []).compactMap { $0["config"]?["app_token"] }
+        return NamedSecrets(in: .array(tokens.map { ["secret": $0] })).variables
+    }
+
+    private static func secrets(inFieldsOf definition: ActorDefinition) -> NamedSecrets {
         // A team could otherwise remove any text from the runs of others, by writing it into a header. Its
         // credentials are still removed from the responses of the servers that get them.
         guard definition.team == nil else { return KeptParts.secrets(in: definition) }
