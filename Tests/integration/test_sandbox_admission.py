@@ -5,6 +5,7 @@ import os
 import subprocess
 import types
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from sandbox_support import (
     RUN_CODE,
@@ -85,6 +86,14 @@ class Admission(SandboxCase):
             self.assert_runs_with_its_limit(run)
         self.cancel(second)
         self.wait_run(second, "canceled")
+
+    def test_calls_that_start_together_and_fit_do_not_wait(self) -> None:
+        agent = self.limited(100)
+        with ThreadPoolExecutor(8) as pool:
+            runs = list(pool.map(lambda _: self.ask(agent, rounds(shell("true"))), range(8)))
+        for run in runs:
+            kinds = [step["kind"] for step in self.get(f"/v1/runs/{run['id']}")["steps"]]
+            self.assertEqual(kinds, ["model", "tool", "model"])
 
     def test_a_call_waits_until_another_program_frees_memory(self) -> None:
         self.leave_spare(30)

@@ -7,6 +7,7 @@ internal import Synchronization
 package final class SandboxMemory: Sendable {
     private struct State {
         var reserved = 0
+        var waiters = 0
         var spare: @Sendable () -> Int? = { nil }
     }
 
@@ -18,7 +19,7 @@ package final class SandboxMemory: Sendable {
     private static let pollPeriod = Duration.milliseconds(100)
 
     private let state = Mutex(State())
-    /// Its holder is served next, so that small sandboxes cannot keep a large one waiting.
+    /// The waiter that holds it is served next, so that small sandboxes cannot keep a large one waiting.
     private let turn = Permits(1)
 
     /// `spare` returns the free bytes that the node does not need for itself, or nil if they are unknown.
@@ -26,14 +27,14 @@ package final class SandboxMemory: Sendable {
 
     /// The bytes that the sandbox may use, until they are released. Nil if it has to wait.
     func take(_ wanted: Int) -> Int? {
-        guard let turn = self.turn.take() else { return nil }
-        defer { turn.release() }
-        return self.reserve(wanted)
+        self.state.withLock { $0.waiters == 0 } ? self.reserve(wanted) : nil
     }
 
     /// Like `take`, but nil only after `timeout` or a cancellation. The lines take turns.
     func wait(for wanted: Int, in line: String, timeout: Duration) async -> Int? {
         let deadline = ContinuousClock.now + timeout
+        self.state.withLock { $0.waiters += 1 }
+        defer { self.state.withLock { $0.waiters -= 1 } }
         guard let turn = await self.turn.wait(in: line, timeout: timeout) else { return nil }
         defer { turn.release() }
         while true {
