@@ -251,6 +251,35 @@ class Secrets(TextCase):
         (said,) = self.use(read("a"))
         self.assertRegex(said, r"^1\tx{1990}\[redacted\]… ")
 
+    def test_the_cuts_of_search_and_of_a_hint_show_no_part_of_a_secret(self):
+        self.begin({"a": "x" * 500 + API_KEY + "y" * 140 + "pin" + "z" * 137 + API_KEY + "x" * 500})
+        self.put(self.name, {"b": "a b" + "x" * 287 + API_KEY + "y" * 99, "c": "x" * 295 + API_KEY})
+        around, inside, hint = self.use(search("pin"), search(API_KEY[-4:] + "$"), edit("b", "a  b", "c"))
+        self.assertRegex(around, r"^a:1:…\[redacted\]y{140}pinz{137}\[redacted\]… ")
+        self.assertRegex(inside, r"^c:1:…x+\[redacted\]$")
+        self.assertRegex(hint, r"\na bx{287}\[redacted\]… ")
+
+    def test_the_cuts_of_read_file_and_of_agents_md_show_no_part_of_a_secret(self):
+        disk = self.directory({"a": "x" * ((64 << 10) - 128 - 10) + API_KEY + "y" * 99})
+        reader = {"name": "read_file", "type": "builtin", "config": {"directory": str(disk)}}
+        self.begin({"AGENTS.md": "x" * ((32 << 10) - 10) + API_KEY + "y" * 99}, reader)
+        (said,) = self.use(["read_file", {"path": "a"}])
+        self.assertRegex(said[-99:], r"x\[redacted\]\n\[truncated: 99 more bytes")
+        self.assertIn("x[redacted]\n[The file goes on", self.obedient.requests[-1].contents("user")[0])
+
+    def test_no_cut_shows_a_part_of_a_teams_secret(self):
+        key, secret = self.key("admin", namespace="green"), "zk-team-58c1e7a04b9d6f32"
+        self.fetch(key, "PUT", "/v1/secrets/key", {"value": secret, "hosts": [self.url.removeprefix("http://")]})
+        failing = {"name": "fail", "type": "exec", "command": ["sh", "-c", "cat last >&2; exit 1"], "sandbox": True}
+        self.apply_as(key, "Agent", "reader", self.agent_spec(self.obedient, tools=[WORKSPACE, failing]))
+        files = {"wide": "x" * 1_990 + secret, "found": "x" * 290 + secret + "y", "last": secret + "y" * 390}
+        calls = read("wide"), search("x", path="found"), ["fail", {}]
+        run = self.run_as(key, "reader", rounds(tuple(write(*file) for file in files.items()), calls))
+        wide, found, failed = json.loads(run["output"])[-3:]
+        self.assertRegex(wide, r"^1\tx{1990}\[redacted\]$")
+        self.assertRegex(found, r"^found:1:x{290}\[redacted\]… ")
+        self.assertIn(": [redacted]yyy", failed)
+
     def test_the_placeholder_replaces_no_secret_in_a_large_file(self):
         files = {"lines": ("x" * 99 + "\n") * 180_000 + API_KEY, "line": "x" * ((1 << 20) + (64 << 10) - 5) + API_KEY}
         disk = self.directory({"lines": ("x" * 99 + "\n") * 540_000 + API_KEY})

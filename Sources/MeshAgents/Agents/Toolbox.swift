@@ -121,7 +121,9 @@ struct Toolbox: Boxable, Sendable {
             let identity = StepIdentity(key: key, kind: .tool, name: tool.name, input: arguments)
             return try await workspace.step(identity, once: tool.once) { step in
                 StepActivity.current?.note(toolCall: call.id, arguments: arguments)
-                return try await StepFindings.recording(step, in: run) { try await body(step, workspace) }
+                return try await ToolSecrets.$workspace.withValue(workspace) {
+                    try await StepFindings.recording(step, in: run) { try await body(step, workspace) }
+                }
             }
         }
         if tool.once { (try? Turn(of: run))?.noteOnce(at: key) }

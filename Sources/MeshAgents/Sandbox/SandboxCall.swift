@@ -74,8 +74,7 @@ struct SandboxCall: Sendable {
             case .scratch: "its scratch space had more than \(ScratchSpace.bytesMax >> 30) GiB"
             case .disk: "the node's disk was running out of space"
             }
-        let last = String(
-            decoding: Secrets.freshRedactor.redact(Array(printed.suffix(8_192))).suffix(1_024), as: UTF8.self)
+        let last = String(decoding: ToolSecrets.redact(printed).suffix(1_024), as: UTF8.self)
         return AgentError(
             limit == .time ? .toolTimeout : .toolFailed,
             "the sandbox has stopped the program, and dropped its changes to files: \(reason)"

@@ -36,7 +36,7 @@ public struct SandboxTool: Sendable {
     func limits(timeout: Duration) -> String {
         let scratch = self.sandbox.scratch.map {
             "These paths are scratch space for builds and caches: \($0.text). They last from call to call unless a result "
-                + "says otherwise, and only this tool sees them. The home directory is /tmp."
+                + "says otherwise, and the file tools do not see them. The home directory is /tmp."
         }
         return (scratch ?? "/tmp is the home directory, and lasts for only one call.")
             + " A call has up to \(Self.text(of: timeout)), \(self.sandbox.memory >> 20) MiB of memory, and "
@@ -88,7 +88,8 @@ public struct SandboxTool: Sendable {
             return changed.map { _ in answer.textOfProgram }
         }
         if answer.result.limit == .time { StepActivity.current?.warn("the program timed out, and its files are kept") }
-        try await answer.note(written: written, leavingOut: arguments["include_ignored"] == true ? nil : changed.value.git)
+        try await answer.note(
+            written: written, leavingOut: arguments["include_ignored"] == true ? nil : changed.value.git)
         return changed.map { _ in answer.textOfCode }
     }
 
@@ -99,7 +100,7 @@ public struct SandboxTool: Sendable {
         }
         guard let program = self.program, result.status != 0 else { return nil }
         let status = "the program '\(program.exec.command[0])' exited with status \(result.status) in its sandbox"
-        var error = program.failure(.toolFailed, status, lastOutput: result.lastWords)
+        var error = program.failure(.toolFailed, status, lastOutput: ToolSecrets.redact(result.lastWords))
         error.hint = "of the node it has only /usr, its 'directory', the paths in sandbox.read and its 'environment'"
         return error
     }

@@ -49,7 +49,7 @@ enum ToolLimits {
     /// The result as text, without secrets, and cut with a marker if it is too long.
     static func text(of bytes: [UInt8]) -> String {
         // Invalid bytes grow when they are replaced, so the limit applies afterwards.
-        let text = String(decoding: Secrets.freshRedactor.redact(bytes), as: UTF8.self)
+        let text = String(decoding: ToolSecrets.redact(bytes), as: UTF8.self)
         guard text.utf8.count > self.resultBytesMax else { return text }
         var end = text.utf8.index(text.startIndex, offsetBy: self.resultBytesMax)
         while UTF8.isContinuation(text.utf8[end]) { end = text.utf8.index(before: end) }

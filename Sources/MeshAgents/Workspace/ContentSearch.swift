@@ -124,12 +124,7 @@ struct ContentSearch {
                     lines.append("\(path): [it has more matches]")
                     return false
                 }
-                // A long line is cut to the part with the match.
-                var from = max(range.lowerBound, match.lowerBound - Self.shown.lineBytes / 2)
-                while from > range.lowerBound, UTF8.isContinuation(block.bytes[from]) { from -= 1 }
-                let line = String(decoding: block.bytes[from..<range.upperBound], as: UTF8.self)
-                let cut = from > range.lowerBound ? "…" : ""
-                lines.append("\(path):\(number):\(cut)\(line.shortenedLine(to: Self.shown.lineBytes))")
+                lines.append("\(path):\(number):\(Self.part(of: block.bytes[range], around: match.lowerBound))")
                 start = range.upperBound + 1
             }
             return true
@@ -137,6 +132,18 @@ struct ContentSearch {
             lines.append("\(path): [not searched to its end: the pattern takes too long here]")
             return false
         }
+    }
+
+    /// A long line is cut to the part with the match, which begins at this index.
+    private static func part(of line: ArraySlice<UInt8>, around match: Int) -> String {
+        guard line.count > Self.shown.lineBytes else { return String(decoding: line, as: UTF8.self) }
+        let bytes = ToolSecrets.redact(line)
+        // A match inside a secret may lie beyond the end of the redacted line.
+        let place = min(bytes.count, ToolSecrets.redact(line[..<match]).count)
+        var from = max(0, place - Self.shown.lineBytes / 2)
+        while from > 0, UTF8.isContinuation(bytes[from]) { from -= 1 }
+        let rest = String(decoding: bytes[from...], as: UTF8.self)
+        return (from > 0 ? "…" : "") + rest.shortenedLine(to: Self.shown.lineBytes)
     }
 
     private mutating func add(_ lines: [String], at path: WorkPath) {

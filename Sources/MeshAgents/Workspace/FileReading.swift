@@ -119,8 +119,7 @@ private struct Page {
         guard self.column != nil || line.count > Self.shown.lineBytes else {
             return String(decoding: line, as: UTF8.self)
         }
-        // The halves of a secret would not be recognized.
-        let bytes = Secrets.freshRedactor.redact(Array(line))
+        let bytes = ToolSecrets.redact(line)
         func character(at offset: Int) -> Int {
             offset < bytes.count ? bytes[...offset].lastIndex { !UTF8.isContinuation($0) } ?? 0 : bytes.count
         }

@@ -148,6 +148,8 @@ extension String {
 
     func shortenedLine(to bytesMax: Int) -> String {
         guard self.utf8.count > bytesMax else { return self }
-        return String(decoding: self.utf8.prefix(bytesMax), as: UTF8.self) + "… [the line has \(self.utf8.count) bytes]"
+        let bytes = ToolSecrets.redact(self.utf8)
+        let start = String(decoding: bytes.prefix(bytesMax), as: UTF8.self)
+        return bytes.count > bytesMax ? start + "… [the line has \(bytes.count) bytes]" : start
     }
 }

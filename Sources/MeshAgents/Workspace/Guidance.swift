@@ -41,11 +41,11 @@ enum Guidance {
     }
 
     private static func start(of entry: FileEntry, from reader: PackReader) async throws -> String {
-        // A byte of the text takes up to four in the file.
-        let bytes = try await reader.read(entry, bytesMax: 4 * Self.bytesMax)
+        // A byte of the text takes up to four in the file, and a secret across the cut must be read to its end.
+        let bytes = try await reader.read(entry, bytesMax: 8 * Self.bytesMax)
         let isWhole = bytes.count == entry.size
         let file = TextFile(bytes, in: TextFormat(ofFileStartingWith: bytes) ?? .plain, isWhole: isWhole)
-        let text = file.utf8(keepingLineEnds: false)
+        let text = ToolSecrets.redact(file.utf8(keepingLineEnds: false))
         guard !isWhole || text.count > Self.bytesMax else { return String(decoding: text, as: UTF8.self) }
         let end = text.prefix(Self.bytesMax + 1).lastIndex { !UTF8.isContinuation($0) } ?? 0
         return String(decoding: text[..<end], as: UTF8.self) + "\n[The file goes on; read the rest if you need it.]"

@@ -11,7 +11,7 @@ struct ReadFile {
     let path: String
     let bytes: [UInt8]
 
-    /// `offset` counts the bytes of the text in UTF-8.
+    /// `offset` counts the bytes of the redacted text in UTF-8.
     func result(from offset: Int, isRaw: Bool, using environment: ToolEnvironment) async throws -> String {
         if let type = MediaType.of(signature: self.bytes), type.hasPrefix("image/"), let step = StepFindings.current {
             guard self.bytes.count <= RunFile.bytesMax else {
@@ -27,7 +27,7 @@ struct ReadFile {
         guard !isCut || isPlain || [.html, .table, .text].contains(format) else { throw AgentError.documentTooLarge }
         let bytes = isCut ? Array(self.bytes.prefix(DocumentFormat.bytesMax)) : self.bytes
         let document = try await isPlain ? .plain(bytes) : format.read(bytes, guardian: environment.guardian)
-        let text = Array((document.text + document.notes).utf8)
+        let text = ToolSecrets.redact((document.text + document.notes).utf8)
         guard offset == 0 || 0..<text.count ~= offset else {
             throw AgentError(.invalidArguments, "the offset is beyond its text, which has \(text.count) bytes")
         }
