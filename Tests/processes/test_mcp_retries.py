@@ -62,6 +62,30 @@ class Retries(MemoryCase):
         self.assertEqual(self.use(self.flaky(failures), "look"), LOOKED)
         self.assertEqual((len(self.times_of("initialize")), len(self.times_of("tools/call"))), (3, 2))
 
+    def test_a_token_is_asked_for_again(self) -> None:
+        # Each token expires at once, so every message needs one. The fourth message is the call.
+        grants = [Status(429, "", {"Retry-After": 1}), None, None, None, Status(503)]
+        metadata = [Status(503)] * 3
+        asked: list[float] = []
+
+        def authorize(request: Request) -> Any:
+            if request.path != "/token":
+                return metadata.pop() if metadata else {"issuer": issuer.url, "token_endpoint": f"{issuer.url}/token"}
+            asked.append(time.monotonic())
+            return (grants.pop(0) if grants else None) or {"access_token": "issued-token", "expires_in": 0}
+
+        issuer = self.enterContext(Service(authorize))
+        oauth = {"client_id": "mesh", "client_secret_env": "MODEL_KEY", "issuer": issuer.url}
+        self.assertEqual(self.use(self.flaky({}, oauth=oauth), "look"), LOOKED)
+        self.assertEqual((grants, metadata, len(self.times_of("tools/call"))), ([], [], 1))
+        self.assertGreaterEqual(asked[1] - asked[0], 1)
+
+    def test_a_refused_client_is_not_tried_again(self) -> None:
+        issuer = self.enterContext(Service(lambda _: Status(403, {"error": "access_denied"})))
+        oauth = {"client_id": "mesh", "client_secret_env": "MODEL_KEY", "token_url": issuer.url}
+        self.assertIn("access_denied", self.ask(self.flaky({}, oauth=oauth), status="failed")["error"]["message"])
+        self.assertEqual(len(issuer.requests), 1)
+
 
 if __name__ == "__main__":
     unittest.main()

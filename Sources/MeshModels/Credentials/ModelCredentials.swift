@@ -39,7 +39,9 @@ final class ModelCredentials: Sendable {
     private func key(for access: ModelAccess) async throws -> APIKey? {
         if case .key(let source)? = access.credential { return try await source.resolve() }
         let tokens = self.tokens(for: access)
-        do { return try await tokens?.current() } catch let error as AgentError {
+        do { return try await tokens?.current() } catch let outage as TokenOutage {
+            throw NetworkFailure(.other, outage.message, hint: outage.hint)
+        } catch let error as AgentError {
             if error.has(.modelProviderUnavailable) { throw NetworkFailure(.other, error.message, hint: error.hint) }
             if error.has(.secretUnavailable) { throw error }
             if case .command? = access.credential, await tokens?.hasWorked == true {

@@ -6,7 +6,17 @@ internal import NIOCore
 internal import NIOHTTP1
 
 /// Asks an authorization server for an access token. Error messages lack their subject.
+///
+/// A failure that may pass is a `TokenOutage`.
 struct OAuthGrant: Sendable {
+    private struct Answer {
+        let status: UInt
+        let body: JSONValue
+        let pause: Duration?
+
+        var isOutage: Bool { self.status == 408 || self.status == 429 || self.status >= 500 }
+    }
+
     private static let timeout = Duration.seconds(20)
     /// A token is renewed after this part of its lifetime.
     private static let renewalShare = 0.9
@@ -15,9 +25,6 @@ struct OAuthGrant: Sendable {
     /// The MCP server. Nil for a model.
     let server: Endpoint?
     let http: OutboundClient
-
-    /// The code of a failure that may pass. A model's request is then retried.
-    private var outage: AgentError.Code { self.server == nil ? .modelProviderUnavailable : .toolUnavailable }
 
     func fetch(demanded: [String]) async throws -> AccessTokens.Token {
         _ = try await Self.secret(self.client.secret)
@@ -34,18 +41,20 @@ struct OAuthGrant: Sendable {
             ("scope", self.client.scope ?? Set(resource.scopes + demanded).sorted().joined(separator: " ")),
         ].filter { !$0.1.isEmpty }
         let began = ContinuousClock.now
-        var (status, body) = try await self.post(form, to: url, secret: secret)
+        var answer = try await self.post(form, to: url, secret: secret)
         // Auth0 has its own name for the resource.
-        if body["error_description"]?.text.lowercased().contains("audience") == true, self.client.audience == nil,
-            let name = form.first(where: { $0.0 == "resource" })?.1
+        if answer.body["error_description"]?.text.lowercased().contains("audience") == true,
+            self.client.audience == nil, let name = form.first(where: { $0.0 == "resource" })?.1
         {
-            (status, body) = try await self.post(form + [("audience", name)], to: url, secret: secret)
+            answer = try await self.post(form + [("audience", name)], to: url, secret: secret)
         }
+        let (status, body) = (answer.status, answer.body)
         guard status == 200, let key = body["access_token"]?.string.flatMap(APIKey.init(token:)) else {
             let reason = OAuthForm.reason(in: body)
+            let message = "got no token from \(url): HTTP \(status) \(excerpt(of: reason.utf8, hiding: secret))"
+            if answer.isOutage { throw TokenOutage(message: message, pause: answer.pause) }
             throw AgentError(
-                status == 429 || status >= 500 ? self.outage : .toolUnavailable,
-                "got no token from \(url): HTTP \(status) \(excerpt(of: reason.utf8, hiding: secret))",
+                .toolUnavailable, message,
                 hint:
                     "check oauth.client_id, oauth.scope, oauth.audience, oauth.resource, and the secret in \(self.client.secret)"
             )
@@ -63,9 +72,7 @@ struct OAuthGrant: Sendable {
         }
     }
 
-    private func post(_ form: [(String, String)], to url: Endpoint, secret: APIKey) async throws -> (
-        status: UInt, body: JSONValue
-    ) {
+    private func post(_ form: [(String, String)], to url: Endpoint, secret: APIKey) async throws -> Answer {
         let basic = OAuthForm.basic(id: self.client.id, secret: secret.revealSecret())
         let first = try await self.send(OAuthForm(ordered: form).request(to: url.url, basic: basic))
         guard [400, 401].contains(first.status) else { return first }
@@ -84,8 +91,14 @@ struct OAuthGrant: Sendable {
                 issuer.wellKnown("oauth-authorization-server"), issuer.wellKnown("openid-configuration"),
                 issuer.appending("/.well-known/openid-configuration"),
             ]
+            var outage: TokenOutage?
             for place in places {
-                let metadata = try await self.send(HTTPClientRequest(url: place.location)).body
+                let answer = try await self.send(HTTPClientRequest(url: place.location))
+                if answer.isOutage {
+                    outage = TokenOutage(
+                        message: "got no token: \(place) answered HTTP \(answer.status)", pause: answer.pause)
+                }
+                let metadata = answer.body
                 guard let url = try? Endpoint(metadata["token_endpoint"]?.string ?? ""),
                     let named = try? Endpoint(metadata["issuer"]?.string ?? "")
                 else { continue }
@@ -96,6 +109,7 @@ struct OAuthGrant: Sendable {
                 }
                 return url
             }
+            if let outage { throw outage }
             throw AgentError(
                 .toolUnavailable, "got no token: the issuer \(issuer) publishes no metadata",
                 hint: "correct oauth.issuer, or set oauth.token_url instead")
@@ -117,18 +131,20 @@ struct OAuthGrant: Sendable {
         return (server.location, [])
     }
 
-    private func send(_ request: HTTPClientRequest) async throws -> (status: UInt, body: JSONValue) {
+    private func send(_ request: HTTPClientRequest) async throws -> Answer {
         do {
             return try await withTimeout(Self.timeout) { [http] in
                 let response = try await http.execute(request, deadline: .distantFuture)
                 let bytes = try await response.body.first(bytes: 256 << 10)
-                return (response.status.code, (try? JSON.decode(JSONValue.self, from: bytes)) ?? .null)
+                return Answer(
+                    status: response.status.code, body: (try? JSON.decode(JSONValue.self, from: bytes)) ?? .null,
+                    pause: response.headers.retryAfter(isLimited: false))
             }
         } catch {
             let failure = NetworkFailure(error, hiding: nil)
             let cause = error is TimedOut ? "no answer within \(Self.timeout)" : failure.message
             let place = (try? Endpoint(request.url))?.description ?? "the authorization server"
-            throw AgentError(self.outage, "got no token from \(place): \(cause)", hint: failure.hint)
+            throw TokenOutage(message: "got no token from \(place): \(cause)", hint: failure.hint)
         }
     }
 }

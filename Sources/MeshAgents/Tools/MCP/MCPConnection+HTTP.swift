@@ -180,6 +180,12 @@ extension MCPConnection {
             try await read(response, key)
         } catch let error as AgentError {
             throw error
+        } catch let outage as TokenOutage {
+            // Without a token, the server has either not got the message or refused it.
+            throw AgentError(.toolUnavailable, outage.message, hint: outage.hint)
+                .withUnknownOutcome(if: !position.isEmpty)
+                .temporary(if: true, pause: outage.pause)
+                .unsent(if: message != nil)
         } catch {
             try Task.checkCancellation()
             let failure = NetworkFailure(error, hiding: key)
