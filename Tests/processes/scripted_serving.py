@@ -32,6 +32,8 @@ class EngineHandler(ModelHandler):
 
     def send_event(self, data: bytes) -> None:
         if data.startswith(b'{"choices": [], "usage"'):
+            if not self.server.reports_usage:
+                return
             chunk = json.loads(data)
             chunk["usage"]["prompt_tokens"] = tokens_of(self.server.requests[-1])
             data = json.dumps(chunk).encode()
@@ -39,6 +41,8 @@ class EngineHandler(ModelHandler):
 
 
 class Engine(ScriptedServer):
+    reports_usage = True
+
     def __init__(self, replies: Any, window: int) -> None:
         self.window = window
         self.refused: list[Request] = []

@@ -94,6 +94,7 @@ final class RemoteModel: ChatModel {
                 }
                 if let flaw { reply.warnings.append(flaw) }
                 if let discarded { reply.usage = reply.usage + discarded }
+                if candidate.endpoint == nil { reply.estimateMissingUsage(ofRequestWeighing: load.weight) }
                 reply.toolCalls = reply.toolCalls.map { call in
                     guard let tool = request.tools.first(where: { $0.name == call.name }) else { return call }
                     let arguments = ToolArguments(tool: tool).converting(call.arguments)
