@@ -20,6 +20,7 @@ public final class Engine: Sendable {
     let providerKeys = ProviderKeys()
     let providers = Mutex(MeshCapacity.State())
     let leases = Leases()
+    let suppliedCuts = SuppliedCuts()
     package let holds = RunHolds()
     let tasks = TaskSet()
     let dispatching = Dispatcher.Shared()

@@ -135,6 +135,13 @@ class Served(ScriptedServingCase):
         self.assertEqual([item.input for item in response.output], [TEXT])
         self.assertEqual(response.usage.input_tokens, tokens_of(engine.requests[1]))
 
+    def test_the_tokens_of_an_engine_without_usage_are_estimated(self) -> None:
+        engine = self.serve("m", ["word " * 400])
+        engine.reports_usage = False
+        usage = self.events(rounds(5), tools=[FUNCTION])[-1].response.usage
+        self.assertAlmostEqual(usage.input_tokens / tokens_of(engine.requests[0]), 1, delta=0.1)
+        self.assertAlmostEqual(usage.output_tokens / 500, 1, delta=0.1)
+
     def test_items_of_codex_reach_the_model(self) -> None:
         engine = self.serve("m", echo)
         parts = [{"type": "input_text", "text": "Task:"}, {"type": "encrypted_content", "encrypted_content": "Count."}]
@@ -292,6 +299,35 @@ class Agents(ChatCase):
         with self.assertRaises(openai.BadRequestError) as raised:
             self.client.responses.create(truncation="disabled", **options)
         self.assertEqual(raised.exception.code, "context_length_exceeded")
+
+    def test_an_agents_summary_serves_the_following_requests_of_its_conversation(self) -> None:
+        summarized: list[str] = []
+
+        def limited(request: Any) -> list[Any]:
+            if tokens_of(request) > 16_000:
+                return [Status(400, overflow(tokens_of(request), 16_000))]
+            text = "\n".join(request.contents("user"))
+            if offered(request):
+                return [text + "\n" + request.contents("tool")[-1]]
+            summarized.append(text)
+            return [f"Summary {len(summarized)}."]
+
+        def ask(items: list[Any], **options: Any) -> str:
+            return self.client.responses.create(model=agent, input=items, tools=[FUNCTION], **options).output_text
+
+        agent = self.agent(self.model(limited))
+        for count in range(18, 32):
+            seen = ask(rounds(count))
+            self.assertIn(f"Summary {len(summarized)}.", seen)
+            self.assertIn(f"\n{count - 1} word", seen)
+        self.assertIn(len(summarized), (2, 3))
+        self.assertIn("Summary so far: Summary 1.", summarized[1])
+
+        # Neither another end user nor a changed conversation gets that summary.
+        for items, options in [(rounds(31), {"user": "ann"}), ([user("Count them."), *rounds(31)[1:]], {})]:
+            known = len(summarized)
+            self.assertIn(f"Summary {known + 1}.", ask(items, **options))
+            self.assertNotIn("Summary so far", summarized[-1])
 
 
 if __name__ == "__main__":

@@ -38,6 +38,8 @@ public struct SuppliedConversation: Sendable {
         self.turnCount = max(0, min(ClientRequest(in: variables)?.turnCount ?? 0, self.messages.count))
     }
 
+    static func exists(in variables: [String: JSONValue]) -> Bool { variables[Self.variable] != nil }
+
     /// For `RunStart`: the last files, in order.
     package var files: [ChatFile] {
         var room = Self.fileBytesMax

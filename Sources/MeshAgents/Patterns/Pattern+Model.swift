@@ -21,6 +21,7 @@ extension Pattern {
         let turn = try Turn(of: run)
         var manager = ContextManager(self.model, in: turn)
         manager.mayRecall = self.toolbox.permitsRecall && !self.client.requiresCall
+        manager.isSupplied = SuppliedConversation.exists(in: run.variables)
         if let truncation = self.client.truncation {
             manager.overflow = truncation == .auto ? .drop : .fail
             manager.mayRecall = false

@@ -35,6 +35,8 @@ package struct ContextManager: Sendable {
     /// The caller lets the node execute the tool `recall`.
     package var mayRecall = false
     package var overflow = Overflow.summarize
+    /// The run's caller keeps the conversation, and sends it again with its next request.
+    package var isSupplied = false
     /// Nil unless the model's steps take steering messages.
     package var steering: SteeringCheck?
 
@@ -133,6 +135,7 @@ package struct ContextManager: Sendable {
         var free: Int
         /// Without a cut the request does not fit.
         var isUrgent: Bool
+        var wasRefused: Bool
     }
 
     /// Nil if no cut is due, or none would leave anything out.
@@ -154,20 +157,24 @@ package struct ContextManager: Sendable {
             guard wasRefused, free > 0 else { return nil }
             free /= 2
         }
-        return Need(free: free, isUrgent: wasRefused || weight > room)
+        return Need(free: free, isUrgent: wasRefused || weight > room, wasRefused: wasRefused)
     }
 
     private func cut(
         _ transcript: inout Transcript, _ template: ChatRequest, in view: Transcript.View, as need: Need, key: String
     ) async throws {
-        let before = transcript
-        let made = try await self.turn.record(cutOf: before, key: key) { step in
+        let given = transcript
+        let made = try await self.turn.record(cutOf: given, key: key) { step in
+            let reused = self.reusableCut(of: given)
+            let before = reused.map(given.applying) ?? given
+            let due = reused == nil ? need : Self.need(of: before, template, in: view, wasRefused: need.wasRefused)
+            guard let need = due else { return reused }
             var cut = before.cut(toFit: need.free, in: view)
             let covered = before.covered(by: cut)
             let bytesMax = min(Transcript.summaryBytesMax, need.free * Transcript.Share.summary / 100)
             if self.overflow == .summarize, !covered.isEmpty, bytesMax >= Self.summaryBytesMin {
                 let summary = try await self.summary(of: covered, in: before, bytesMax: bytesMax, room: view.room, step)
-                guard summary != nil || need.isUrgent else { return nil }
+                guard summary != nil || need.isUrgent else { return reused }
                 cut.summary = summary ?? cut.summary
             }
             cut.summary = Self.summary(cut.summary, within: bytesMax)
@@ -175,9 +182,25 @@ package struct ContextManager: Sendable {
             cut.list(
                 Transcript.lines(for: covered, effects: effects),
                 bytesMax: min(Transcript.indexBytesMax, need.free * Transcript.Share.index / 100))
+            if !cut.summary.isEmpty {
+                self.suppliedCuts(for: given)?.keep(cut, for: given, of: self.turn.attempt.record)
+            }
             return cut
         }
         if let made { self.turn.apply(made, to: &transcript) }
+    }
+
+    /// Nil if the conversation is not wholly the caller's. A session stores its own cuts.
+    private func suppliedCuts(for transcript: Transcript) -> SuppliedCuts? {
+        self.isSupplied && transcript.session.isEmpty ? self.turn.attempt.service.engine.suppliedCuts : nil
+    }
+
+    /// The cut that an earlier request of the same conversation has paid for, if it goes beyond the current one.
+    private func reusableCut(of transcript: Transcript) -> Cut? {
+        guard let cut = self.suppliedCuts(for: transcript)?.latest(for: transcript, of: self.turn.attempt.record),
+            transcript.cut?.precedes(cut) != false
+        else { return nil }
+        return cut
     }
 
     private func unloadSkills(in transcript: inout Transcript, as cut: Cut, key: String) async throws {

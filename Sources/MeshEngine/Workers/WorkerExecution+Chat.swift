@@ -115,6 +115,7 @@ extension WorkerExecution {
         var transcript = try await self.transcript(of: &chat, like: frame, model: model)
         var manager = ContextManager(model, in: turn)
         manager.mayRecall = frame.recall == true
+        manager.isSupplied = self.usesSuppliedHistory
         if frame.steer == true, chat.usesHistory { manager.steering = { input, _ in input } }
         let call = ModelStep(in: step) { event in
             if streams, case .text(let text) = event { step.chunk(text) }
