@@ -72,7 +72,8 @@ class Repositories(WorkspaceCase):
         self.assertEqual(said, "one\nmine")
         self.restart()
         said = self.results(agent, look, edit("in", "1", "2"), edit("tool", "mine", "os, mine"), look, session="s")
-        self.assertEqual(said[::3], ["one\nmine", "one\n M in\n M tool\nbuilt\nmine\n[written: out]"])
+        written = "[written: 1 file that git ignores, which include_ignored would name]"
+        self.assertEqual(said[::3], ["one\nmine", f"one\n M in\n M tool\nbuilt\nmine\n{written}"])
 
     def test_a_change_that_keeps_size_and_time_is_found(self):
         change = "echo {} >a; touch -d @1000000000.5 a"
