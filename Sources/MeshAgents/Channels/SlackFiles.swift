@@ -67,12 +67,10 @@ struct SlackFiles {
 
     /// Returns the positions of those that it has shared. They are the last ones, since a run's results come last.
     private func share(with poster: SlackPoster) async throws -> [Int] {
-        // Output rules keep something from the answer's readers, and no rule checks a file.
-        guard self.run.record.tags?.isGuarded != true else { return [] }
         let fitting = self.files.filter { (1...RunFile.bytesMax).contains($0.element.size) }
         var uploaded: [(position: Int, entry: JSONValue)] = []
         for (position, file) in fitting.suffix(Self.countMax) {
-            guard let bytes = try await self.bytes(at: position) else { continue }
+            guard try await !self.isGuarded(file), let bytes = try await self.bytes(at: position) else { continue }
             let id = try await Self.upload(bytes, named: file.name, with: poster)
             uploaded.append((position, ["id": .string(id), "title": .string(file.name)]))
         }
@@ -82,6 +80,21 @@ struct SlackFiles {
         _ = try await poster.api.call(
             .POST, "files.completeUploadExternal", arguments, within: SlackPoster.timeout, using: poster.http)
         return uploaded.map(\.position)
+    }
+
+    /// Whether a run that the file has come through has output rules, or is no longer kept. Such rules keep something
+    /// from the answer's readers, and no rule checks a file.
+    private func isGuarded(_ file: RunFile) async throws -> Bool {
+        var run = self.run
+        var step = file.step
+        while run.record.tags?.isGuarded != true {
+            guard let id = step.flatMap({ run.steps[$0]?.start.child }) else { return false }
+            let latest = try await self.service.latest(of: id)
+            guard let child = try await self.service.find(latest) else { break }
+            run = child
+            step = child.files.last { $0.file.name == file.name }?.step
+        }
+        return true
     }
 
     /// Nil if the mesh has only the file's name.

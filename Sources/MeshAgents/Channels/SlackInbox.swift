@@ -74,17 +74,19 @@ struct SlackInbox {
         }
     }
 
-    /// A model reads who speaks in the message. A program's input stays as it was written, and so does one that the
-    /// agent's schema would refuse otherwise.
+    /// A model reads who speaks in the message. A program's input stays as it was written. The speaker is left out
+    /// if the agent's schema would refuse the input otherwise.
     private func naming(_ sender: SlackMember, in start: RunStart) throws -> RunStart {
         var start = start
         var origin = start.variables["channel"]?.object ?? [:]
         origin["sender_name"] = .string(sender.name ?? sender.id)
         start.variables["channel"] = .object(origin)
         guard try self.service.agent(start.agent).kind == AgentDefinitions.kind else { return start }
-        var named = start
-        named.input = .string("\(sender.label): \(start.input.text)")
-        return (try? self.service.check(named)) == nil ? start : named
+        let text = start.input.text
+        let first = text.prefix { !$0.isNewline }
+        start.input = .string("\(sender.label): \(first)" + SlackMember.quotingLabels(in: text[first.endIndex...]))
+        if (try? self.service.check(start)) == nil { start.input = .string(SlackMember.quotingLabels(in: text[...])) }
+        return start
     }
 
     /// Nil unless the message answers a question of the session's open run, or has done so when it came before.

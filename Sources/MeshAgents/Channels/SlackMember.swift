@@ -28,9 +28,31 @@ struct SlackMember {
     /// It has the id in the form of a mention, since two people may have one name, and messages mention people so.
     var label: String { self.name.map { "\($0) (<@\(self.id)>)" } ?? "<@\(self.id)>" }
 
+    /// Marks each line that has something like a label as a quotation, so that nobody can write as another person.
+    static func quotingLabels(in text: Substring) -> String {
+        var quoted = ""
+        var rest = text
+        while !rest.isEmpty {
+            let end = rest.firstIndex(where: \.isNewline).map(rest.index(after:)) ?? rest.endIndex
+            let line = rest[..<end]
+            quoted += (!line.hasPrefix("> ") && self.hasLabel(line) ? "> " : "") + line
+            rest = rest[end...]
+        }
+        return quoted
+    }
+
+    /// Whether a colon follows a mention, with no word between them.
+    private static func hasLabel(_ line: Substring) -> Bool {
+        line.unicodeScalars.split(separator: "<").contains { part in
+            guard part.first == "@" else { return false }
+            return part.drop { $0 != ">" }.prefix { !$0.properties.isAlphabetic }.contains(":")
+        }
+    }
+
     /// People choose their names, so one must not look like another person's label.
     private static func plain(_ name: String) -> String {
-        let words = name.filter { $0 != "<" && $0 != ">" }.split(whereSeparator: \.isWhitespace)
+        let words = String(name.unicodeScalars.filter { !"<>@:".unicodeScalars.contains($0) })
+            .split(whereSeparator: \.isWhitespace)
         return String(words.joined(separator: " ").prefix(self.nameLengthMax))
     }
 }
