@@ -157,7 +157,7 @@ class Promises:
 
     def test_it_has_what_a_shell_has(self):
         code = """diff <(echo a) <(echo a) && echo same >/dev/stdout
-            python3 -c 'import os; print(os.ttyname(os.openpty()[1]))'
+            python -c 'import os; print(os.ttyname(os.openpty()[1]))'
             python3 -c 'import mmap; print(len(mmap.mmap(-1, 1 << 30, mmap.MAP_PRIVATE)) >> 30, "GiB reserved")'
             grep -c @ /etc/gitconfig"""
         self.assertEqual(self.result(shell(code), SMALL), "same\n/dev/pts/0\n1 GiB reserved\n1")

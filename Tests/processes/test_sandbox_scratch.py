@@ -37,6 +37,24 @@ class Scratch(WorkspaceCase):
         self.assertEqual(self.results(agent, LOOK, session="other"), ["[no output]"])
         self.assertIn("scratch space for builds and caches: /tmp, target.", json.dumps(self.obedient.requests[-1].body))
 
+    def test_a_file_that_is_put_with_an_old_time_is_newer_than_the_last_build(self):
+        agent = self.coder()
+        build = shell("mkdir -p target; for f in a b; do [ target/$f -nt $f ] || cp -v $f target; done; cat target/*")
+        self.put(agent, {"a": "1", "b": "2"})
+        self.results(agent, build, session="s")
+        self.put(agent, {"a": "3", "b": "2"})
+        self.assertEqual(self.results(agent, build, build, session="s"), ["'a' -> 'target/a'\n32", "32"])
+
+    def test_git_adds_none_of_it(self):
+        agent = self.coder(with_scratch("target", 'a "[b]/out [1]'))
+        code = """add() { git init -q; mkdir -p "$@"; for d; do touch "$d/f"; done; git add -A; git ls-files; }
+            add target src/target; mkdir 'a "[b]'; cd 'a "[b]'; add 'out [1]' target"""
+        self.assertEqual(self.results(agent, shell(code))[0].split("\n[")[0], "src/target/f\ntarget/f")
+
+    def test_the_file_tools_say_that_they_cannot_use_tmp(self):
+        (said,) = self.results(self.coder(), write("/tmp/try.py", "print(1)"))
+        self.assertIn("only programs can use /tmp", said)
+
     def test_a_program_may_remove_rename_and_close_its_paths(self):
         agent = self.coder(with_scratch("app/build"))
         calls = [

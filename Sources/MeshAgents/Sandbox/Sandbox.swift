@@ -120,7 +120,9 @@ package struct Sandbox: Sendable {
         job.read = self.read
         job.hidden = Self.nodePaths.withLock { $0 } + Secrets.files.sorted()
         let standard = [
-            "PATH": (self.read.map { $0 + "/bin" } + Self.systemPath).joined(separator: ":"), "HOME": "/tmp",
+            // The supervisor fills /fallback.
+            "PATH": (self.read.map { $0 + "/bin" } + Self.systemPath + ["/fallback"]).joined(separator: ":"),
+            "HOME": "/tmp",
             "LANG": "C.UTF-8", "PYTHONDONTWRITEBYTECODE": "1", "PYTHONUNBUFFERED": "1",
             // Numerical libraries would start a thread for each processor, and threads count as processes.
             "OMP_NUM_THREADS": "1",

@@ -14,6 +14,10 @@ struct ScratchSpace: Sendable {
         var mark: ScratchMark
         var owner: ScratchOwner
         var bytes: Int
+        /// The paths that have got other content since that call.
+        var replaced: Set<WorkPath> = []
+        /// When that call ended, in nanoseconds since 1970.
+        let ended = Int(wallClock()) * 1_000_000
     }
 
     /// With the largest workspace, it still fits into the cache.
@@ -53,7 +57,7 @@ struct ScratchSpace: Sendable {
     func enter(_ tree: inout WorkTree) async throws -> [String] {
         let wanted = tree.manifest.snapshot.scratch
         let isReused = wanted != nil && tree.scratch?.mark == wanted
-        if !isReused { try await self.drop(from: &tree) }
+        if isReused { try await Self.touchReplacedFiles(in: tree) } else { try await self.drop(from: &tree) }
         tree.scratch = nil
         try await BlockingWork.run { [top = tree.top] _ in
             if !isReused { try top.createDirectory(Self.name) }
@@ -99,6 +103,20 @@ struct ScratchSpace: Sendable {
     }
 
     var text: String { (["/tmp"] + self.paths.map(\.text)).joined(separator: ", ") }
+
+    /// A file that was put keeps its own time. If that is before the last build, `make` would take the build as current.
+    private static func touchReplacedFiles(in tree: WorkTree) async throws {
+        guard let kept = tree.scratch else { return }
+        let paths = kept.replaced.filter { path in
+            guard let entry = tree.manifest[path], !path.isOfGit, !path.isSavedOutput else { return false }
+            return entry.pieces != nil && entry.modified <= kept.ended
+        }
+        let now = Int(wallClock()) * 1_000_000
+        try await BlockingWork.run { [top = tree.top] _ in
+            let state = try top.directory(WorkPath("state"))
+            for path in paths { try state.directory(path.parent).set(path.name, mode: nil, modified: now) }
+        }
+    }
 
     private static func slot(of path: WorkPath) -> String { contentDigest(of: Array(path.text.utf8)) }
 

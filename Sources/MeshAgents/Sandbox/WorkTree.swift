@@ -45,6 +45,8 @@ struct WorkTree: Sendable {
     /// Writes only what differs from the files that it has.
     mutating func restore(_ wanted: Manifest, reading reader: PackReader) async throws {
         var paths = Set(wanted.changes(since: self.manifest))
+        let replaced = paths.filter { wanted[$0]?.hasContent(of: self.manifest[$0]) == false }
+        self.scratch?.replaced.formUnion(replaced)
         var stale = exchange(&self.linked, with: [])
         if self.isDirty, PlantedBug.current != .dirtyTree {
             let scan = try await self.scan(limit: .max)

@@ -14,6 +14,7 @@ import fcntl
 import glob
 import json
 import os
+import re
 import resource
 import select
 import signal
@@ -79,6 +80,8 @@ IN_MEMORY_BYTES = max(68 << 20, JOB["memory"] // 2)
 # Below the tree, as `ScratchSpace` arranges them.
 SCRATCH_TMP = "scratch/tmp"
 SCRATCH_PATHS = {"state/" + path for path in JOB.get("scratch", [])}
+# Each directory in which a repository may ignore scratch paths costs two descriptors.
+REPOSITORY_DEPTH_MAX = 3
 SYSTEM = [
     f"{top}/{name}"
     for top in ("", "/usr", "/usr/local")
@@ -102,6 +105,8 @@ GENERATED = {
     # Chromium's own sandbox would need namespaces.
     "/etc/chromium.d/sandbox": 'export CHROMIUM_FLAGS="$CHROMIUM_FLAGS --no-sandbox"\n',
 }
+# It is last in PATH. Models and build scripts often call `python`, which many systems lack.
+FALLBACK_PROGRAMS = {"/fallback/python": '#!/bin/sh\nexec python3 "$@"\n'}
 # They tell of the node rather than of the sandbox. The kernel's command line may have credentials.
 HIDDEN_IN_PROC = "cmdline bootconfig config.gz kallsyms key-users keys pressure sched_debug timer_list"
 # The user nobody cannot enter the data directory, so the tree is mounted where no sandbox reads anything.
@@ -233,6 +238,24 @@ def clear_mount_points() -> None:
                 os.unlink(place)
 
 
+def scratch_exclusions() -> dict[str, str]:
+    """The files that make git ignore the scratch paths, in whichever directory above them the repository is."""
+    patterns: dict[str, str] = {}
+    for path in sorted(SCRATCH_PATHS):
+        names = [re.sub(r"[][\\ ]", r"\\\g<0>", name) for name in path.split("/")]
+        for count in range(1, min(len(names), REPOSITORY_DEPTH_MAX + 2)):
+            top = "/".join(names[:count])
+            patterns[top] = patterns.get(top, "") + "/" + "/".join(names[count:]) + "\n"
+    files = {"/etc/gitconfig": GENERATED["/etc/gitconfig"]}
+    for number, (top, text) in enumerate(patterns.items()):
+        name = f"/etc/git-scratch/{number}"
+        condition = json.dumps(f"gitdir:/{top}/.git", ensure_ascii=False)
+        files["/etc/gitconfig"] += f"[includeIf {condition}]\n\tpath = {name}.config\n"
+        files[name + ".config"] = f"[core]\n\texcludesFile = {name}.ignore\n"
+        files[name + ".ignore"] = text
+    return files
+
+
 def mounts(hidden: list[str], tree: str | None, script: bytes, has_proc: bool) -> list[object]:
     words = kernel_mounts(has_proc)
     for path in IN_MEMORY:
@@ -245,8 +268,10 @@ def mounts(hidden: list[str], tree: str | None, script: bytes, has_proc: bool) -
         if JOB["skills"]:
             words += ["--ro-bind", tree + "/skills", "/skills"]
     # They come first, so that a path in `read` can take their place.
-    for path, text in GENERATED.items():
+    for path, text in {**GENERATED, **scratch_exclusions()}.items():
         words += ["--file", passed_file(text.encode()), path]
+    for path, text in FALLBACK_PROGRAMS.items():
+        words += ["--perms", "0755", "--file", passed_file(text.encode()), path]
     words += readable_mounts(hidden)
     if HAS_SCRIPT:
         words += ["--file", passed_file(script), JOB["script"]]

@@ -14,7 +14,8 @@ struct WorkspacePaths {
     /// Follows links. The path need not exist. Nil is the top directory.
     func resolve(_ given: String) throws(AgentError) -> WorkPath? {
         let outside = AgentError(
-            .invalidArguments, "'\(given.prefix(80))' leads outside the workspace", hint: "give a path relative to it")
+            .invalidArguments, "'\(given.prefix(80))' leads outside the workspace",
+            hint: "give a path relative to it" + (given.hasPrefix("/tmp/") ? "; only programs can use /tmp" : ""))
         var path = WorkPath?.none
         var rest = [String]()
         var links = 0
