@@ -222,7 +222,15 @@ class Threads(SlackCase):
         self.mention()
         run = self.only_run()
         wait_until("the warning", lambda: "chat.postMessage failed: invalid_auth" in self.warnings(run))
+        self.assertIn("give bot_token the app's current Bot User OAuth Token", self.warnings(run))
         self.assertNotIn("xoxb-", json.dumps(self.get(f"/v1/runs/{run}")) + self.node.log.read_text())
+
+    def test_a_missing_scope_is_named_on_the_run(self):
+        self.slack.scopes.remove("chat:write")
+        self.flow([])
+        self.mention()
+        run = self.only_run()
+        wait_until("the warning", lambda: "missing_scope; add the scope chat:write" in self.warnings(run))
 
     def test_a_rate_limit_is_waited_for(self):
         self.flow([])

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import queue
+import re
 import ssl
 import subprocess
 import unittest
@@ -175,7 +176,7 @@ class SocketMode(SlackCase):
 
     def test_bad_settings_are_refused(self) -> None:
         for config, cause in [
-            ({"app_token": APP_TOKEN}, "app_token"),
+            ({"app_token": APP_TOKEN}, "app_token must name an environment variable or a stored secret"),
             ({"replies": "mention"}, "mentions"),
             ({"senders": "own"}, "senders"),
         ]:
@@ -215,6 +216,27 @@ class SocketMode(SlackCase):
         with self.assertRaisesRegex(MeshError, "stored secrets"):
             async with mesh:
                 pass
+
+
+class WithoutVariables(MeshCase):
+    mesh: Mesh
+
+    def test_apply_warns_of_a_token_that_was_left_out(self) -> None:
+        node = self.mesh.create("alpha", environment={"SLACK_BOT_TOKEN": "", "SLACK_SIGNING_SECRET": ""})
+        self.mesh.wait_replicas()
+        self.addCleanup((slack := SocketSlack()).close)
+        flow = {"apiVersion": "meshnode/v1", "kind": "Flow", "metadata": {"name": "desk"}}
+        for given, expected in [
+            (["app_token"], ["no bot_token"]),
+            (["bot_token"], ["neither app_token"]),
+            (["app_token", "bot_token"], []),
+            (["signing_secret", "bot_token"], []),
+        ]:
+            config = {"api_url": slack.api_url, **dict.fromkeys(given, "${UNSET_TOKEN}")}
+            body = json.dumps({**flow, "spec": {"flow": [], "channels": [{"type": "slack", "config": config}]}})
+            response = node.request("POST", "/v1/definitions", body)
+            self.assertEqual(response.status, 200)
+            self.assertEqual(re.findall("no bot_token|neither app_token", str(response.json)), expected)
 
 
 class BehindAProxy(MeshCase):

@@ -116,6 +116,22 @@ struct SlackAPI: Sendable {
         var isRefusal = false
         var retryAfter: Duration?
 
-        var description: String { "Slack's \(self.method) failed: \(self.cause)" }
+        var description: String {
+            "Slack's \(self.method) failed: \(self.cause)" + (self.fix.map { "; \($0)" } ?? "")
+        }
+
+        /// For the usual mistakes with the bot token. `SlackSocket` names the fix for the app token.
+        private var fix: String? {
+            guard !self.method.hasPrefix("apps.") else { return nil }
+            switch self.cause {
+            case "invalid_auth", "not_allowed_token_type", "token_revoked", "token_expired", "account_inactive":
+                return "give bot_token the app's current Bot User OAuth Token"
+            case "missing_scope":
+                let scope = ["chat": "chat:write", "files": "files:write"].first { self.method.hasPrefix($0.key) }
+                return scope.map { "add the scope \($0.value) to the app, and install it again" }
+            case "not_in_channel": return "invite the app to the channel"
+            default: return nil
+            }
+        }
     }
 }

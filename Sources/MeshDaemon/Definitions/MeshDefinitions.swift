@@ -86,7 +86,7 @@ struct MeshDefinitions: Sendable {
         let others = kinds.flatMap { self.runtime.definitions(ofKind: $0) }
         let ofAgents = AgentDefinitions.warnings(for: definitions, beside: self.agents + others)
         let ofActors = definitions.map {
-            $0.pathWarnings + $0.commandWarnings
+            $0.pathWarnings + $0.commandWarnings + $0.slackWarnings
                 + $0.approverWarnings(keys: self.runtime.definitions(ofKind: APIKeys.kind))
                 + $0.copyWarnings(members: self.runtime.members.map(self.runtime.name(of:)))
         }

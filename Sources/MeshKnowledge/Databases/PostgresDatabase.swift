@@ -108,12 +108,15 @@ struct SecretVariable: Decodable, Sendable {
         let text = try decoder.singleValueContainer().decode(String.self)
         let isBraced = text.hasPrefix("${") && text.hasSuffix("}")
         let name = isBraced ? String(text.dropFirst(2).dropLast()) : text
-        guard isBraced || decoder.codingPath.last?.stringValue.hasSuffix("_env") == true,
+        let isVariableOnly = decoder.codingPath.last?.stringValue.hasSuffix("_env") == true
+        guard isBraced || isVariableOnly,
             name.isIdentifier(bytesMax: 128, punctuation: "_"),
             !["MESHNODE_TOKEN", "MESHNODE_ADMIN_TOKEN"].contains(name)
         else {
+            let stored = isVariableOnly ? "" : ", or ${secret:NAME} after 'meshnode secrets set NAME'"
             throw decoder.error(
-                "must name an environment variable", hint: "definitions are stored and shown, so write ${NAME}")
+                "must name an environment variable" + (isVariableOnly ? "" : " or a stored secret"),
+                hint: "definitions are stored and shown, so write ${NAME}" + stored)
         }
         self.source = .environment(name)
     }
