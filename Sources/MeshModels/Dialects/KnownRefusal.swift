@@ -59,7 +59,7 @@ struct KnownRefusal {
     /// A spent budget lasts too: the wait that it names is the rest of its period, or only the gateway's default.
     static func verdict(status: UInt, _ error: ServerError, wait: Duration?) -> Verdict {
         if error.exceedsRate || status != 429 && error.isAboutRequest { return .lasts }
-        if SpentBudget.isReported(by: error) { return .lasts }
+        if SpentBudget.isReported(by: error, status: status) { return .lasts }
         let usual: Verdict =
             switch status {
             case 429: .passes(.limited)

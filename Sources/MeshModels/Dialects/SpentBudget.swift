@@ -21,11 +21,20 @@ enum SpentBudget {
     ]
     /// OpenRouter reserves money for the requests in progress, and frees it when they end.
     private static let reservations = ["in_flight", "in-flight"]
+    /// LiteLLM's own wording, which it may put behind the name of an exception.
+    private static let gatewayPhrases = [
+        "exceededbudget:", "budgetexceedederror:", "budget has been exceeded!", "crossed budget:",
+    ]
 
-    static func isReported(by error: ServerError) -> Bool {
+    /// An error about a request's content may quote it, so there a common phrase counts only at the message's start.
+    static func isReported(by error: ServerError, status: UInt?) -> Bool {
         guard !error.isAboutRequest, !error.mentions(anyOf: self.reservations) else { return false }
         if error.codes.contains(where: { code in self.codes.contains { code.contains($0) } }) { return true }
         let message = error.message.lowercased()
-        return self.phrases.contains { message.contains($0) } && !self.others.contains { message.contains($0) }
+        guard !self.others.contains(where: { message.contains($0) }) else { return false }
+        guard let status, ServerError.quotingStatuses.contains(status) else {
+            return self.phrases.contains { message.contains($0) }
+        }
+        return self.phrases.contains { message.hasPrefix($0) } || self.gatewayPhrases.contains { message.contains($0) }
     }
 }

@@ -86,7 +86,8 @@ extension ModelClient {
                 let error = ServerError(body: answer.body, key: key)
                 let asked = answer.retryAfter ?? error.retryAfter(at: answer.status)
                 cause = "HTTP \(answer.status)\(asked.map { " (it asks to wait for \($0))" } ?? ""): \(error.message)"
-                hint = SpentBudget.isReported(by: error) ? SpentBudget.hint : Self.hint(forStatus: answer.status, spec)
+                let isSpent = SpentBudget.isReported(by: error, status: answer.status)
+                hint = isSpent ? SpentBudget.hint : Self.hint(forStatus: answer.status, spec)
                 failure = .status(answer.status, error, retryAfter: asked)
                 isTransient = failure?.isTransient == true
             } catch is TimedOut {

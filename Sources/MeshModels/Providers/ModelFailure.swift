@@ -54,7 +54,7 @@ enum ModelFailure: Error {
         }
     }
 
-    var isOverBudget: Bool { self.serverError.map(SpentBudget.isReported) ?? false }
+    var isOverBudget: Bool { self.serverError.map { SpentBudget.isReported(by: $0, status: self.status) } ?? false }
 
     /// That of the response, or the one that an error inside it implies.
     var status: UInt? {
@@ -181,7 +181,7 @@ enum ModelFailure: Error {
                 hint: "shorten the input, lower memory.conversational.max_turns, or give the model a larger context"
                     + (candidate.provider.api == .ollama ? " with context_tokens" : ""))
         }
-        if SpentBudget.isReported(by: error) {
+        if SpentBudget.isReported(by: error, status: status) {
             return AgentError(.modelRateLimited, "the budget is spent: \(message)", hint: SpentBudget.hint)
         }
         let lasts = KnownRefusal.verdict(status: status, error, wait: nil) == .lasts

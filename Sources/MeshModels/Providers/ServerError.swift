@@ -4,6 +4,8 @@ internal import MeshAPI
 struct ServerError {
     /// Only this much of a body is searched for known words.
     private static let searchedLengthMax = 4_096
+    /// With these, an error is about the request's content, and may quote it.
+    static let quotingStatuses: Set<UInt> = [400, 404, 413, 415, 422]
 
     /// Short, and without the key.
     let message: String
@@ -105,7 +107,7 @@ struct ServerError {
 
     /// An error about a request's content may quote it, so its words name no wait.
     func retryAfter(at status: UInt) -> Duration? {
-        [400, 404, 413, 415, 422].contains(status) ? nil : self.retryAfter
+        Self.quotingStatuses.contains(status) ? nil : self.retryAfter
     }
 
     /// Reads the numbers and units at the start of a text. A number without a unit counts seconds.
