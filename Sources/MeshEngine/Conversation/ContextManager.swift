@@ -165,7 +165,7 @@ package struct ContextManager: Sendable {
     ) async throws {
         let given = transcript
         let made = try await self.turn.record(cutOf: given, key: key) { step in
-            let reused = self.reusableCut(of: given)
+            let reused = await self.reusableCut(of: given)
             let before = reused.map(given.applying) ?? given
             let due = reused == nil ? need : Self.need(of: before, template, in: view, wasRefused: need.wasRefused)
             guard let need = due else { return reused }
@@ -183,7 +183,7 @@ package struct ContextManager: Sendable {
                 Transcript.lines(for: covered, effects: effects),
                 bytesMax: min(Transcript.indexBytesMax, need.free * Transcript.Share.index / 100))
             if !cut.summary.isEmpty {
-                self.suppliedCuts(for: given)?.keep(cut, for: given, of: self.turn.attempt.record)
+                self.suppliedCuts(for: given)?.keep(cut, for: given, madeBy: self.turn.attempt)
             }
             return cut
         }
@@ -196,8 +196,8 @@ package struct ContextManager: Sendable {
     }
 
     /// The cut that an earlier request of the same conversation has paid for, if it goes beyond the current one.
-    private func reusableCut(of transcript: Transcript) -> Cut? {
-        guard let cut = self.suppliedCuts(for: transcript)?.latest(for: transcript, of: self.turn.attempt.record),
+    private func reusableCut(of transcript: Transcript) async -> Cut? {
+        guard let cut = await self.suppliedCuts(for: transcript)?.latest(for: transcript, in: self.turn.attempt),
             transcript.cut?.precedes(cut) != false
         else { return nil }
         return cut
