@@ -20,6 +20,7 @@ struct SlackInbox {
 
     private var service: AgentService { self.inbox.service }
     private var audience: SlackAudience { self.inbox.channels[self.index].audience }
+    private var directory: SlackDirectory { SlackDirectory(agent: self.inbox.agent, api: self.api, http: self.http) }
 
     /// Returns the runs that it has started or answered.
     func receive(_ body: JSONValue) async throws -> [String] {
@@ -42,7 +43,7 @@ struct SlackInbox {
         guard let session = try await SlackSession(of: message, in: self.inbox) else { return [] }
         start.session = session.name
         message.thread = session.thread
-        let sender = await SlackMember(message.sender, from: self.api, using: self.http)
+        let sender = await self.directory.member(message.sender)
         guard self.audience.admits(sender, of: body) else { return [] }
         if message.isReply || session.isDirect,
             let answered = try await self.answer(with: message, run: session.openRun)
@@ -132,7 +133,7 @@ struct SlackInbox {
 
     private func admits(_ user: String, of click: JSONValue) async -> Bool {
         if self.audience.admits(SlackMember(id: user), of: click) { return true }
-        return self.audience.admits(await SlackMember(user, from: self.api, using: self.http), of: click)
+        return self.audience.admits(await self.directory.member(user), of: click)
     }
 
     /// Slack sends a reply that mentions the app as two events, so that one `mayRepeat` its answer.

@@ -1,11 +1,7 @@
 internal import MeshAPI
-internal import MeshModels
-internal import NIOHTTP1
 
 /// A person in Slack. Without the scope `users:read`, only the id is known.
 struct SlackMember {
-    /// Slack repeats an event that is not acknowledged within three seconds.
-    private static let timeout = Duration.milliseconds(1_500)
     private static let nameLengthMax = 80
 
     let id: String
@@ -15,11 +11,9 @@ struct SlackMember {
 
     init(id: String) { self.id = id }
 
-    /// Asks Slack. A failure must not cost the message, so it leaves only the id.
-    init(_ id: String, from api: SlackAPI, using http: OutboundClient) async {
+    /// Reads the `user` in an answer of `users.info`.
+    init(id: String, profile user: JSONValue) {
         self.id = id
-        let answer = try? await api.call(.GET, "users.info", ["user": id], within: Self.timeout, using: http)
-        guard let user = answer?["user"] else { return }
         let names = [user["profile"]?["real_name"], user["real_name"], user["profile"]?["display_name"], user["name"]]
         self.name = names.compactMap { $0?.string }.map(Self.plain).first { !$0.isEmpty }
         self.homes = [user["team_id"], user["enterprise_user"]?["enterprise_id"]].compactMap { $0?.string }
