@@ -42,11 +42,13 @@ indirect enum TeamFields: Sendable {
             }
                 ? path + " with a variable" : nil
         case .channel:
+            // An Astromesh file's invalid app_token is ignored, and its channel would read the node's signing secret.
+            let usesSocket = value["config"]?["app_token"]?.string.flatMap(SecretReference.name(in:)) != nil
             let needed =
                 value["type"] == "webhook"
                 ? ["secret"]
                 : value["type"] == "slack"
-                    ? [value["config"]?["app_token"]?.string == nil ? "signing_secret" : "app_token", "bot_token"]
+                    ? [usesSocket ? "app_token" : "signing_secret", "bot_token"]
                     : ["app_secret", "verify_token", "access_token", "phone_number_id"]
             return Self.channelFields.violation(in: value, at: path)
                 ?? needed.first { value["config"]?[$0] ?? .null == .null }.map { "\(path) without config.\($0)" }

@@ -53,9 +53,10 @@ struct Channel: Sendable, Decodable {
         } else if self.kind == .slack {
             do {
                 let config = try fields.section("config")
-                let isSigned = try config?.has("app_token") != true || config?.has("signing_secret") == true
+                let slack = try SlackAPI(config)
+                let isSigned = try slack.appToken == nil || config?.has("signing_secret") == true
                 self.secret = isSigned ? try SlackAPI.secret("signing_secret", in: config) : nil
-                self.slack = try SlackAPI(config)
+                self.slack = slack
                 if let config { self.audience = try SlackAudience(config) }
             } catch var error as DocumentError {
                 // Older releases have stored Astromesh files with any Slack channel, and those must still load.
