@@ -432,15 +432,21 @@ class Processes:
         except (OSError, IndexError):
             return 0
 
-    def deleted_bytes(self, device: int) -> int:
-        """The size of the files on a device that are deleted but open."""
-        sizes = {}
+    def open_files(self) -> Iterator[str]:
         for process in self.ids():
             with suppress(OSError):
-                for name in os.listdir(f"/proc/{process}/fd"):
-                    status = os.stat(f"/proc/{process}/fd/{name}")
-                    if status.st_nlink == 0 and status.st_dev == device:
-                        sizes[status.st_ino] = status.st_size
+                yield from (f"/proc/{process}/fd/{name}" for name in os.listdir(f"/proc/{process}/fd"))
+
+    def deleted_bytes(self, device: int, is_interrupted: Callable[[], bool]) -> int | None:
+        """The size of the files on a device that are deleted but open. None if it was interrupted."""
+        sizes = {}
+        for count, path in enumerate(self.open_files(), 1):
+            if count % ENTRIES_BETWEEN_CHECKS == 0 and is_interrupted():
+                return None
+            with suppress(OSError):
+                status = os.stat(path)
+                if status.st_nlink == 0 and status.st_dev == device:
+                    sizes[status.st_ino] = status.st_size
         return sum(sizes.values())
 
 
@@ -507,7 +513,10 @@ class Tree:
         """Its bytes and entries, with the files that are deleted but open. None if some are hidden."""
         below_top = islice(walk(["state"], SCRATCH_PATHS), 1, None)
         found = usage(below_top, JOB["count"], self.is_interrupted)
-        return (found[0] + self.processes.deleted_bytes(os.stat(".").st_dev), found[1]) if found else None
+        if found is None:
+            return None
+        deleted = self.processes.deleted_bytes(os.stat(".").st_dev, self.is_interrupted)
+        return None if deleted is None else (found[0] + deleted, found[1])
 
     def exceeded_limit(self) -> str | None:
         """Measuring is slow, so it is done when the disk has lost the room that the tree had left, or now and then."""
