@@ -158,6 +158,17 @@ class Story(BrowserCase):
             check_tree()
             self.assertEqual(untar(self.saved("Download workspace")), files)
 
+    def test_the_chat_offers_nothing_that_git_ignores(self):
+        files = {".gitignore": "build/\n*.o\n", "build/app": "x", "z.c": "x"} | {f"c{n}.o": "x" for n in range(25)}
+        agent = self.coder(self.model([Call(*write(*file)) for file in files.items()], ["Written"]))
+        page = self.visit(f"agents/{agent}")
+        page.get_by_label("Message").fill("Write.")
+        page.keyboard.press("Enter")
+        expect(page.get_by_text("Written")).to_be_visible()
+        expect(page.locator(".file-tree .clip")).to_have_text([".gitignore", "z.c"])
+        page.reload()
+        expect(page.locator(".file-tree .clip")).to_have_text([".gitignore", "z.c"])
+
     def test_images_have_previews_and_a_session_is_told_like_a_run(self):
         code = f"import os\nprint('{MARKUP}')"
         calls = [

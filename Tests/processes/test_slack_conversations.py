@@ -261,6 +261,15 @@ class Files(SlackCase):
         self.assertEqual((answer["text"], shared["files"][0]["name"]), ("Done.", "a&b 2.csv"))
         self.assertEqual(self.slack.texts(root)[2].splitlines()[1:], list(files)[:2])
 
+    def test_what_git_ignores_and_saved_output_are_neither_uploaded_nor_named(self) -> None:
+        self.slack.scopes.add("files:write")
+        kept = {".gitignore": "build/\n", **{f"{number}.md": "x" for number in range(10)}}
+        root = self.write({**kept, "build/a.o": "x", ".meshnode/outputs/a.log": "x"})
+        self.assertEqual(list(self.slack.contents(self.slack.posts(root, 3)[1])), list(kept)[1:])
+        self.assertEqual(self.slack.texts(root)[2].splitlines()[1:], [".gitignore"])
+        listed = [file["name"] for file in self.get(f"/v1/runs/{self.only_run()}")["files"]]
+        self.assertEqual(listed, [*kept, "build/a.o"])
+
     def test_without_the_scope_they_are_named(self) -> None:
         root = self.write({"report.md": "# Sales", "<!channel>.txt": "x"})
         heading = f"These files of the run {self.only_run()[:12]} are not attached here:"

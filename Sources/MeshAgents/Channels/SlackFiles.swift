@@ -11,6 +11,8 @@ internal import NIOCore
 internal import NIOHTTP1
 
 /// Uploads the files that a run has produced to its Slack thread, and names those that it does not upload.
+///
+/// It neither uploads nor names what git ignores, such as build products.
 struct SlackFiles {
     /// A stored format, in the state of the webhook's actor.
     struct Progress: Codable {
@@ -43,8 +45,10 @@ struct SlackFiles {
 
     func deliver(with poster: SlackPoster, _ progress: inout Progress) async throws {
         guard !progress.isDone else { return }
+        let ignored = try await self.service.ignoredFiles(of: self.run)
+        let files = self.files.filter { !ignored.contains($0.element.name) }
         if progress.shared == nil {
-            do { progress.shared = try await self.share(with: poster) } catch let failure as SlackAPI.Failure {
+            do { progress.shared = try await self.share(files, with: poster) } catch let failure as SlackAPI.Failure {
                 progress.failures += 1
                 guard failure.isRefusal || progress.failures >= Self.triesMax else { throw failure }
                 self.service.logger.warning(
@@ -53,7 +57,7 @@ struct SlackFiles {
             }
         }
         let shared = progress.shared ?? []
-        let names = self.files.filter { !shared.contains($0.offset) }.map(\.element.name)
+        let names = files.filter { !shared.contains($0.offset) }.map(\.element.name)
         if !names.isEmpty { try await poster.post(self.notice(naming: names), as: "files", of: self.run) }
         progress.isDone = true
     }
@@ -66,8 +70,8 @@ struct SlackFiles {
     }
 
     /// Returns the positions of those that it has shared. They are the last ones, since a run's results come last.
-    private func share(with poster: SlackPoster) async throws -> [Int] {
-        let fitting = self.files.filter { (1...RunFile.bytesMax).contains($0.element.size) }
+    private func share(_ files: [(offset: Int, element: RunFile)], with poster: SlackPoster) async throws -> [Int] {
+        let fitting = files.filter { (1...RunFile.bytesMax).contains($0.element.size) }
         var uploaded: [(position: Int, entry: JSONValue)] = []
         for (position, file) in fitting.suffix(Self.countMax) {
             guard try await !self.isGuarded(file), let bytes = try await self.bytes(at: position) else { continue }

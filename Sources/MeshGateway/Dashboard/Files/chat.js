@@ -3,7 +3,7 @@
 import { absent, api, follow, hasEnded, randomID, url } from "./api.js";
 import { acceptDrops, Attachments, fileChip, filePicker } from "./attachments.js";
 import { h, patch, throttled } from "./dom.js";
-import { filesOf, runFileTree } from "./files.js";
+import { offeredFiles, runFileTree } from "./files.js";
 import { field, jsonOrText, simplified } from "./form.js";
 import * as format from "./format.js";
 import { showQuestions } from "./inbox.js";
@@ -15,7 +15,6 @@ import { badge, empty, icon, problem, problemArea, tone } from "./widgets.js";
 /** A reload shows the files of this many earlier replies. */
 const REPLIES_WITH_FILES = 10;
 
-const writtenFiles = (run) => filesOf(run).filter((file) => !file.note);
 const storageKey = (agent) => `session/${agent}`;
 
 /** The agent's page will show this session of the caller. */
@@ -145,10 +144,18 @@ export function chat(agent, pageSignal, draft) {
     const [trace, content, questions, current] = [new Trace(), h("div.reply"), h("div.stack"), signal];
     const [reasoning, files] = [new Reasoning(), runFileTree(current)];
     replyStart = reasoning.element;
+    let listed;
+    const showFiles = async () => {
+      const wanted = JSON.stringify(run.files);
+      if (wanted === listed) return;
+      listed = wanted;
+      const offered = await offeredFiles(run, current);
+      if (wanted === listed && !current.aborted) changeLog(() => files.show(offered));
+    };
     const render = () => current.aborted || changeLog(() => {
       reasoning.render(!run.ended);
       patch(content, reply(run, trace));
-      files.show(writtenFiles(run));
+      showFiles();
       showQuestions(questions, run);
     });
     const renderSoon = throttled(render, 50);
@@ -247,7 +254,7 @@ export function chat(agent, pageSignal, draft) {
     if (view?.running) show(await api(url`/v1/runs/${view.running}`, { signal: current }));
     for (const [id, last] of [...replies].slice(-REPLIES_WITH_FILES).reverse()) {
       const [run, files] = [await api(url`/v1/runs/${id}?steps=0`, { signal: current }).catch(absent), runFileTree(current)];
-      files.show(run ? writtenFiles(run) : []);
+      files.show(run ? await offeredFiles(run, current) : []);
       changeLog(() => last.after(files.element));
     }
   }

@@ -72,6 +72,23 @@ export const runFileTree = (signal) => new FileTree(({ run, index }) => url`/v1/
 export const filesOf = (run) =>
   (run.files ?? []).map(({ name, size, step, media_type }, index) => ({ path: name, size, media_type, run: run.id, index, note: step ? null : "input" }));
 
+/** A diff names at most this many of the paths that it leaves out. */
+const IGNORED_PATHS_MAX = 20;
+
+/** The files that a run's steps have returned, without those that git ignores. Its diff tells which those are. */
+export async function offeredFiles(run, signal) {
+  const files = filesOf(run).filter((file) => !file.note);
+  if (files.length === 0) return files;
+  // A tool may return files without a workspace, and a guardrail may conceal one.
+  const diff = await api(url`/v1/runs/${run.id}/workspace/diff?brief=true`, { signal }).catch(() => null);
+  if (!diff?.ignored) return files;
+  const { paths } = diff.ignored;
+  const changed = new Set(diff.changes.map(({ path }) => path));
+  const isNamed = (path) => paths.some((named) => named.endsWith("/") ? path.startsWith(named) : path === named);
+  const isBeyondNames = (path) => paths.length >= IGNORED_PATHS_MAX && !diff.next && path > paths.at(-1);
+  return files.filter(({ path }) => changed.has(path) || !(isNamed(path) || isBeyondNames(path)));
+}
+
 async function showChanges(run, signal) {
   const diff = await api(url`/v1/runs/${run}/workspace/diff?brief=true`, { signal });
   const dialog = h("dialog.stack.review", { "aria-label": "Changes", onclose: () => dialog.remove() },
