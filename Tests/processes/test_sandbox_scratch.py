@@ -55,6 +55,11 @@ class Scratch(WorkspaceCase):
         (said,) = self.results(self.coder(), write("/tmp/try.py", "print(1)"))
         self.assertIn("only programs can use /tmp", said)
 
+    def test_write_says_that_programs_do_not_see_a_file_there(self):
+        inside, beside = self.results(self.coder(), write("target/a", "1"), write("targets", "1"))
+        self.assertIn("[target is scratch space, so programs do not see this file", inside)
+        self.assertEqual(beside, "targets: created, 1 bytes")
+
     def test_a_program_may_remove_rename_and_close_its_paths(self):
         agent = self.coder(with_scratch("app/build"))
         calls = [

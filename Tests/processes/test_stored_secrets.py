@@ -362,6 +362,12 @@ class StoredSecrets(SecretsCase):
         self.assertEqual(parts_in(shown) + parts_in(shown, encoded[4:]), [])
         self.assertEqual([part for part in (VALUE[:12], VALUE[-12:]) if part.encode() in stored], [])
 
+    def test_the_cut_of_a_result_or_an_error_shows_no_part_of_it(self):
+        hook = self.webhook(["x" * ((64 << 10) - 10) + VALUE + "y"], [Status(400, "x" * 390 + VALUE + "y")])
+        self.store(hook)
+        for _ in range(2):
+            self.assertRegex(self.result_of(webhook_tool(hook))[-200:], r"x\[redacted")
+
     def test_an_echo_does_not_confirm_a_guess_of_the_next_character(self):
         model = self.model(lambda request: [Status(400, {"error": {"message": request.body["model"]}})])
         self.store(model)

@@ -120,15 +120,25 @@ class Encodings(TextCase):
         self.assertRegex(refused, "^Error: .*cannot be saved in its encoding")
         self.assertEqual(self.saved(), {"gbk.c": text.replace("1", "2").encode("gbk")})
 
+    def test_write_does_not_save_misread_letters_as_utf8(self):
+        lines = {"gbk": "// 价格表", "shift_jis": "// アイ", "cp1250": "// się", "cp1252": "// Zoë"}
+        self.begin(files := {name: f"{line}\nprice = 1\n".encode(name) for name, line in lines.items()})
+        shown = {name: data.decode("cp1252") for name, data in files.items()}
+        for said in self.use(*(write(name, text.replace("\nprice = 1", "二")) for name, text in shown.items())):
+            self.assertRegex(said, "^Error: .*the file is unchanged.*iconv")
+        self.assertEqual(self.saved(), files)
+        self.use(*(write(name, text.replace("1", "2")) for name, text in shown.items()))
+        self.assertEqual(self.saved(), {name: data.replace(b"1", b"2") for name, data in files.items()})
+
     def test_what_cannot_be_kept_is_said_or_refused(self):
         broken = (MARK + "a\n").encode("utf-16-le") + b"x"
         self.begin({"western": b"Zo\xeb\r\n", "unix": "a\n", "broken": broken, "blob": b"\0\1"})
         said = self.use(
-            write("western", "Zoë →\n"), write("unix", "b\r\n"), edit("broken", "a", "b"), write("blob", "c")
+            write("western", "Zoe →\n"), write("unix", "b\r\n"), edit("broken", "a", "b"), write("blob", "c")
         )
         for each, part in zip(said, ["now UTF-8", "CRLF", "an edit would lose", "now text in UTF-8"], strict=True):
             self.assertIn(part, each)
-        wanted = {"western": "Zoë →\r\n".encode(), "unix": b"b\r\n", "broken": broken, "blob": b"c"}
+        wanted = {"western": "Zoe →\r\n".encode(), "unix": b"b\r\n", "broken": broken, "blob": b"c"}
         self.assertEqual(self.saved(), wanted)
 
     def test_a_web_page_is_read_in_the_encoding_that_it_declares(self):
@@ -279,6 +289,23 @@ class Secrets(TextCase):
         self.assertRegex(wide, r"^1\tx{1990}\[redacted\]$")
         self.assertRegex(found, r"^found:1:x{290}\[redacted\]… ")
         self.assertIn(": [redacted]yyy", failed)
+
+    def test_no_line_of_a_secret_of_several_lines_is_shown(self):
+        key, secret = self.key("admin", namespace="blue"), "-----BEGIN KEY-----\nQx7first\nQx7second\n-----END KEY-----"
+        self.fetch(key, "PUT", "/v1/secrets/pem", {"value": secret, "hosts": [self.url.removeprefix("http://")]})
+        self.apply_as(key, "Agent", "reader", self.agent_spec(self.obedient, tools=[WORKSPACE]))
+        text = f"top\nkey = '{secret}' # old\nend\n"
+        for content in text, text.replace("\n", "\r\n"):
+            calls = read("a"), read("a", offset=4, limit=1), search("Qx7|^end"), edit("a", "k ey =\n\n\n", "x")
+            rewrite = write("a", "top\nkey = '[redacted]\n[redacted]\n[redacted]\n[redacted]' # new\n")
+            run = self.run_as(key, "reader", rounds((write("a", content),), calls, (rewrite,)))
+            whole, part, found, hint, refused = json.loads(run["output"])[-5:]
+            lines = ["top", "key = '[redacted]", "[redacted]", "[redacted]", "[redacted]' # old", "end"]
+            self.assertEqual(whole.split("\n"), [f"{number}\t{line}" for number, line in enumerate(lines, 1)])
+            self.assertEqual(part.split("\n")[0], "4\t[redacted]")
+            self.assertEqual(found, "a:3:[redacted]\na:4:[redacted]\na:6:end")
+            self.assertIn("\n".join(lines[1:4]), hint)
+            self.assert_refused([refused])
 
     def test_the_placeholder_replaces_no_secret_in_a_large_file(self):
         files = {"lines": ("x" * 99 + "\n") * 180_000 + API_KEY, "line": "x" * ((1 << 20) + (64 << 10) - 5) + API_KEY}

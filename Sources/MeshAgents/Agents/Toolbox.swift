@@ -112,7 +112,9 @@ struct Toolbox: Boxable, Sendable {
             try await run.step("tool", name: tool.name, key: key, input: arguments, once: tool.once) { step in
                 StepActivity.current?.note(toolCall: call.id, arguments: arguments)
                 do {
-                    return try await StepFindings.recording(step, in: run) { try await body(step) }
+                    return try await ToolSecrets.$ofTeam.withValue(run.teamsRedactor) {
+                        try await StepFindings.recording(step, in: run) { try await body(step) }
+                    }
                 } catch let error as AgentError { throw error.warningOfEffect }
             }.value
         }
@@ -121,7 +123,7 @@ struct Toolbox: Boxable, Sendable {
             let identity = StepIdentity(key: key, kind: .tool, name: tool.name, input: arguments)
             return try await workspace.step(identity, once: tool.once) { step in
                 StepActivity.current?.note(toolCall: call.id, arguments: arguments)
-                return try await ToolSecrets.$workspace.withValue(workspace) {
+                return try await ToolSecrets.$ofTeam.withValue(run.teamsRedactor) {
                     try await StepFindings.recording(step, in: run) { try await body(step, workspace) }
                 }
             }
@@ -146,12 +148,14 @@ struct Toolbox: Boxable, Sendable {
             }
         case .file(let kind):
             let skills = self.skills
+            let scratch = self.permitted.flatMap(\.scratchPaths)
             let guardian = self.environment.guardian
             return try await workspaceStep { _, workspace in
                 try await ToolLimits.run(tool.name, within: tool.timeout) {
                     let result = try await workspace.changeKeepingSecrets {
                         if !asks { try await approval.confirmIsNotNeeded(in: $0.base) }
-                        return try await kind.call(arguments, in: $0, skills: skills, guardian: guardian)
+                        return try await kind.call(
+                            arguments, in: $0, skills: skills, scratch: scratch, guardian: guardian)
                     }.result
                     let text = result.map { ToolLimits.text(of: Array($0.text.utf8)) }
                     return result.value.image.map { workspace.showing($0, with: text) } ?? text

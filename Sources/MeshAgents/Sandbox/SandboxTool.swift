@@ -175,6 +175,9 @@ public struct SandboxTool: Sendable {
 extension ToolSpec {
     var isSandboxed: Bool { if case .sandboxed = self.action { true } else { false } }
     var hasScratch: Bool { if case .sandboxed(let tool) = self.action { tool.sandbox.scratch != nil } else { false } }
+    var scratchPaths: [WorkPath] {
+        if case .sandboxed(let tool) = self.action { tool.sandbox.scratch?.paths ?? [] } else { [] }
+    }
     var needsSandbox: Bool {
         if case .mcp(let server) = self.action { server.sandbox != nil } else { self.isSandboxed }
     }

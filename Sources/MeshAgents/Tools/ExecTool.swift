@@ -57,7 +57,7 @@ extension ToolProgram {
             let words =
                 owner == "token" ? lastOutput.split { $0 <= 0x20 }.map { String(decoding: $0, as: UTF8.self) } : []
             let shown = Redactor(words.filter { $0.count >= 20 && Credentials.isToken($0) }).redact(lastOutput)
-            throw self.failure(.toolFailed, "\(subject) \(status)", lastOutput: shown, owner: owner)
+            throw self.failure(.toolFailed, "\(subject) \(status)", lastOutput: ToolSecrets.redact(shown), owner: owner)
                 .withUnknownOutcome(if: owner == "tool" && status.hasPrefix("was killed"))
         case .notStarted(let reason):
             throw AgentError(

@@ -69,8 +69,9 @@ struct WebhookTool: ExternalTool {
                     .withUnknownOutcome(if: failure.mayHaveArrived)
             }
             guard (200..<300).contains(status) else {
+                let detail = excerpt(of: ToolSecrets.redact(body), hiding: key)
                 throw AgentError(
-                    .toolFailed, "\(subject) answered HTTP \(status): \(excerpt(of: body, hiding: key))",
+                    .toolFailed, "\(subject) answered HTTP \(status): \(detail)",
                     hint: (300..<400).contains(status) ? "redirects are not followed; set url to the final URL" : ""
                 ).withUnknownOutcome(if: NetworkFailure.isUnanswered(status: status))
             }

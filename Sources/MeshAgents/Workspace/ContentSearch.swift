@@ -13,6 +13,7 @@ struct ContentSearch {
     private static let fileBytesMax = 8 << 20
     /// Each document takes a program, so many of them would use up the tool's timeout.
     private static let documentsTimeMax = Duration.seconds(10)
+    private static let linesCheckedAtOnce = 4_000
 
     private let pattern: BoundedRegex
     private let top: WorkPath?
@@ -114,6 +115,7 @@ struct ContentSearch {
         let text = String(decoding: block.bytes, as: UTF8.self)
         var allowance = BoundedRegex.Allowance()
         var start = 0
+        var secrets = SecretLines(0..<0, of: block)
         do {
             while start < block.bytes.count,
                 let match = try self.pattern.firstMatch(in: text, from: start, within: &allowance)
@@ -124,7 +126,12 @@ struct ContentSearch {
                     lines.append("\(path): [it has more matches]")
                     return false
                 }
-                lines.append("\(path):\(number):\(Self.part(of: block.bytes[range], around: match.lowerBound))")
+                if !secrets.numbers.contains(number) {
+                    secrets = SecretLines(number..<number + Self.linesCheckedAtOnce, of: block)
+                }
+                let hidden = secrets[number].map { Self.part(of: $0, around: $0.startIndex) }
+                lines.append(
+                    "\(path):\(number):\(hidden ?? Self.part(of: block.bytes[range], around: match.lowerBound))")
                 start = range.upperBound + 1
             }
             return true

@@ -107,9 +107,11 @@ private struct Page {
 
     mutating func add(_ block: TextBlock) {
         self.total = block.numbers.upperBound - 1
+        let secrets = SecretLines(self.wanted, of: block)
         for line in block.lines(self.wanted) where self.bytes < Self.shown.bytes {
-            let start = self.shownPart(of: line)
-            self.lines.append(self.isNumbered ? "\(self.wanted.lowerBound + self.lines.count)\t\(start)" : start)
+            let number = self.wanted.lowerBound + self.lines.count
+            let start = self.shownPart(of: secrets[number] ?? line)
+            self.lines.append(self.isNumbered ? "\(number)\t\(start)" : start)
             self.bytes += start.utf8.count + 8
             self.isGuessed = self.isGuessed || block.isGuessed
         }

@@ -77,9 +77,10 @@ public enum FileTool: String, CaseIterable, Sendable {
         return ["type": "object", "properties": properties, "required": required, "additionalProperties": false]
     }
 
-    func call(_ arguments: JSONValue, in draft: SnapshotDraft, skills: SkillSet?, guardian: OrphanGuard?) async throws
-        -> Answer
-    {
+    /// `scratch` has the paths that are scratch space to one of the agent's tools.
+    func call(
+        _ arguments: JSONValue, in draft: SnapshotDraft, skills: SkillSet?, scratch: [WorkPath], guardian: OrphanGuard?
+    ) async throws -> Answer {
         let given = arguments["path"]?.string ?? ""
         let files = WorkspacePaths(draft.base)
         let reading = FileReading(arguments: arguments, guardian: guardian)
@@ -103,7 +104,10 @@ public enum FileTool: String, CaseIterable, Sendable {
                 ? Self.edited(path, as: TextEdit(arguments), in: draft)
                 : Self.written(arguments["content"]?.string ?? "", to: path, in: draft)
             try await draft.write(bytes, to: path, mode: draft.mode(for: bytes, at: path))
-            return Answer("\(path): \(said)")
+            guard let hidden = scratch.first(where: path.isWithin) else { return Answer("\(path): \(said)") }
+            return Answer(
+                "\(path): \(said)\n[\(hidden) is scratch space, so programs do not see this file; "
+                    + "for them, write it with a program or to another path]")
         }
     }
 
@@ -132,7 +136,9 @@ public enum FileTool: String, CaseIterable, Sendable {
         guard case .text(let format) = FileContent(at: path, startingWith: old) else {
             return (Array(text.utf8), "replaced, \(text.utf8.count) bytes; it is now text in UTF-8")
         }
-        let (bytes, change) = TextFile(old, in: format, isWhole: old.count == entry.size).rewritten(as: text)
+        let file = TextFile(old, in: format, isWhole: old.count == entry.size)
+        let (bytes, change) = file.rewritten(as: text)
+        if file.isGuessed { try GuessedText.checkIsNotConverted(old, to: bytes, at: path) }
         return (bytes, "replaced, \(bytes.count) bytes" + (change.map { "; " + $0 } ?? ""))
     }
 }

@@ -49,7 +49,7 @@ struct TextEdit {
             throw AgentError(
                 .invalidArguments,
                 "the file is not UTF-8, and new_string cannot be saved in its encoding, Windows-1252",
-                hint: "use ASCII or an escape sequence, or replace the file with write, which converts it to UTF-8")
+                hint: GuessedText.advice)
         }
         return (edited, "edited at \(places)")
     }
@@ -73,7 +73,10 @@ struct TextEdit {
         guard let first = wanted.first(where: { !$0.isEmpty }),
             let start = lines.firstIndex(where: { bare($0).contains(first) })
         else { return "read the file again, and copy the text without line numbers" }
-        let near = lines[start...].prefix(min(wanted.count, 20)).map { $0.shortenedLine(to: 300) }
+        let secrets = SecretLines(start + 1..<start + 1 + min(wanted.count, 20), of: TextBlock(text))
+        let near = zip(secrets.numbers, lines[start...]).map { number, line in
+            (secrets[number].map { String(decoding: $0, as: UTF8.self) } ?? line).shortenedLine(to: 300)
+        }
         return "mind the whitespace; from line \(start + 1) the file has:\n" + near.joined(separator: "\n")
     }
 }

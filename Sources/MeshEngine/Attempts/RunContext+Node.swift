@@ -9,6 +9,12 @@ extension RunContext {
     package var files: [ChatFile] { self.host.node?.inputFiles ?? [] }
     package var earlierFiles: [ChatFile] { self.host.node?.earlierFiles ?? [] }
 
+    /// Returns what hides the team's secrets in a tool's result, as they are when it is called.
+    package var teamsRedactor: @Sendable () -> Redactor {
+        // A connection that a tool opens may keep this function for longer than the run lasts.
+        { [weak attempt = self.host.node as? Attempt] in attempt?.teamsRedactor(forStepOfKind: .tool) ?? Redactor() }
+    }
+
     package func files(ofStep key: String) -> [ChatFile] { self.host.node?.files(ofStep: key) ?? [] }
     package func hasAccepted(toolCall key: String) -> Bool { self.host.node?.hasAccepted(toolCall: key) == true }
     package func replays(tool: String) -> Bool { self.host.node?.replays(tool: tool) == true }

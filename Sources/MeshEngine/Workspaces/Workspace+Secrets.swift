@@ -29,6 +29,11 @@ extension Workspace {
         let ofNode = Secrets.freshRedactor
         let ofTeam = self.attempt.teamsRedactor(forStepOfKind: .tool)
         guard !ofNode.isEmpty || !ofTeam.isEmpty else { return }
+        func redact(_ bytes: [UInt8]) -> [UInt8] {
+            let text = ofTeam.redact(ofNode.redact(bytes))
+            // The tool `read` also hides a secret of several lines in a file with CRLF.
+            return text.contains(0x0D) ? ofTeam.redact(ofNode.redact(text.filter { $0 != 0x0D })) : text
+        }
         // An earlier call of the run may have removed or emptied the file.
         let first = RecordedFiles(of: self.attempt.history).snapshot(before: 0)
         let start = try await self.attempt.actors.manifest(ifStored: first ?? self.shared.state.withLock { $0.start })
@@ -36,7 +41,7 @@ extension Workspace {
             let earlier = Set([before[path], start?[path]].compactMap(\.self)).filter { $0.size > 0 }
             guard !earlier.isEmpty, let entry = draft[path],
                 try await RedactedWrite.destroysSecret(
-                    entry, replacing: earlier, from: draft.reader, redacting: { ofTeam.redact(ofNode.redact($0)) })
+                    entry, replacing: earlier, from: draft.reader, redacting: redact)
             else { continue }
             let refusal = RedactedWrite.refusal(for: path.text)
             throw AgentError(.notPermitted, refusal.message, hint: refusal.hint)
