@@ -100,18 +100,24 @@ struct APIKeyListCommand: DataDirectoryCommand {
                     .right("TOKENS/DAY"), .left("EXPIRES"),
                 ] + (hasNamespaces ? [.left("NAMESPACE")] : []) + (hasOwners ? [.left("OWNER")] : []))
             for key in list.keys {
-                let limits = [
-                    [key.requestsPerMinute.map { "\($0)" }, key.meshRequestsPerMinute.map { "\($0)/mesh" }],
-                    [key.tokensPerDay.map { "\($0)" }, key.userTokensPerDay.map { "\($0)/user" }],
-                ].map { $0.compactMap(\.self).joined(separator: ",") }.map { $0.isEmpty ? "-" : $0 }
-                table.add(
-                    [
-                        key.name, key.role.rawValue, key.status.rawValue, key.agents?.joined(separator: ",") ?? "*",
-                        limits[0], limits[1], key.expires.map { "\($0.prefix(16))Z" } ?? "never",
-                    ] + (hasNamespaces ? [key.namespace ?? "-"] : []) + (hasOwners ? [key.owner ?? key.name] : []))
+                var row: [String] = [key.name, key.role.rawValue, key.status.rawValue]
+                row.append(key.agents?.joined(separator: ",") ?? "*")
+                row.append(Self.limits(key.requestsPerMinute, key.meshRequestsPerMinute, per: "mesh"))
+                row.append(Self.limits(key.tokensPerDay, key.userTokensPerDay, per: "user"))
+                row.append(key.expires.map { "\($0.prefix(16))Z" } ?? "never")
+                if hasNamespaces { row.append(key.namespace ?? "-") }
+                if hasOwners { row.append(key.owner ?? key.name) }
+                table.add(row)
             }
             printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
         }
+    }
+
+    private static func limits(_ limit: Int?, _ other: Int?, per scope: String) -> String {
+        var parts: [String] = []
+        if let limit { parts.append("\(limit)") }
+        if let other { parts.append("\(other)/\(scope)") }
+        return parts.isEmpty ? "-" : parts.joined(separator: ",")
     }
 }
 
