@@ -407,10 +407,71 @@ test("an old tab removes no message that it has not shown, and stops no answer",
 
   // A server has read the messages for this page.
   const { messages } = current;
-  const rendered = new Page(new MeshChatTransport({ url, agent: "notes", session: "tabs", token: key, messages }));
-  rendered.messages = messages;
-  await rendered.edit(2, "second");
+  const given = new Page(new MeshChatTransport({ url, agent: "notes", session: "tabs", token: key, messages }));
+  given.messages = messages;
+  await given.edit(2, "second");
   assert.deepEqual((await load()).lines, ["> one", "re: one", "> second", "re: second"]);
+});
+
+/** A page whose server has read the messages, and which does not pass them to its transport. */
+async function rendered(session: string): Promise<Page> {
+  const messages = await open(session).transport.messages();
+  return Object.assign(open(session), { messages });
+}
+
+for (const minutes of [0, -10, 10]) {
+  test(`a page from a server removes only what it shows, if its clock is off by ${minutes} min`, async (context) => {
+    const session = `rendered${minutes}`;
+    const first = open(session);
+    for (const text of ["one", "two", "three"]) await first.send(text);
+    const { now } = Date;
+    const sent = now();
+    // A wrong clock is corrected only to the second.
+    if (minutes) await until("the messages are old enough", () => now() > sent + 2500);
+    context.after(() => Object.assign(Date, { now }));
+    Date.now = () => now() + minutes * 60_000;
+    const page = await rendered(session);
+    await page.edit(2, "second");
+    assert.deepEqual((await open(session).load()).lines, ["> one", "re: one", "> second", "re: second"]);
+
+    const old = await rendered(session);
+    await page.send("four");
+    await assert.rejects(old.edit(0, "first"), { code: "conflict", message: /does not show/ });
+    assert.deepEqual((await open(session).load()).lines, page.lines);
+  });
+}
+
+test("a page from a server edits during an answer, and shows what it passes with a request", async () => {
+  const first = open("passed");
+  await first.send("one");
+  replies.push(write("a"));
+  await first.send("two");
+  const page = await rendered("passed");
+  await page.edit(0, "first");
+  assert.deepEqual((await open("passed").load()).lines, ["> first", "re: first"]);
+
+  await (await open("passed").load()).send("later");
+  // This page is older than its transport, as if it came from a cache.
+  const stale = await rendered("passed");
+  stale.messages.length = 2;
+  await assert.rejects(stale.regenerate(), { code: "conflict", message: /does not show/ });
+  page.messages = await open("passed").transport.messages();
+  await page.send("last");
+  await page.edit(0, "again");
+  assert.deepEqual((await open("passed").load()).lines, ["> again", "re: again"]);
+});
+
+test("a message that another tab has replaced cannot be edited or regenerated", async () => {
+  const page = open("replaced");
+  await page.send("one");
+  await page.send("two");
+  await (await open("replaced").load()).edit(2, "second");
+  const gone = { code: "conflict", message: /no longer has/ };
+  await assert.rejects(page.regenerate(), gone);
+  await page.send("three");
+  await assert.rejects(page.edit(2, "other"), gone);
+  const { lines } = await open("replaced").load();
+  assert.deepEqual(lines, ["> one", "re: one", "> second", "re: second", "> three", "re: three"]);
 });
 
 test("a message that comes just before a rewind is kept", async (context) => {

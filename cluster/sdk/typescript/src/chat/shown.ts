@@ -15,6 +15,11 @@ export class ShownMessages {
     this.#sent = open.map((run) => ({ id: run, run }));
   }
 
+  /** Messages of the session, or runs. */
+  add(ids: readonly string[]): void {
+    for (const id of ids) this.#ids.add(id);
+  }
+
   addSent(id: string): void {
     this.#sent.push({ id });
   }
@@ -42,11 +47,19 @@ export class ShownMessages {
     const first = messages.findIndex(
       (message) => message.role === "user" && ((place < 0 && message.id === id) || runs.includes(message.run ?? "")),
     );
-    if (first < 0 && place < 0 && !open.includes(id)) throw outdated("the conversation no longer has this message");
-    const removed = first < 0 ? [] : messages.slice(first);
     const isShown = (each: string | undefined) => each !== undefined && (each === id || this.#ids.has(each));
-    const asked = removed.filter(({ role }) => role === "user");
-    if (!open.every(isShown) || !asked.every((message) => isShown(message.id) || isShown(message.run))) {
+    const isUnseen = (message: SessionMessage) => !isShown(message.id) && !isShown(message.run);
+    const asked = (some: readonly SessionMessage[]) => some.filter(({ role }) => role === "user");
+    const own = this.#sent[place]?.run;
+    const isMissing = own !== undefined && !open.includes(own) && !messages.some(({ run }) => run === own);
+    const previous = asked(first < 0 ? messages : messages.slice(0, first)).at(-1);
+    // Another tab's message stands where the page has its own.
+    const isReplaced = isMissing && previous !== undefined && isUnseen(previous);
+    if (isReplaced || (first < 0 && place < 0 && !open.includes(id))) {
+      throw outdated("the conversation no longer has this message");
+    }
+    const removed = first < 0 ? [] : messages.slice(first);
+    if (!open.every(isShown) || asked(removed).some(isUnseen)) {
       throw outdated("the conversation has later messages that this page does not show");
     }
     return removed;

@@ -4,6 +4,7 @@ import type { Session } from "../client/session.ts";
 import type { SessionInfo } from "../client/types.ts";
 import { MeshError } from "../errors.ts";
 import { checkOptions, text } from "../worker/options.ts";
+import { clockOffset } from "./clock.ts";
 import { FILE_URL, toUIMessages, userMessage } from "./history.ts";
 import { endInterrupted, UNFINISHED_CALL } from "./interrupted.ts";
 import {
@@ -21,7 +22,10 @@ import { MessageWriter } from "./writer.ts";
 export interface ChatOptions extends ClientOptions {
   agent: string;
   session: string;
-  /** The messages that the page begins with, if another transport has read them, such as one on your server. */
+  /**
+   * The messages that the page begins with, if another transport has read them, such as one on your server. By default,
+   * the page is taken to show what the session had when this transport was created.
+   */
   messages?: readonly GivenMessage[];
 }
 
@@ -38,6 +42,8 @@ interface SessionState {
   messages: SessionInfo["messages"];
   /** The ids of the run that holds the session, and of those that wait for it. */
   open: string[];
+  /** How many milliseconds the node's clock is ahead of the page's. */
+  offset: number;
 }
 
 const unanswered = ({ messages, open }: SessionState) => open.filter((id) => !messages.some(({ run }) => run === id));
@@ -59,6 +65,8 @@ export class MeshChatTransport {
   readonly #name: string;
   readonly #session: Session;
   #shown: ShownMessages;
+  /** When the page was loaded, as long as the transport does not know the messages that the page began with. */
+  #loadedAt: number | undefined;
   /** Ends the streams so far. `useChat` would go on reading them, and add their messages again after a later one. */
   #streams = new AbortController();
   /** A run whose message the page has without the answer. It may end before the page reconnects. */
@@ -67,8 +75,9 @@ export class MeshChatTransport {
 
   constructor(options: ChatOptions) {
     checkOptions(options, "agent session messages url token data caFile namespace", "a chat's transport");
-    const { agent, session, messages = [], ...others } = options;
-    this.#shown = new ShownMessages(messages);
+    const { agent, session, messages, ...others } = options;
+    this.#shown = new ShownMessages(messages ?? []);
+    this.#loadedAt = messages ? undefined : Date.now();
     this.client = new Client(others);
     [this.#agent, this.#name] = [text(agent, "an agent's name"), text(session, "a session's name")];
     this.#session = this.client.session(agent, session);
@@ -86,6 +95,7 @@ export class MeshChatTransport {
     });
     const stored = toUIMessages(state.messages);
     this.#shown = new ShownMessages(stored, open);
+    this.#loadedAt = undefined;
     return [...stored, ...waiting];
   }
 
@@ -96,13 +106,16 @@ export class MeshChatTransport {
   async sendMessages(options: SendOptions): Promise<ReadableStream<UIMessageChunk>> {
     const { messages, trigger, messageId, abortSignal } = options;
     const last = messages.at(-1) as UIMessage | undefined;
+    this.#shown.add(messages.map(({ id }) => id));
     this.#streams.abort();
     this.#streams = new AbortController();
     const ends = [this.#streams.signal, abortSignal];
     if (last?.role === "user") {
       const replaces = trigger === "regenerate-message" || messageId === last.id;
+      // `useChat` has dropped what follows the message. Unless it names a message, that was only the last answer.
+      const mayHaveDropped = messageId !== undefined;
       // Two quick messages must reach the session in their order.
-      const starting = this.#starting.then(() => this.#start(last, replaces));
+      const starting = this.#starting.then(() => this.#start(last, replaces, mayHaveDropped));
       this.#starting = starting.catch(() => {});
       const run = await starting;
       endInterrupted(messages, last);
@@ -150,11 +163,15 @@ export class MeshChatTransport {
   }
 
   async #read(): Promise<SessionState> {
+    const requestedAt = Date.now();
+    let offset = 0;
     try {
-      const { messages, running, waiting } = await this.#session.get();
-      return { messages, open: [...(running ? [running] : []), ...waiting] };
+      const { messages, running, waiting } = await this.#session.read({}, (headers) => {
+        offset = clockOffset(headers, requestedAt);
+      });
+      return { messages, open: [...(running ? [running] : []), ...waiting], offset };
     } catch (error) {
-      if ((error as MeshError).code === "not_found") return { messages: [], open: [] };
+      if ((error as MeshError).code === "not_found") return { messages: [], open: [], offset };
       throw error;
     }
   }
@@ -164,11 +181,12 @@ export class MeshChatTransport {
     for (const id of runs.toReversed()) await this.client.run(id).cancel();
   }
 
-  async #start({ id, parts }: UIMessage, replaces: boolean): Promise<string> {
+  async #start({ id, parts }: UIMessage, replaces: boolean, mayHaveDropped: boolean): Promise<string> {
     if (!replaces) this.#shown.addSent(id);
     // A file that cannot be read must not cost the conversation its end.
     const files = await Promise.all(parts.flatMap((part) => (part.type === "file" ? this.file(part) : [])));
     if (replaces) {
+      if (mayHaveDropped) await this.#learnFirstMessages();
       await this.#rewind(id);
       this.#shown.replaceFrom(id);
     }
@@ -178,6 +196,18 @@ export class MeshChatTransport {
     this.#shown.addRun(run, id);
     this.#unread = run;
     return run;
+  }
+
+  /** A page that has got its first messages elsewhere shows those that are older than the page. */
+  async #learnFirstMessages(): Promise<void> {
+    const loadedAt = this.#loadedAt;
+    if (loadedAt === undefined) return;
+    const { messages, open, offset } = await this.#read();
+    const runs = await Promise.all(open.map((id) => this.client.run(id).get()));
+    const dated = [...messages, ...runs.map(({ id, created }) => ({ id, time: created }))];
+    const older = dated.filter(({ time }) => time === undefined || Date.parse(time) < loadedAt + offset);
+    this.#shown.add(older.map(({ id }) => id));
+    this.#loadedAt = undefined;
   }
 
   /** Removes a user's message and all after it. The session is free a moment after its runs have ended. */

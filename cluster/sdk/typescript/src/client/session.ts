@@ -1,7 +1,7 @@
 import { encode } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
-import { segment, type Transport, withQuery } from "./transport.ts";
+import { type Request, segment, type Transport, withQuery } from "./transport.ts";
 import type { Rewind, SessionInfo } from "./types.ts";
 import { SessionWorkspace } from "./workspace.ts";
 
@@ -27,11 +27,16 @@ export class Session {
 
   /** The session with all its messages. */
   async get(options: WaitOptions = {}): Promise<SessionInfo> {
+    return this.read(options, () => {});
+  }
+
+  /** @internal */
+  async read(options: WaitOptions, onHeaders: (headers: Headers) => void): Promise<SessionInfo> {
     const deadline = this.#deadline(options);
     let [messages, after]: [SessionInfo["messages"], string | undefined] = [[], undefined];
     while (true) {
-      const path: string = this.#route("", { after });
-      const { next, ...page } = await this.#transport.json<SessionInfo & { next: string | null }>({ path }, deadline);
+      const request: Request = { path: this.#route("", { after }), onHeaders };
+      const { next, ...page } = await this.#transport.json<SessionInfo & { next: string | null }>(request, deadline);
       messages = messages.concat(page.messages);
       if (next === null) return { ...page, messages };
       after = next;
