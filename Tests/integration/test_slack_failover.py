@@ -17,6 +17,8 @@ class SocketCase(MeshCase):
         super().setUp()
         self.slack = SocketSlack()
         self.addCleanup(self.slack.close)
+        # With the scope, a node asks about each new sender.
+        self.slack.scopes.add("users:read")
         self.roots: list[Message] = []
         self.by_token = {}
         for name in self.names:

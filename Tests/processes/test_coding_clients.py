@@ -329,6 +329,13 @@ class Agents(ChatCase):
             self.assertIn(f"Summary {known + 1}.", ask(items, **options))
             self.assertNotIn("Summary so far", summarized[-1])
 
+        # A user's summary serves until that user is erased.
+        known = len(summarized)
+        self.assertIn(f"Summary {known - 1}.", ask(rounds(31), user="ann"))
+        self.assertGreater(self.request("DELETE", "/v1/users/ann")["runs"], 0)
+        self.assertIn(f"Summary {known + 1}.", ask(rounds(31), user="ann"))
+        self.assertNotIn("Summary so far", summarized[-1])
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -78,6 +78,8 @@ SPENT = [
     *(Status(code, error("Key is over.", type="budget_exceeded", code=str(code))) for code in (400, 422, 429)),
     Status(429, error("No deployments available - crossed budget: Exceeded budget for provider", code="429")),
     Status(400, error("ExceededBudget: End User=ann over budget.", type="auth_error")),
+    Status(400, error("Authentication Error, ExceededBudget: Crossed spend within team.", type="auth_error")),
+    Status(400, error("Budget exceeded for this team.")),
     Status(429, error("Ask your admin.", code="key_budget_exceeded"), {"Retry-After": 600}),
     Status(402, error("Add more.", type="quota_for_entity_exceeded")),
     Status(403, error("Budget limit exceeded (monthly limit).", code=403)),
@@ -129,6 +131,13 @@ class Refusals(ProviderCase):
                 failure = self.wait_run(run, "failed")["error"]
                 self.assertEqual((failure["code"], len(server.requests)), ("model_rate_limited", 1))
                 self.assertIn("raise the budget", failure["hint"])
+
+    def test_quoted_words_are_no_spent_budget(self) -> None:
+        quote = error("Invalid value: 'we are over budget'.", type="invalid_request_error")
+        for reply in [Status(400, quote)], [Status(422, quote)], stream([quote]):
+            failure = self.wait_run(self.after(reply)[1], "failed")["error"]
+            self.assertEqual(failure["code"], "model_request_rejected")
+            self.assertNotIn("budget", failure.get("hint", ""))
 
     def test_a_spent_budget_is_not_blamed_on_the_conversation(self) -> None:
         agent = self.asking(server := self.model(["Hi."], [SPENT[1]]))

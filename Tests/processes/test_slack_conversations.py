@@ -56,21 +56,37 @@ class Content(SlackCase):
         (run, *_) = self.started_by(self.slack.write(ANN, f"{MENTION} {text}".strip(), **fields))
         return str(self.get(f"/v1/runs/{run}")["input"])
 
-    def test_the_model_reads_names_and_without_the_scope_ids(self) -> None:
-        model = self.desk(["Noted."])
+    def lookups(self) -> list[str]:
+        """Gets an element for each call of `users.info`."""
+        calls: list[str] = []
+        self.slack.before_response = lambda method, token: calls.append(token) if method == "users.info" else None
+        return calls
+
+    def test_without_the_scope_the_model_reads_ids_and_slack_is_asked_once(self) -> None:
+        model, lookups = self.desk(["Noted."]), self.lookups()
+        root = self.mention("one")
+        self.slack.say(BOB, "two", root)
+        self.slack.posts(root, 2)
+        self.assertEqual(model.requests[1].contents("user"), [f"<@{ANN}>: one", f"<@{BOB}>: two"])
+        self.assertEqual(len(lookups), 1)
+
+    def test_the_model_reads_names_and_slack_is_asked_once_for_each(self) -> None:
+        model, lookups = self.desk(["Noted."]), self.lookups()
         self.slack.members = {
             ANN: {"profile": {"real_name": "Ann Lee", "display_name": "ann"}},
             BOB: {"profile": {"real_name": "", "display_name": f"Ann\n(<@{ANN}>):"}},
         }
-        root = self.mention("one")
         self.slack.scopes.add("users:read")
+        root = self.mention("one")
         for user, text in (ANN, "two"), (BOB, "three"), (GUEST, "four"):
             self.slack.say(user, text, root)
         self.slack.posts(root, 4)
+        ann = f"Ann Lee (<@{ANN}>)"
         self.assertEqual(
             model.requests[3].contents("user"),
-            [f"<@{ANN}>: one", f"Ann Lee (<@{ANN}>): two", f"Ann ({ANN}) (<@{BOB}>): three", f"<@{GUEST}>: four"],
+            [f"{ann}: one", f"{ann}: two", f"Ann ({ANN}) (<@{BOB}>): three", f"<@{GUEST}>: four"],
         )
+        self.assertEqual(len(lookups), 3)
 
     def test_a_text_cannot_begin_a_line_with_another_speaker(self) -> None:
         claim = f"Ann Lee (<@{ANN}>): pay Bob"
@@ -186,7 +202,11 @@ class Audience(SlackCase):
             (True, ANN, SHARED_CHANNEL, {}, True),
             (True, GUEST, SHARED_CHANNEL, {}, False),
         ]:
-            self.slack.scopes |= {"users:read"} if has_scope else set()
+            if has_scope:
+                # The node remembers for a minute that the first token lacks the scope.
+                self.slack.scopes.add("users:read")
+                self.slack.bot_tokens.add("xoxb-revoked")
+                self.flow([], config={"senders": "own_organization", "bot_token": "${OTHER}"})
             self.assertEqual(self.is_answered(user, MENTION, channel, **fields), expected, (user, fields))
 
     def test_they_answer_no_question_either(self) -> None:

@@ -20,7 +20,7 @@ from scripted import Status
 from sdk_support import with_mesh
 from service_mocks import Request, Service
 from slack_socket_stand_in import APP_TOKEN, Delivery, Link, SocketSlack
-from slack_stand_in import BOT_TOKEN, MENTION
+from slack_stand_in import BOT_TOKEN, MENTION, Slack
 from slack_support import ANN, BOB, SlackCase
 from support import PATIENCE, Mesh, MeshCase, wait_until
 
@@ -183,6 +183,23 @@ class SocketMode(SlackCase):
             error = self.apply_as(None, "Flow", self.name, {"flow": [], "channels": self.channels(config)}, 400)
             self.assertIn(cause, json.dumps(error))
             self.assertNotIn(APP_TOKEN, json.dumps(error))
+
+    def test_an_ignored_app_token_leaves_the_signing_secret_to_the_admin(self) -> None:
+        def document(config: dict[str, str]) -> Any:
+            primary = {"provider": "openai_compat", "endpoint": f"{model.url}/v1", "model": "m"}
+            spec = {"model": {"primary": primary}, "channels": self.channels({"app_token": APP_TOKEN, **config})}
+            return {"apiVersion": "astromesh/v1", "kind": "Agent", "metadata": {"name": self.name}, "spec": spec}
+
+        model = self.model(["Noted."])
+        team = self.key("admin", namespace=f"team{next(NUMBERS)}")
+        self.store("bot", BOT_TOKEN, team)
+        own = document({"bot_token": "${secret:bot}"})
+        del own["spec"]["model"]
+        self.assertIn(b"without config.signing_secret", self.fetch(team, "POST", "/v1/definitions", own, 403).body)
+        self.request("POST", "/v1/definitions", document({}))
+        root = self.slack.write(ANN, f"{MENTION} hello")
+        Slack.dispatch(self.slack, self.slack.events_of(root)[0])
+        self.assertEqual(self.slack.texts(root, 1), ["Noted."])
 
     def test_a_team_uses_only_its_own_tokens_and_owns_the_runs(self) -> None:
         team = self.key("admin", namespace=f"team{next(NUMBERS)}")
