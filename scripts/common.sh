@@ -9,13 +9,13 @@ swift_build() { SWIFT_DETERMINISTIC_HASHING=1 swift build "$@"; }
 
 # swift-nio-ssl brings BoringSSL, whose files spend half of their time in these headers. Prints the path of
 # their precompiled form, which is good only for one compiler and one version of the system's headers.
-precompiled_headers() {
-    local clang text place flags=(-x c++-header -std=c++17 -fblocks -fPIC -O0)
+precompiled_headers() { # [OPTIMIZATION]
+    local clang text place flags=(-x c++-header -std=c++17 -fblocks -fPIC "${1:--O0}")
     clang="$(dirname "$(realpath "$(command -v swiftc)")")/clang"
     [[ -z "${CC:-}" && -x "$clang" ]] || return 1
     text="$(printf '#include <%s>\n' algorithm array atomic iterator memory optional string_view type_traits utility)"
     place="$("$clang" "${flags[@]}" -M - <<<"$text" | grep -o '/[^ ]*' | xargs stat -Lc '%n %s %Y' "$clang" | cksum)"
-    place="$MESHNODE_CACHE/headers-${place%% *}.h"
+    place="$MESHNODE_CACHE/headers-${place%% *}${1:-}.h"
     if [[ ! -f "$place.pch" ]]; then
         mkdir -p "$MESHNODE_CACHE" && echo "$text" >"$place" &&
             "$clang" "${flags[@]}" -fpch-instantiate-templates "$place" -o "$place.pch" || return 1
@@ -58,9 +58,12 @@ build_incrementally() { build_debug -Xswiftc -driver-batch-size-limit -Xswiftc 5
 
 # Built alone, the daemon has the Swift runtime linked in, as in the packages.
 build_release() {
-    local is_static=0
+    local headers is_static=0 flags=("${build_flags[@]}")
     [[ "$*" != "--product meshnode" ]] || is_static=1
-    MESHNODE_STATIC=$is_static swift_build --configuration release "${build_flags[@]}" "$@"
+    # Headers that were compiled without a sanitizer cannot be used with one.
+    if [[ "$*" != *--sanitize* ]] && headers="$(precompiled_headers -O2)"; then flags+=(-Xcxx -include-pch -Xcxx "$headers"); fi
+    SWIFT_DRIVER_SWIFT_FRONTEND_EXEC="$(ci_frontend)" MESHNODE_STATIC=$is_static \
+        swift_build --configuration release "${flags[@]}" "$@"
 }
 
 # Outside .build, so that a clean build does not need the network for it again.
