@@ -291,15 +291,15 @@ class Secrets(TextCase):
         self.assertIn(": [redacted]yyy", failed)
 
     def test_no_line_of_a_secret_of_several_lines_is_shown(self):
-        key, secret = self.key("admin", namespace="blue"), "-----BEGIN KEY-----\nQx7first\nQx7second\n-----END KEY-----"
-        self.fetch(key, "PUT", "/v1/secrets/pem", {"value": secret, "hosts": [self.url.removeprefix("http://")]})
-        self.apply_as(key, "Agent", "reader", self.agent_spec(self.obedient, tools=[WORKSPACE]))
+        secret = "-----BEGIN KEY-----\nQx7first\nQx7second\n-----END KEY-----"
+        signer = {"name": "sign", "type": "exec", "command": ["true"], "environment": {"SIGNING_KEY": secret}}
+        self.begin({}, WORKSPACE, signer)
         text = f"top\nkey = '{secret}' # old\nend\n"
         for content in text, text.replace("\n", "\r\n"):
             calls = read("a"), read("a", offset=4, limit=1), search("Qx7|^end"), edit("a", "k ey =\n\n\n", "x")
             rewrite = write("a", "top\nkey = '[redacted]\n[redacted]\n[redacted]\n[redacted]' # new\n")
-            run = self.run_as(key, "reader", rounds((write("a", content),), calls, (rewrite,)))
-            whole, part, found, hint, refused = json.loads(run["output"])[-5:]
+            self.put(self.name, {"a": content})
+            whole, part, found, hint, refused = self.use(*calls, rewrite)
             lines = ["top", "key = '[redacted]", "[redacted]", "[redacted]", "[redacted]' # old", "end"]
             self.assertEqual(whole.split("\n"), [f"{number}\t{line}" for number, line in enumerate(lines, 1)])
             self.assertEqual(part.split("\n")[0], "4\t[redacted]")
