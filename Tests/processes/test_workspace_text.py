@@ -293,7 +293,7 @@ class Secrets(TextCase):
     def test_no_line_of_a_secret_of_several_lines_is_shown(self):
         secret = "-----BEGIN KEY-----\nQx7first\nQx7second\n-----END KEY-----"
         signer = {"name": "sign", "type": "exec", "command": ["true"], "environment": {"SIGNING_KEY": secret}}
-        self.begin({}, WORKSPACE, signer)
+        self.begin({}, signer)
         text = f"top\nkey = '{secret}' # old\nend\n"
         for content in text, text.replace("\n", "\r\n"):
             calls = read("a"), read("a", offset=4, limit=1), search("Qx7|^end"), edit("a", "k ey =\n\n\n", "x")
