@@ -194,7 +194,6 @@ class SocketMode(SlackCase):
         team = self.key("admin", namespace=f"team{next(NUMBERS)}")
         self.store("bot", BOT_TOKEN, team)
         own = document({"bot_token": "${secret:bot}"})
-        del own["spec"]["model"]
         self.assertIn(b"without config.signing_secret", self.fetch(team, "POST", "/v1/definitions", own, 403).body)
         self.request("POST", "/v1/definitions", document({}))
         root = self.slack.write(ANN, f"{MENTION} hello")
