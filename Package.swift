@@ -74,26 +74,17 @@ let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "sw
 /// only the scripts that build tests in release set the variable.
 let testing = Context.environment["MESHNODE_TESTABLE"] == "1" ? ["-enable-testing"] : []
 
-/// Every message passes through these modules, so a release optimizes them for speed, and inlines across them.
-let core: Set = [
-    "Mesh", "MeshActors", "MeshAPI", "MeshCore", "MeshRuntime", "MeshSimulation", "MeshStorage", "MeshSupport",
-    "MeshTransport",
+/// Above the engine, inlining across modules would only lengthen the build.
+let notInlined: Set = [
+    "MeshAgents", "MeshAstromesh", "MeshDaemon", "MeshGateway", "MeshKnowledge", "MeshModels", "MeshProtocols",
+    "MeshServices", "MeshServing", "MeshWorkspaces",
 ]
-
-/// These loop over the bytes of files and over vectors.
-let loops: Set = ["MeshKnowledge", "MeshWorkspaces"]
-
-/// The other modules spend their time in Swift's runtime, and compile sooner for size (docs/internals/building.md).
-func releaseFlags(of module: String) -> [String] {
-    if core.contains(module) { return ["-cross-module-optimization"] }
-    return loops.contains(module) ? [] : ["-Osize"]
-}
 
 func module(
     _ name: String, _ dependencies: [Target.Dependency] = [], path: String? = nil, exclude: [String] = [],
     resources: [Resource]? = nil
 ) -> Target {
-    let flags = testing + releaseFlags(of: name)
+    let flags = testing + (notInlined.contains(name) ? [] : ["-cross-module-optimization"])
     // Unoptimized, the JSON coder, the core and large manifests would take most of the time of the process tests.
     let isOptimized = ["MeshAPI", "MeshCore", "MeshWorkspaces"].contains(name)
     let optimized: [SwiftSetting] = isOptimized ? [.unsafeFlags(["-O"], .when(configuration: .debug))] : []
@@ -106,7 +97,7 @@ func program(
     _ name: String, _ dependencies: [Target.Dependency], path: String? = nil, linking: [LinkerSetting] = [],
     resources: [Resource]? = nil
 ) -> Target {
-    // The daemon's program is only its command line, which leaves all loops over bytes to the modules.
+    // The daemon's program is only its command line, which is not worth optimizing (docs/internals/building.md).
     let flags = testing + (name == "meshnode" ? ["-Onone"] : [])
     return .executableTarget(
         name: name, dependencies: dependencies, path: path, resources: resources,
