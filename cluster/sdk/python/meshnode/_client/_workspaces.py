@@ -42,7 +42,7 @@ class IgnoredChanges(BaseModel):
 
     count: int
     paths: list[str]
-    """The first 20. A directory that is ignored as a whole stands for its files, and ends with a slash."""
+    """The first 20 of their paths. If a whole directory is ignored, it is listed once, with a slash."""
 
 
 class Diff(list[FileChange]):

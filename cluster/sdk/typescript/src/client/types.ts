@@ -183,7 +183,7 @@ export interface FileChange {
 /** The changed files that a diff has left out, because git ignores them. */
 export interface IgnoredChanges {
   count: number;
-  /** The first 20. A directory that is ignored as a whole stands for its files, and ends with a slash. */
+  /** The first 20 of their paths. If a whole directory is ignored, it is listed once, with a slash. */
   paths: string[];
 }
 
