@@ -25,7 +25,7 @@ SHARED_CHANNEL = "C0SHARED"
 MENTION = f"<@{BOT_USER}>"
 CHANNEL_TYPES = {"C": "channel", "G": "group", "D": "im"}
 BLOCKS_MAX, MARKDOWN_CHARACTERS_MAX, UPDATE_CHARACTERS_MAX, TEXT_CHARACTERS_MAX = 50, 12_000, 4_000, 40_000
-NUMBERS, EPOCH = itertools.count(1), int(time.time())
+NUMBERS = itertools.count(1)
 HISTORY_SCOPES = {"C": "channels:history", "G": "groups:history", "D": "im:history"}
 BASIC_SCOPES = frozenset({"app_mentions:read", "chat:write", *HISTORY_SCOPES.values()})
 # These methods ignore a body of JSON.
@@ -36,6 +36,11 @@ Message = dict[str, Any]
 
 class Refusal(Exception):
     """An error that the Web API reports with the status 200."""
+
+
+def timestamp() -> str:
+    """A message's `ts` is unique, and is also the time that `oldest` is compared with."""
+    return f"{int(time.time())}.{next(NUMBERS):06}"
 
 
 def checked_blocks(given: str | list[Message] | None) -> list[Message]:
@@ -217,10 +222,10 @@ class Slack(ScriptedServer):
         # In a thread, it is shown only if that has replies.
         if arguments.get("thread_ts") in (None, *(each.get("thread_ts") for each in self.messages)):
             self.ephemeral.append(arguments)
-        return {"message_ts": f"{EPOCH}.{next(NUMBERS):06}"}
+        return {"message_ts": timestamp()}
 
     def _store(self, fields: Message) -> Message:
-        self.messages.append({"type": "message", "ts": f"{EPOCH}.{next(NUMBERS):06}", **fields})
+        self.messages.append({"type": "message", "ts": timestamp(), **fields})
         return self.messages[-1]
 
     def write(self, user: str, text: str, to: Message | str = "C0SHOP", **fields: Any) -> Message:
