@@ -110,6 +110,10 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
         name: name + "Tests", dependencies: dependencies, swiftSettings: settings + [.unsafeFlags(["-Onone"])])
 }
 
+let sandboxScripts: [Resource] =
+    ["job", "launcher", "limits", "mounts", "supervisor"].map { .embedInCode("Sandbox/Supervisor/sandbox_\($0).py") }
+    + [.embedInCode("Sandbox/list_libraries.py")]
+
 /// What users get, and the tests that a fuzzing build leaves out.
 let programs: [Target] = [
     module(
@@ -272,7 +276,7 @@ let package = Package(
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
                 logging, metrics,
             ] + nio,
-            resources: [.embedInCode("Sandbox/sandbox_supervisor.py"), .embedInCode("Sandbox/list_libraries.py")]),
+            resources: sandboxScripts),
         module(
             "MeshGateway",
             [

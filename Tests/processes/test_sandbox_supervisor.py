@@ -2,16 +2,19 @@
 
 import os
 import runpy
+import sys
 import tempfile
 import unittest
 from pathlib import Path
 from unittest import mock
 
-SOURCE = Path(__file__).parents[2] / "Sources/MeshAgents/Sandbox/sandbox_supervisor.py"
+SOURCE = Path(__file__).parents[2] / "Sources/MeshAgents/Sandbox/Supervisor/sandbox_limits.py"
 
 
 class DeletedFiles(unittest.TestCase):
     def test_memory_is_checked_while_they_are_counted(self):
+        self.enterContext(mock.patch.object(sys, "path", [*sys.path, str(SOURCE.parent)]))
+        self.enterContext(mock.patch.object(sys, "dont_write_bytecode", True))
         with mock.patch.dict(os.environ, MESHNODE_SANDBOX='{"memory": 0}'):
             supervisor = runpy.run_path(str(SOURCE))
         file = self.enterContext(tempfile.TemporaryFile())

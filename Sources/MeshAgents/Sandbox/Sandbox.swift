@@ -38,7 +38,6 @@ package struct Sandbox: Sendable {
 
     static let outputBytesMax = 64 << 20
     private static let systemPath = ["/usr/local/bin", "/usr/bin", "/bin"]
-    private static let supervisorScript = String(decoding: PackageResources.sandbox_supervisor_py, as: UTF8.self)
     private static let nodePaths = Mutex<[String]>([])
     private static let offered = Mutex<[String]>([])
     private static let procFact = Mutex<Bool?>(nil)
@@ -132,7 +131,7 @@ package struct Sandbox: Sendable {
         job.environment.merge(standard) { own, _ in own }
         let path = Self.systemPath.joined(separator: ":")
         return .init(
-            command: ["/usr/bin/env", "python3", "-I", "-S", "-c", Self.supervisorScript],
+            command: SupervisorProgram.command,
             environment: [
                 Label(Inheritance.variable, ""), Label("PATH", path), Label("LANG", "C.UTF-8"),
                 Label("SEARCH", Secrets.environment["PATH"] ?? path),
