@@ -1,4 +1,4 @@
-internal import MeshAPI
+package import MeshAPI
 
 /// Recognizes a write that would destroy a secret: a model reads `[redacted]` in its place, and may write that back.
 ///
@@ -7,13 +7,13 @@ package enum RedactedWrite {
     fileprivate static let placeholder = Array(Redactor.placeholder.utf8)
 
     /// Looks for the placeholder without decoding, since most files do not have it and need no `Scan`.
-    package struct Search {
+    private struct Search {
         private var matched = 0
 
-        package init() {}
+        init() {}
 
         /// Takes the next part of a file, and returns whether the file has had the placeholder so far.
-        package mutating func finds(in bytes: [UInt8]) -> Bool {
+        mutating func finds(in bytes: [UInt8]) -> Bool {
             let placeholder = RedactedWrite.placeholder
             var matched = self.matched
             // Without its zero bytes, ASCII in UTF-16 or UTF-32 is ASCII.
@@ -28,18 +28,36 @@ package enum RedactedWrite {
     /// The secrets and the placeholders in one version of a file.
     package struct Scan {
         private static let blockBytes = 1 << 20
-        /// A secret or a placeholder can begin this far before a block.
-        private static let overlapBytes = 64 << 10
+        private static let overlapBytesMin = 64 << 10
         private static let linesMax = 100_000
 
-        private let redact: ([UInt8]) -> [UInt8]
+        private let redactors: [Redactor]
+        /// A secret or a line with the placeholder can begin this far before a block.
+        private let overlapBytes: Int
         private var splitter: TextSplitter?
         private var overlap: [UInt8] = []
         private var secrets = 0
         /// The digests of the lines with the placeholder.
         private var lines: Set<String> = []
 
-        package init(redacting redact: @escaping ([UInt8]) -> [UInt8]) { self.redact = redact }
+        package init(for redactors: [Redactor]) {
+            self.redactors = redactors
+            self.overlapBytes = redactors.map(\.longestBytes).reduce(Self.overlapBytesMin, max)
+        }
+
+        package init(of file: [UInt8], for redactors: [Redactor]) {
+            self.init(for: redactors)
+            self.add(file, isAtEnd: true)
+        }
+
+        package init(of entry: FileEntry, from reader: PackReader, for redactors: [Redactor]) async throws {
+            self.init(for: redactors)
+            for piece in entry.pieces ?? [] {
+                try Task.checkCancellation()
+                self.add(try await reader.read(piece), isAtEnd: false)
+            }
+            self.add([], isAtEnd: true)
+        }
 
         /// Takes the next part of the file. The first one decides the encoding.
         package mutating func add(_ bytes: [UInt8], isAtEnd: Bool) {
@@ -49,10 +67,10 @@ package enum RedactedWrite {
             }
             guard let body = self.splitter?.add(bytes, isAtEnd: isAtEnd) else { return }
             // Binary data, too, may have texts in UTF-16.
-            let text = self.overlap + format.decode(body: body, keepingLineEnds: true).text.filter { $0 != 0 }
+            let text = self.overlap + format.decode(body: body, keepingLineEnds: false).text.filter { $0 != 0 }
             self.secrets += self.countSecrets(in: text) - self.countSecrets(in: self.overlap)
             self.noteLines(in: text)
-            self.overlap = Array(text.suffix(Self.overlapBytes))
+            self.overlap = Array(text.suffix(self.overlapBytes))
         }
 
         /// Whether this version has a new line with the placeholder, and fewer secrets than the old one.
@@ -61,7 +79,7 @@ package enum RedactedWrite {
         }
 
         private func countSecrets(in text: [UInt8]) -> Int {
-            Self.places(in: self.redact(text)).count - Self.places(in: text).count
+            self.redactors.reduce(0) { $0 + $1.matches(in: text).count }
         }
 
         private mutating func noteLines(in text: [UInt8]) {
@@ -80,20 +98,17 @@ package enum RedactedWrite {
         }
     }
 
+    package static func hasPlaceholder(_ file: [UInt8]) -> Bool {
+        var search = Search()
+        return search.finds(in: file)
+    }
+
     /// Whether the stored file `new` would destroy a secret of one of its earlier versions.
     package static func destroysSecret(
         _ new: FileEntry, replacing earlier: some Sequence<FileEntry>, from reader: PackReader,
-        redacting redact: @escaping ([UInt8]) -> [UInt8]
+        for redactors: [Redactor]
     ) async throws -> Bool {
-        func scan(_ entry: FileEntry) async throws -> Scan {
-            var scan = Scan(redacting: redact)
-            for piece in entry.pieces ?? [] {
-                try Task.checkCancellation()
-                scan.add(try await reader.read(piece), isAtEnd: false)
-            }
-            scan.add([], isAtEnd: true)
-            return scan
-        }
+        func scan(_ entry: FileEntry) async throws -> Scan { try await Scan(of: entry, from: reader, for: redactors) }
         var search = Search()
         for piece in new.pieces ?? [] {
             guard search.finds(in: try await reader.read(piece)) else { continue }

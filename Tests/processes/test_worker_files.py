@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from agent_support import NUMBERS, agent_tool
+from agent_support import API_KEY, NUMBERS, agent_tool
 from conversation_support import spawn_typescript
 from sandbox_support import rounds
 from scripted import Call
@@ -56,6 +56,48 @@ class WorkerCase(WorkspaceCase):
                 await asyncio.to_thread(test)
 
         asyncio.run(asyncio.wait_for(main(), PATIENCE))
+
+
+class Secrets(WorkerCase):
+    """The node knows `API_KEY`, because the lender's model uses it."""
+
+    original = f"KEY={API_KEY}\n"
+    rewrite = (["remove", {"path": ".env"}], append(".env", "KEY=[redacted]\n"))
+
+    def setUp(self):
+        super().setUp()
+        self.lender = self.coder(primary={"api_key_file": str(self.directory({"key": API_KEY}) / "key")})
+
+    def talk(self, *calls, status="failed", **context):
+        self.put("talker", {".env": self.original}, self.session)
+        run = self.ask(
+            "talker", rounds(*calls), status, session=self.session, context={"lender": self.lender, **context}
+        )
+        self.assertIn(self.original, self.files(of_session("talker", self.session))[".env"])
+        return run
+
+    def test_a_function_cannot_write_the_placeholder_over_a_secret(self):
+        for calls, borrows in (self.rewrite, False), ((*self.rewrite, read(".env")), True):
+            run = self.talk(*calls, borrows=borrows)
+            self.assertIn("/state/.env was not saved", run["error"]["message"])
+
+    def test_a_failed_run_keeps_its_other_files_and_names_that_one(self):
+        run = self.talk(append("log", "a"), *self.rewrite, self.cue(BROKEN), borrows=False)
+        self.assertIn("/state/.env was not saved", json.dumps(run["warnings"]))
+        self.assertEqual(self.files(of_session("talker", self.session))["log"], "a")
+
+    def test_the_placeholder_may_stand_beside_a_secret(self):
+        self.talk(append(".env", "# Logs show [redacted].\n"), status="completed")
+
+    def test_an_agents_own_files_keep_their_secrets_too(self):
+        async def saver(text: str) -> None:
+            Path("/state/.env").write_text(text)
+
+        def test():
+            self.ask("saver", self.original)
+            self.assertIn("was not saved", self.ask("saver", "KEY=[redacted]", "failed")["error"]["message"])
+
+        self.serving(saver, test)
 
 
 class Children(WorkerCase):

@@ -5,9 +5,11 @@ import io
 import json
 import random
 import shutil
+import sys
 import unittest
 import zipfile
 
+import document_support
 from agent_support import API_KEY
 from document_support import PNG, pdf
 from sandbox_support import rounds, shell
@@ -292,8 +294,7 @@ class Secrets(TextCase):
 
     def test_no_line_of_a_secret_of_several_lines_is_shown(self):
         secret = "-----BEGIN KEY-----\nQx7first\nQx7second\n-----END KEY-----"
-        signer = {"name": "sign", "type": "exec", "command": ["true"], "environment": {"SIGNING_KEY": secret}}
-        self.begin({}, signer)
+        self.begin({}, self.signer(secret))
         text = f"top\nkey = '{secret}' # old\nend\n"
         for content in text, text.replace("\n", "\r\n"):
             calls = read("a"), read("a", offset=4, limit=1), search("Qx7|^end"), edit("a", "k ey =\n\n\n", "x")
@@ -306,6 +307,40 @@ class Secrets(TextCase):
             self.assertEqual(found, "a:3:[redacted]\na:4:[redacted]\na:6:end")
             self.assertIn("\n".join(lines[1:4]), hint)
             self.assert_refused([refused])
+
+    def signer(self, secret):
+        return {"name": "sign", "type": "exec", "command": ["true"], "environment": {"SIGNING_KEY": secret}}
+
+    def test_a_secret_is_known_with_other_line_ends(self):
+        files = {kind: f"Rk4first{end}Rk4second".encode() for kind, end in ENDS.items()}
+        self.begin(files, self.signer("Rk4first\r\nRk4second\r\n"), self.writer(self.directory(files)))
+        self.assertEqual(self.use(*map(read, files)), ["1\t[redacted]\n2\t[redacted]"] * 3)
+        self.assert_refused(self.use(*(write(name, "[redacted]") for name in files)))
+        self.assert_refused(self.use(*(["write_file", {"path": name, "content": "[redacted]"}] for name in files)))
+
+    def test_a_long_secret_is_hidden_across_the_blocks_of_a_large_file(self):
+        secret = "Z" + "\n".join(f"w{number:04}" for number in range(2_500))
+        # Wherever the first block ends, it does so in one of the copies.
+        self.begin({"a": ("x" * 1_023 + "\n") * 8_190 + (secret + " ") * 300}, self.signer(secret))
+        (found,) = self.use(search("w1250", path="a"))
+        self.assertEqual(found.split("\n")[0], "a:9441:[redacted]")
+        ends = [(size << 10) + 2_048 for size in (64, 256, 512, 1_024, 2_048, 4_096)]
+        starts = [8_190 + ((secret + " ") * 300)[:end].count("\n") - 5 for end in ends]
+        for said in self.use(*(read("a", offset=start, limit=10) for start in starts)):
+            self.assertEqual(said.count("\t[redacted]"), 10, said)
+
+    def test_a_program_outside_the_sandbox_gets_no_placeholder_for_a_file_with_a_secret(self):
+        disk = self.directory({".env": f"KEY={API_KEY}\n", "notes": "none"})
+        (disk / "link").symlink_to(".env")
+        program = {"name": "save", "type": "exec", "command": ["echo", "Here."], "directory": str(disk)}
+        program["parameters"] = {"type": "object", "additionalProperties": True}
+        server = {"name": "fs", "type": "mcp_stdio", "command": [sys.executable, document_support.__file__, str(disk)]}
+        self.begin({}, program, server)
+        for tool in "save", "screenshot":
+            calls = [[tool, {"path": path, "edits": ["KEY=[redacted]"]}] for path in (".env", "link", f"{disk}/.env")]
+            self.assert_refused(self.use(*calls))
+        harmless = {"path": "notes", "text": "KEY=[redacted]"}, {"path": ".env", "text": "DEBUG=1"}
+        self.assertEqual(self.use(*(["save", each] for each in harmless)), ["Here."] * 2)
 
     def test_the_placeholder_replaces_no_secret_in_a_large_file(self):
         files = {"lines": ("x" * 99 + "\n") * 180_000 + API_KEY, "line": "x" * ((1 << 20) + (64 << 10) - 5) + API_KEY}

@@ -13,10 +13,13 @@ package struct Redactor: Sendable {
         }
     }
 
-    /// Also finds the secrets as they stand in JSON, in a URL and in base64.
+    /// Also finds the secrets as they stand in JSON, in a URL, in base64, and with other line ends.
     package init(_ secrets: some Sequence<String> = []) { self.init(patterns: secrets.flatMap(Self.spellings)) }
 
     package var isEmpty: Bool { self.patterns.isEmpty }
+
+    /// The size of the longest text that it finds.
+    package var longestBytes: Int { self.patterns.compactMap(\.first?.count).max() ?? 0 }
 
     package func redact(_ bytes: [UInt8]) -> [UInt8] { Self.replacing(self.matches(in: bytes), in: bytes) }
 
@@ -48,7 +51,7 @@ package struct Redactor: Sendable {
     }
 
     /// In order. Matches that overlap become one.
-    func matches(in bytes: [UInt8]) -> [Range<Int>] {
+    package func matches(in bytes: [UInt8]) -> [Range<Int>] {
         guard !self.isEmpty else { return [] }
         var found: [Range<Int>] = []
         for start in bytes.indices {
@@ -100,7 +103,17 @@ package struct Redactor: Sendable {
             guard !byte.isAlphanumeric, !"-._~".utf8.contains(byte) else { return [byte] }
             return Array(((byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)).utf8)
         }
-        return [bytes, escaped, encoded] + self.base64(of: bytes).filter { $0.count >= Credentials.bytesMin }
+        let others = self.base64(of: bytes) + self.withEachLineEnd(secret)
+        return [bytes, escaped, encoded] + others.filter { $0.count >= Credentials.bytesMin }
+    }
+
+    /// An editor or git may have converted a file's line ends, and may have dropped the last one.
+    private static func withEachLineEnd(_ secret: String) -> [[UInt8]] {
+        let ends: [Character] = ["\n", "\r\n", "\r"]
+        var lines = secret.split(omittingEmptySubsequences: false) { ends.contains($0) }
+        guard lines.count > 1 else { return [] }
+        while lines.last?.isEmpty == true { lines.removeLast() }
+        return ends.map { Array(lines.joined(separator: String($0)).utf8) }
     }
 
     /// In base64 a text has three forms, by its offset. The characters at its ends also depend on its neighbors.

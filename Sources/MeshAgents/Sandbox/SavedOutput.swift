@@ -11,8 +11,6 @@ struct SavedOutput {
     /// `search` and `read` take a file of this size.
     private static let partBytesMax = 8 << 20
     private static let readBytes = 1 << 20
-    /// This much stays behind when a part is saved, so that a secret across two reads is found.
-    private static let overlapBytes = 128 << 10
     /// Older outputs are removed beyond this.
     private static let keptMax = (files: 32, bytes: 128 << 20)
     /// More than the files and directories that one output adds.
@@ -33,15 +31,17 @@ struct SavedOutput {
         self.name = name
         self.hasRoom = workspace.hasSnapshots ? try await Self.makeRoom(for: size, in: draft) : false
         let redactors = workspace.redactors
+        // A secret can begin this far before a part that is read.
+        let overlapBytes = redactors.map(\.longestBytes).max() ?? 0
         let file = try tree.top.open(Self.fileName)
         var pending = [UInt8]()
         for offset in stride(from: 0, to: size, by: Self.readBytes) {
-            let overlap = Array(pending.suffix(Self.overlapBytes))
+            let overlap = Array(pending.suffix(overlapBytes))
             pending.removeLast(overlap.count)
             pending += try await BlockingWork.run { _ in
                 redactors.reduce(overlap + (try file.read(min(Self.readBytes, size - offset)))) { $1.redact($0) }
             }
-            while pending.count > Self.partBytesMax + Self.overlapBytes { try await self.save(&pending, in: draft) }
+            while pending.count > Self.partBytesMax + overlapBytes { try await self.save(&pending, in: draft) }
         }
         while !pending.isEmpty { try await self.save(&pending, in: draft) }
     }

@@ -21,6 +21,7 @@ struct ExecTool: ExternalTool {
         _ arguments: JSONValue, idempotencyKey: String, timeout: Duration, using environment: ToolEnvironment
     ) async throws -> String {
         let subject = "the program '\(self.exec.command[0])'"
+        try await self.program.checkKeepsSecrets(arguments)
         return try await ToolLimits.run(subject, within: timeout) {
             var exec = self.program.prepared()
             exec.environment.append(Label(ToolProgram.keyVariable, idempotencyKey))

@@ -19,6 +19,7 @@ struct ContentSearch {
     private let top: WorkPath?
     private let reader: PackReader
     private let guardian: OrphanGuard?
+    private let marginBytes = SecretLines.marginBytes
     private var found: [(path: WorkPath, lines: [String])] = []
     private var matchCount = 0
     private var searchedCount = 0
@@ -75,7 +76,7 @@ struct ContentSearch {
         guard entry.size <= Self.fileBytesMax || path == self.top || path.isSavedOutput else {
             return self.skip(path, "since files over \(Self.fileBytesMax >> 20) MiB must be named in path")
         }
-        var reader = TextReader(entry, in: format, from: self.reader)
+        var reader = TextReader(entry, in: format, from: self.reader, marginBytes: self.marginBytes)
         var lines: [String] = []
         while let block = try await reader.next(), self.addMatches(in: block, at: path, to: &lines) {
             try await FileSearch.pause()

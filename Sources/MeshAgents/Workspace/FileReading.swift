@@ -19,7 +19,7 @@ struct FileReading {
         case .text(let format):
             try entry.checkSize(atMost: FileContent.bytesMax.text, at: path)
             var page = Page(self.arguments)
-            var reader = TextReader(entry, in: format, from: draft.reader)
+            var reader = TextReader(entry, in: format, from: draft.reader, marginBytes: SecretLines.marginBytes)
             while let block = try await reader.next() { page.add(block) }
             return FileTool.Answer(try page.text())
         case .document(let format):

@@ -99,6 +99,7 @@ package final class WorkerExecution: Sendable {
         if let error = body?.error { throw error }
         guard self.state.withLock({ $0.undo == nil }) else { throw CancellationError() }
         try await LentWorkspace(of: self.attempt)?.check(finish, ofWorkerWith: self.channel.features)
+        try await SecretLosses(by: finish.files ?? [:], in: self.attempt).refuse()
         if let next = finish.next { try self.attempt.continueAsNew(with: next.input ?? .null) }
         let streamed = self.contract.streaming ? ChunkText.output(body?.text ?? "", values: self.streamsValues) : .null
         let output = finish.next == nil ? finish.output ?? streamed : .null

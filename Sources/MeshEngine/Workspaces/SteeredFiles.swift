@@ -28,7 +28,11 @@ package enum SteeredFiles {
         guard let base = try await actors.manifest(ifKept: steered) else { return }
         // The results of a worker's tools stay, although the workspace may have got their writes only later.
         let own = SnapshotDraft(base, using: actors)
-        try await own.apply(ToolWrites(of: run).unapplied(before: step.index))
+        let writes = try await ToolWrites(of: run).unapplied(before: step.index)
+        let ofTeam = run.record.tags?.namespace.map(SecretVault.redactor) ?? Redactor()
+        var losses = SecretLosses(by: writes, for: [Secrets.freshRedactor, ofTeam])
+        try await losses.compare(with: own)
+        try await own.apply(writes.filter { !losses.paths.contains($0.key) })
         let then = try await own.save()
         guard run.record.lineage?.forkedFrom != nil else {
             self = .restored(then)

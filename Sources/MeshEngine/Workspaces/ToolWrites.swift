@@ -79,6 +79,7 @@ extension Workspace {
     package func apply(_ writes: [String: FileWrite], key: String) async throws -> JSONValue {
         try await self.step(Self.applyName, key: key) { draft -> JSONValue in
             try WorkPath.check(tablePaths: writes.keys)
+            try await SecretLosses(by: writes, in: self.attempt).refuse()
             try await draft.apply(writes)
             return self.attempt.actors.mesh.supports(.appliedWrites)
                 ? .array(writes.keys.sorted().map(JSONValue.string)) : true

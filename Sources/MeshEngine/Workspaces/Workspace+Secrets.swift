@@ -19,32 +19,32 @@ extension Workspace {
     }
 
     /// What hides the node's and the team's secrets in a tool's result.
-    package var redactors: [Redactor] { [Secrets.freshRedactor, self.attempt.teamsRedactor(forStepOfKind: .tool)] }
+    package var redactors: [Redactor] { self.attempt.toolsRedactors }
 
     private func checkSecrets(in draft: SnapshotDraft, since before: Manifest) async throws {
         let written = draft.base.changes(since: before).filter { path in
             !path.isOfGit && draft[path]?.pieces != nil && draft[path]?.hasContent(of: before[path]) == false
         }
         guard !written.isEmpty else { return }
-        let ofNode = Secrets.freshRedactor
-        let ofTeam = self.attempt.teamsRedactor(forStepOfKind: .tool)
-        guard !ofNode.isEmpty || !ofTeam.isEmpty else { return }
-        func redact(_ bytes: [UInt8]) -> [UInt8] {
-            let text = ofTeam.redact(ofNode.redact(bytes))
-            // The tool `read` also hides a secret of several lines in a file with CRLF.
-            return text.contains(0x0D) ? ofTeam.redact(ofNode.redact(text.filter { $0 != 0x0D })) : text
-        }
+        let redactors = self.redactors
+        guard !redactors.isEmpty else { return }
         // An earlier call of the run may have removed or emptied the file.
         let first = RecordedFiles(of: self.attempt.history).snapshot(before: 0)
         let start = try await self.attempt.actors.manifest(ifStored: first ?? self.shared.state.withLock { $0.start })
         for path in written {
             let earlier = Set([before[path], start?[path]].compactMap(\.self)).filter { $0.size > 0 }
             guard !earlier.isEmpty, let entry = draft[path],
-                try await RedactedWrite.destroysSecret(
-                    entry, replacing: earlier, from: draft.reader, redacting: redact)
+                try await RedactedWrite.destroysSecret(entry, replacing: earlier, from: draft.reader, for: redactors)
             else { continue }
             let refusal = RedactedWrite.refusal(for: path.text)
             throw AgentError(.notPermitted, refusal.message, hint: refusal.hint)
         }
+    }
+}
+
+extension Attempt {
+    /// Empty if there are no secrets.
+    var toolsRedactors: [Redactor] {
+        [Secrets.freshRedactor, self.teamsRedactor(forStepOfKind: .tool)].filter { !$0.isEmpty }
     }
 }

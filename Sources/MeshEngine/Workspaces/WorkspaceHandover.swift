@@ -66,7 +66,9 @@ struct WorkspaceHandover {
             }
             try await draft.save()
         }
-        try await draft.apply(writes)
+        let refused = try await SecretLosses(by: writes, in: self.attempt).paths
+        for path in refused.sorted() { await self.attempt.warn(SecretLosses.message(for: path)) }
+        try await draft.apply(writes.filter { !refused.contains($0.key) })
         let own = try await draft.save()
         var files = Exchange.Files(before: start, after: own.snapshot)
         var head = own

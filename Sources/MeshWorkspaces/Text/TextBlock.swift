@@ -5,6 +5,8 @@ package struct TextBlock: Sendable {
     package let numbers: Range<Int>
     /// Some of its lines were not UTF-8, and were read as Windows-1252.
     package let isGuessed: Bool
+    /// The text just before and after it, as far as its reader was asked for that.
+    package internal(set) var margins: (before: [UInt8], after: [UInt8]) = ([], [])
 
     init(body: [UInt8], in format: TextFormat, firstNumber: Int) {
         let (bytes, isGuessed) = format.decode(body: body, keepingLineEnds: false)

@@ -7,8 +7,12 @@ package struct TextReader {
     private var pieces: ArraySlice<Piece>
     private var splitter: TextSplitter
     private var number = 1
+    private let marginBytes: Int
+    private var behind: [UInt8] = []
+    private var ahead: [TextBlock] = []
 
-    package init(_ entry: FileEntry, in format: TextFormat, from reader: PackReader) {
+    package init(_ entry: FileEntry, in format: TextFormat, from reader: PackReader, marginBytes: Int = 0) {
+        self.marginBytes = marginBytes
         self.reader = reader
         self.pieces = (entry.pieces ?? [])[...]
         self.splitter = TextSplitter(format, blockBytes: Self.blockBytes, lineBytesMax: .max)
@@ -16,6 +20,19 @@ package struct TextReader {
 
     /// Nil at the end of the file.
     package mutating func next() async throws -> TextBlock? {
+        while self.ahead.isEmpty || self.ahead.dropFirst().reduce(0, { $0 + $1.bytes.count }) < self.marginBytes,
+            let block = try await self.read()
+        {
+            self.ahead.append(block)
+        }
+        guard !self.ahead.isEmpty else { return nil }
+        var block = self.ahead.removeFirst()
+        block.margins = (self.behind, self.ahead.flatMap { $0.bytes.prefix(self.marginBytes) })
+        self.behind = Array((self.behind + block.bytes.suffix(self.marginBytes)).suffix(self.marginBytes))
+        return block
+    }
+
+    private mutating func read() async throws -> TextBlock? {
         while let piece = self.pieces.popFirst() {
             try Task.checkCancellation()
             let bytes = try await self.reader.read(piece)

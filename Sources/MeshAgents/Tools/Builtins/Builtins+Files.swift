@@ -38,7 +38,11 @@ extension Builtin.Kind {
         let files = try FileAccess(config)
         return { arguments, _ in
             let bytes = Array(arguments.string(at: "content").utf8)
-            try await BlockingWork.run { _ in try files.write(bytes, to: arguments.string(at: "path")) }
+            let (path, redactors) = (arguments.string(at: "path"), ToolSecrets.redactors)
+            try await BlockingWork.run { _ in
+                try files.checkKeepsSecrets(bytes, at: path, for: redactors)
+                try files.write(bytes, to: path)
+            }
             return ["bytes_written": .integer(bytes.count)]
         }
     }
@@ -47,6 +51,8 @@ extension Builtin.Kind {
 /// The regular files below some directories. A relative path begins in the first.
 struct FileAccess: Sendable {
     let roots: [String]
+
+    init(roots: [String]) { self.roots = roots }
 
     init(_ config: FieldReader?) throws {
         let directory: String? = try config?.optional("directory")
@@ -70,10 +76,6 @@ struct FileAccess: Sendable {
     }
 
     func write(_ bytes: [UInt8], to path: String) throws {
-        if try self.destroysSecret(bytes, at: path) {
-            let refusal = RedactedWrite.refusal(for: path)
-            throw AgentError(.notPermitted, refusal.message, hint: refusal.hint)
-        }
         let file = try self.open(path, flags: O_WRONLY | O_CREAT | O_TRUNC)
         defer { close(file) }
         // The call gets the buffer's size.
@@ -82,17 +84,16 @@ struct FileAccess: Sendable {
         }
     }
 
-    private func destroysSecret(_ bytes: [UInt8], at path: String) throws -> Bool {
-        var search = RedactedWrite.Search()
-        guard search.finds(in: bytes), let file = try? self.open(path, flags: O_RDONLY) else { return false }
+    /// Throws if these bytes would replace a secret of the file with `[redacted]`.
+    func checkKeepsSecrets(_ bytes: [UInt8], at path: String, for redactors: [Redactor]) throws {
+        guard RedactedWrite.hasPlaceholder(bytes), let file = try? self.open(path, flags: O_RDONLY) else { return }
         defer { close(file) }
-        let redactor = Secrets.freshRedactor
-        var old = RedactedWrite.Scan { redactor.redact($0) }
-        var new = old
+        var old = RedactedWrite.Scan(for: redactors)
         while let piece = try Self.nextPiece(of: file, at: path) { old.add(piece, isAtEnd: false) }
         old.add([], isAtEnd: true)
-        new.add(bytes, isAtEnd: true)
-        return new.destroysSecret(in: old)
+        guard RedactedWrite.Scan(of: bytes, for: redactors).destroysSecret(in: old) else { return }
+        let refusal = RedactedWrite.refusal(for: path)
+        throw AgentError(.notPermitted, refusal.message, hint: refusal.hint)
     }
 
     /// Nil at the end of the file.

@@ -97,6 +97,9 @@ struct MCPTool: ExternalTool {
     func call(
         _ arguments: JSONValue, idempotencyKey: String, timeout: Duration, using environment: ToolEnvironment
     ) async throws -> String {
+        if case .stdio(let program) = self.server.transport, self.server.sandbox == nil {
+            try await program.checkKeepsSecrets(arguments)
+        }
         var meta: [String: JSONValue] = ["meshnode/idempotencyKey": .string(idempotencyKey)]
         meta["traceparent"] = StepActivity.current?.traceparent.map(JSONValue.string)
         var arguments = arguments.object ?? [:]
