@@ -1,4 +1,5 @@
 internal import FoundationEssentials
+internal import Glibc
 internal import MeshAPI
 internal import MeshCore
 internal import MeshKnowledge
@@ -20,8 +21,19 @@ extension ToolProgram {
         let names = texts.filter { $0.utf8.count < Self.examinedMax.pathBytes }.prefix(Self.examinedMax.paths)
         let content = Array(written.joined(separator: [0x0A]))
         try await BlockingWork.run { _ in
-            for path in Set(names.flatMap(self.files(named:))) {
-                try FileAccess(roots: ["/"]).checkKeepsSecrets(content, at: path, for: redactors)
+            var room = Self.examinedMax.fileBytes
+            for path in Set(names.flatMap(self.files(named:))).sorted() {
+                guard let size = Self.size(ofFileAt: path), size > 0, size <= room else { continue }
+                room -= size
+                do {
+                    try FileAccess(roots: ["/"]).checkKeepsSecrets(content, at: path, for: redactors)
+                } catch let error as AgentError where error.has(.notPermitted) {
+                    throw AgentError(
+                        .notPermitted,
+                        "\(path) has a secret that is shown to you as \(Redactor.placeholder), and this call could "
+                            + "replace the secret with that text, so it was not made",
+                        hint: "leave that text out of the arguments, and change only the other parts of the file")
+                }
             }
         }
     }
@@ -33,10 +45,12 @@ extension ToolProgram {
         let paths = name.hasPrefix("/") ? [name] : roots.map { $0 + "/" + name }
         return paths.filter(FileManager.default.fileExists(atPath:))
             .map { URL(filePath: $0).resolvingSymlinksInPath().path }
-            .filter { path in
-                let size = (try? FileManager.default.attributesOfItem(atPath: path))?[.size] as? any BinaryInteger
-                return 1...Self.examinedMax.fileBytes ~= size.map { Int(clamping: $0) } ?? 0
-            }
+    }
+
+    private static func size(ofFileAt path: String) -> Int? {
+        var status = stat()
+        // The call copies its string, and `status` outlives it.
+        return unsafe stat(path, &status) == 0 ? Int(status.st_size) : nil
     }
 
     private static func texts(in value: JSONValue) -> [String] {

@@ -26,7 +26,7 @@ struct SecretLosses {
     /// Compares the writes with the run's files as they are now, and as they were at its start.
     init(by writes: [String: FileWrite], in attempt: Attempt) async throws {
         self.init(by: writes, for: attempt.toolsRedactors)
-        guard !self.suspects.isEmpty, !attempt.service.settings.isEphemeral else { return }
+        guard !self.suspects.isEmpty, !attempt.service.settings.isEphemeral, attempt.interceptor == nil else { return }
         let first = try await Workspace.State(of: attempt, inputs: [])
         let latest = attempt.state.withLock { $0.workspace }?.state.withLock { $0.snapshot } ?? first.snapshot
         let start = RecordedFiles(of: attempt.history).snapshot(before: 0) ?? first.start
