@@ -26,7 +26,7 @@ struct Packet: ParsableCommand {
 
     func run() throws {
         print("plaintext in  plaintext out   packets/s   libsodium/s   ratio   allocations/packet")
-        for size in [120, 1336] {
+        for size in [120, 1184] {
             var bench = try PacketBench(members: self.members, plaintext: size, isAnswerFull: size > 1000)
             // The first rounds fill caches and let buffers grow to their size.
             for _ in 0..<3 { _ = try bench.measure(packets: self.packets) }

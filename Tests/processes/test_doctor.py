@@ -4,6 +4,7 @@ import os
 import socket
 import unittest
 
+from namespaces import run
 from support import MeshCase
 from test_disk import WHY_NOT as NO_DISK
 from test_disk import MIB, SmallDisk
@@ -45,7 +46,7 @@ class Healthy(Diagnosed, MeshCase):
         found = self.doctor(alpha)
         self.assertEqual([finding for finding in found if finding["severity"] == "problem"], [])
         self.pick(found, "udp", "passes both ways to 2 members", severity="fine")
-        self.pick(found, "mtu", "1400 bytes pass unfragmented both ways to 2 members", severity="fine")
+        self.pick(found, "mtu", "1232 bytes pass unfragmented both ways to 2 members", severity="fine")
         self.pick(found, "ports", "2 members can open a connection", severity="fine")
         self.pick(found, "members", "streams to its 2 neighbours", severity="fine")
         self.pick(found, "clock", "of the clocks of 2 members", severity="fine")
@@ -140,12 +141,18 @@ class Ways(Diagnosed, WireCase):
         self.pick(self.doctor(gamma), "udp", f"node-1 at {alpha.address}", "UDP from it does not reach this node")
         self.pick(self.doctor(beta), "udp", f"node-1 at {alpha.address}", "UDP is blocked both ways")
 
+    def test_a_link_with_an_mtu_of_1280_passes(self):
+        alpha, _ = self.start(2)
+        for host in self.wire.hosts:
+            run(*host.prefix, "ip", "link", "set", "eth0", "mtu", "1280")
+        self.pick(self.doctor(alpha), "mtu", "pass unfragmented both ways", severity="fine")
+
     def test_a_narrow_path_and_a_closed_door_are_named(self):
         alpha, beta, gamma = self.start(3)
         one, two, three = self.wire.hosts
         self.mesh.wait_replicas()
         # A narrow tunnel that clamps TCP's segment size: large datagrams vanish, and the stream still works.
-        two.drop(f"ip saddr {one.address} ip protocol udp ip length 1301-65535")
+        two.drop(f"ip saddr {one.address} ip protocol udp ip length 1201-65535")
         # New connections to alpha are dropped, those that are open stay.
         one.drop(f"ip saddr {three.address} tcp flags & (syn|ack) == syn")
         found = self.doctor(alpha)

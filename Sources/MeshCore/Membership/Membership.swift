@@ -75,8 +75,8 @@ public struct Membership: Sendable {
         public var retransmitMultiplier: Int
         public var pushPullInterval: Duration
         public var gossipToDead: Duration
-        /// Plaintext of one datagram; the encrypt adds to it.
-        public var datagramBytesMax = 1336
+        /// Plaintext of one datagram; encrypted, it passes a link with an MTU of 1,280.
+        public var datagramBytesMax = 1184
         /// Off for comparisons only: plain SWIM with fixed suspicion.
         public var lifeguard = true
 

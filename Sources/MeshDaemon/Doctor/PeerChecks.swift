@@ -95,9 +95,10 @@ struct PeerChecks {
                 .problem, "mtu", self.place(peer),
                 """
                 datagrams of \(bytes) bytes do not arrive intact \(way), but small ones do: the path MTU is \
-                below \(bytes + 28)
+                below \(bytes + 48)
                 """,
-                fix: "raise the MTU of the tunnel or VPN between them to \(bytes + 48) or more")
+                fix: "raise the MTU of the tunnel or VPN between them to \(bytes + 48) or more"
+                    + (peer.version == self.own.version ? "" : ", and finish the upgrade, since 0.4 needs 1448"))
         }
         guard findings.isEmpty, !passing.isEmpty else { return findings }
         return [

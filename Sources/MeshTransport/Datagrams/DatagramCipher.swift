@@ -6,7 +6,9 @@ public import MeshCore
 /// Both directions work in buffers that live as long as the cipher, so a packet costs no allocation.
 public struct DatagramCipher: ~Copyable {
     public static let version: UInt8 = 1
-    /// Passes unfragmented through every path in common use, tunnels included.
+    /// What an MTU of 1,280 leaves after the headers of IPv6 and UDP. Gossip sends no more than this.
+    public static let unfragmentedBytesMax = 1232
+    /// The most that is accepted, since releases up to 0.4 send so much.
     public static let encryptedBytesMax = 1400
     public static let plaintextBytesMax = encryptedBytesMax - bodyOffset - tagBytes
 

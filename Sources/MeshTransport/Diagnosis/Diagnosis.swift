@@ -97,7 +97,7 @@ final class Diagnosis {
 
     /// False: nobody expects this probe.
     func received(probe number: UInt64, bytes: Int) -> Bool {
-        guard let size = DatagramSizes.each.first(where: { $0.encryptedBytes == bytes }) else { return false }
+        guard let size = DatagramSizes.probes.first(where: { $0.bytes == bytes })?.size else { return false }
         return self.rounds[number]?.insert(size) != nil
     }
 

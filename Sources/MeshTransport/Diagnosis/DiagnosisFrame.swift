@@ -1,6 +1,6 @@
 internal import MeshCore
 
-/// Which of the two probes of a round came through.
+/// Which of the two sizes of probes came through.
 public struct DatagramSizes: OptionSet, Hashable, Sendable {
     public let rawValue: UInt8
     public init(rawValue: UInt8) { self.rawValue = rawValue }
@@ -10,11 +10,15 @@ public struct DatagramSizes: OptionSet, Hashable, Sendable {
     /// As large as an encrypted datagram gets.
     public static let full = DatagramSizes(rawValue: 2)
 
-    static let each: [DatagramSizes] = [.small, .full]
+    /// The probes of a round. Releases up to 0.4 send and recognize only the last one as `full`.
+    static let probes: [(size: DatagramSizes, bytes: Int)] = [
+        (.small, Self.small.encryptedBytes), (.full, Self.full.encryptedBytes),
+        (.full, DatagramCipher.encryptedBytesMax),
+    ]
     static let all: DatagramSizes = [.small, .full]
 
     /// Encrypted, of one that has a single size.
-    public var encryptedBytes: Int { self == .full ? DatagramCipher.encryptedBytesMax : 64 }
+    public var encryptedBytes: Int { self == .full ? DatagramCipher.unfragmentedBytesMax : 64 }
 }
 
 /// How it went to connect to a member where it says that it is.

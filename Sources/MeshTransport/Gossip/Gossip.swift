@@ -177,8 +177,8 @@ final class Gossip: ChannelInboundHandler {
     private func sendProbes(_ number: UInt64, to target: Endpoint) {
         guard !self.isStopped, self.outgoing.canReach(target) else { return }
         self.flush()
-        for size in DatagramSizes.each {
-            self.engine.encryptProbe(number, bytes: size.encryptedBytes) { packet in
+        for probe in DatagramSizes.probes {
+            self.engine.encryptProbe(number, bytes: probe.bytes) { packet in
                 self.outgoing.append(packet, to: target)
             }
         }

@@ -49,7 +49,8 @@ struct DatagramCipherTests {
 
     @Test("the largest plaintext that the membership makes fits")
     func fits() {
-        #expect(Membership.Configuration.lan.datagramBytesMax <= DatagramCipher.plaintextBytesMax)
+        let overhead = DatagramCipher.encryptedBytesMax - DatagramCipher.plaintextBytesMax
+        #expect(Membership.Configuration.lan.datagramBytesMax + overhead <= DatagramCipher.unfragmentedBytesMax)
     }
 
     @Test("what compresses becomes smaller, what does not stays as it is")
