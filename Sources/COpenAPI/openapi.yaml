@@ -3793,7 +3793,7 @@ components:
          since_s: {type: number}, incarnation: {type: integer}, boot_epoch: {type: integer}, rtt_ms: {type: number},
          path: {enum: [udp, stream]}, zone: {type: string}, version: {type: string}, tags: {$ref: '#/components/schemas/Labels'},
          capabilities: {$ref: '#/components/schemas/Labels'}, hardware: {$ref: '#/components/schemas/Hardware'}, actors: {type: integer},
-         mailbox_depth: {type: integer}}
+         mailbox_depth: {type: integer}, replicas: {enum: [held, pending, handing_over, none]}, can_be_lost: {type: boolean}}
     Status:
       type: object
       required: [mesh, node, members]

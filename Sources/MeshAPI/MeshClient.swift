@@ -10,6 +10,8 @@ public protocol MeshClient: Sendable {
     /// The node is being drained, is stopping or has not caught up yet. It takes no new work, and long turns should end
     /// at their next safe point.
     var isDraining: Bool { get }
+    /// Whether the member runs without replicas, and so gets no work that any other member could do.
+    func takesOnlyAskedWork(_ node: NodeID) -> Bool
     /// Throws `unavailable`, naming the cause, until every member runs a version that supports extensions.
     func requireExtensions() async throws(MeshError)
 
@@ -44,6 +46,7 @@ extension MeshClient {
     public var usesFourthRunFormat: Bool { self.usesThirdRunFormat }
     public var usesFifthRunFormat: Bool { self.usesFourthRunFormat }
     public var isDurable: Bool { true }
+    public func takesOnlyAskedWork(_ node: NodeID) -> Bool { false }
     public var administration: (any ActorAdministration)? { nil }
 }
 

@@ -124,7 +124,7 @@ extension Runtime {
         var named: NodeID?
         while MonotonicClock.now < deadline {
             let leader = named ?? partitions.surroundings.service(of: partition)?.leader(of: partition)
-            let target = leader ?? self.directory.placeable.randomElement() ?? self.directory.localID
+            let target = leader ?? self.possibleHolders.randomElement() ?? self.directory.localID
             let waitLimit = min(deadline, MonotonicClock.now + self.configuration.listingTimeout)
             switch await self.ask(target, query, deadline: waitLimit) {
             case .elsewhere(let leader): named = leader

@@ -10,7 +10,7 @@ extension Runtime {
     /// Each member lists what it leads at the moment when it is asked. So a partition is certain to be in the listing only
     /// if it has the same leader and term before and after. A silent member is asked once, to wait for it only once.
     func listing<Listing>(_ list: ([NodeID]) async -> Listing) async -> (Listing, missing: [String], leaderless: Int) {
-        let members = Set(self.directory.placeable + [self.directory.localID])
+        let members = Set(self.possibleHolders + [self.directory.localID])
         let before = await self.partitionStatuses(of: members)
         let answering = members.subtracting(before.silent)
         let listing = await list(Array(answering))
@@ -32,7 +32,7 @@ extension Runtime {
 
     /// Returns the most authoritative status of each partition, and the names of the members that did not answer.
     func partitionStatuses() async -> (known: [PartitionStatus], missing: [String]) {
-        let (known, silent) = await self.partitionStatuses(of: Set(self.directory.placeable))
+        let (known, silent) = await self.partitionStatuses(of: Set(self.possibleHolders))
         return (known, silent.map(self.name(of:)))
     }
 

@@ -143,7 +143,7 @@ extension Runtime {
     }
 
     private var anybodyElse: NodeID? {
-        self.directory.placeable.filter { $0 != self.directory.localID }.randomElement()
+        self.possibleHolders.filter { $0 != self.directory.localID }.randomElement()
     }
 
     private func ask(_ target: NodeID, _ meta: MetaService, _ adminRequest: AdminRequest) async -> MetaAnswer? {

@@ -53,7 +53,7 @@ extension Runtime {
                 let digests = await partitions.digests()
                 return (local, digests)
             }
-            for peer in self.directory.placeable where peer != local {
+            for peer in self.possibleHolders where peer != local {
                 group.addTask {
                     let body = await self.ask(peer, .digests, deadline: deadline)
                     return (peer, body.flatMap { try? DigestListing(decoding: $0).digests })

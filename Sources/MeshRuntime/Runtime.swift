@@ -152,7 +152,10 @@ public final class Runtime: Sendable {
     public var awaitsMembers: Bool { !self.partitions.meta.awaited.isEmpty }
 
     /// What an operator should know of the partitions.
-    public var warnings: [Warning] { self.partitions.warnings + [self.partitions.deadLetterWarning].compactMap(\.self) }
+    public var warnings: [Warning] {
+        self.roleWarnings.values.sorted { $0.text < $1.text } + self.partitions.warnings
+            + [self.partitions.deadLetterWarning].compactMap(\.self)
+    }
 
     /// To be advertised to the other members.
     public var definitionsDigest: UInt64 { self.definitionTable.digest }

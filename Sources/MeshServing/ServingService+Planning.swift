@@ -62,6 +62,7 @@ extension ServingService {
                     var site = Survey.Site(
                         id: id.description, boot: boot, state: member.state, facts: MemberFacts(member))
                     if id == self.mesh.localNode { site.facts.roundTrip = .zero }
+                    site.takesOnlyAskedWork = self.mesh.takesOnlyAskedWork(id)
                     if member.state == .alive {
                         site.report = await self.ask(.report, of: id, timeout: Self.reportTimeout)
                     }
@@ -84,7 +85,9 @@ extension ServingService {
     }
 
     private func plannerNode() async -> NodeID? {
-        await self.host.members().filter { $0.state == .alive }.map(\.description.id).min()
+        let alive = await self.host.members().filter { $0.state == .alive }.map(\.description.id)
+        // An older member knows no roles, and all must choose the same planner.
+        return alive.filter { !self.mesh.usesFifthRunFormat || !self.mesh.takesOnlyAskedWork($0) }.min()
     }
 
     private func plan(with planner: inout Planner) async throws -> [String: Obstacle] {

@@ -109,6 +109,10 @@ public struct MemberView: Codable, Sendable {
     /// As the member last told; nil if it has not yet.
     public var actors: Int?
     public var mailbox_depth: Int?
+    /// `held`, or with `--no-replicas` also `pending`, `handing_over` or `none`; nil from an older node, and in events.
+    public var replicas: String?
+    /// Whether every group in which it votes keeps a quorum without it. Only for running members, after an upgrade has ended.
+    public var can_be_lost: Bool?
 
     public init(
         id: String, name: String, address: String, state: String, since_s: Double, incarnation: UInt32,

@@ -40,4 +40,10 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     // Flaws in the hosts.
     /// A piece of a state that came twice counts for one that was lost.
     case piecesCountedTwice
+
+    // Flaws in the placement of replicas.
+    /// A member counts as without replicas once none is wanted on it, although it still has some.
+    case handoverCutShort
+    /// A member without replicas gets a vote in the meta group.
+    case everyMemberVotes
 }

@@ -55,6 +55,8 @@ public enum PlacementFrame: Hashable, Sendable {
     case foundingAnswer(FoundingAnswer)
     /// The sender leads nothing more in this life: it gives away what it leads, and will be gone in a moment.
     case stopping(boot: UInt64)
+    /// The roles of the members that decline replicas, for nodes without a replica of the meta group. Needs protocol 11.
+    case roles([NodeID: ReplicaRole])
 
     public static let groupsMax = Int(UInt16.max)
 
@@ -99,6 +101,13 @@ public enum PlacementFrame: Hashable, Sendable {
         case .stopping(let boot):
             writer.write(6 as UInt8)
             writer.write(boot)
+        case .roles(let roles):
+            writer.write(7 as UInt8)
+            writer.write(UInt16(clamping: roles.count))
+            for (node, role) in roles.sorted(by: { $0.key < $1.key }).prefix(Int(UInt16.max)) {
+                writer.write(node)
+                writer.write(role.rawValue)
+            }
         }
         return writer.bytes
     }
@@ -132,6 +141,7 @@ public enum PlacementFrame: Hashable, Sendable {
             default: throw WireError(.unknownKind, at: 1)
             }
         case 6: self = .stopping(boot: try reader.read())
+        case 7: self = .roles(try reader.roles())
         default: throw WireError(.unknownKind, at: 0)
         }
         try reader.end()
@@ -139,6 +149,19 @@ public enum PlacementFrame: Hashable, Sendable {
 }
 
 extension WireReader {
+    /// In ascending order and each node once, so that the frame has one spelling.
+    fileprivate mutating func roles() throws(WireError) -> [NodeID: ReplicaRole] {
+        var roles: [NodeID: ReplicaRole] = [:]
+        var last: NodeID?
+        for _ in 0..<(try self.read(UInt16.self)) {
+            let (node, number) = (try self.nodeID(), try self.read(UInt8.self))
+            if let last, node <= last { throw WireError(.invalidValue, at: self.offset) }
+            roles[node] = try self.role(number)
+            last = node
+        }
+        return roles
+    }
+
     fileprivate mutating func groupReport() throws(WireError) -> GroupReport {
         var report = GroupReport(
             partition: Partition(index: try self.read()), leader: try self.replicaID(),

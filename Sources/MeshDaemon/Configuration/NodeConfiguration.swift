@@ -56,6 +56,8 @@ public struct NodeConfiguration: Sendable {
     public var nvml = NVMLSetting.automatic
     /// The number of replicas of each partition, if this node begins a mesh.
     public var replicas = MeshSettings().replicas
+    /// The node lends its hardware, and asks for no vote and no replica.
+    var declinesReplicas = false
     /// What the database may keep in memory.
     public var memory = ByteCountText(RocksStorage.memoryDefault)
     /// A directory whose definitions the node applies and watches.

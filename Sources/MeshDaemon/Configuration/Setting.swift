@@ -171,7 +171,7 @@ public struct Setting: Sendable {
             $0.isEmpty ? "" : try word($0)
         },
         .list("tag", key: "tags", "K=V", "A fixed label of the node; may be given several times.") {
-            $0.tags = try labels($1)
+            $0.tags = try tags($1)
         } show: {
             shown($0.tags)
         },
@@ -190,6 +190,10 @@ public struct Setting: Sendable {
             Copies of every message. Used only by the node that bootstraps the mesh; change it later with \
             'meshnode settings'. Default 3.
             """, \.replicas, parse: replicas),
+        .value(
+            "no-replicas", "true|false",
+            "Hold no data and no vote, and take only work that asks for this node. For machines that come and go.",
+            \.declinesReplicas, parse: boolean),
         .value(
             "memory", "SIZE", "Memory budget of the database, such as 64MiB. Default 128MiB.", \.memory, parse: memory),
         .optional(
@@ -304,6 +308,13 @@ private func replicas(_ text: String) throws(InvalidValue) -> Int {
     return count
 }
 
+private func boolean(_ text: String) throws(InvalidValue) -> Bool {
+    guard let value = ["true": true, "1": true, "false": false, "0": false][text] else {
+        throw InvalidValue("'\(text.prefix(64))' is not true or false")
+    }
+    return value
+}
+
 private func count(_ text: String) throws(InvalidValue) -> Int {
     guard let count = Int(text), 1...1_000_000 ~= count else {
         throw InvalidValue("'\(text.prefix(64))' is not a whole number from 1 to 1000000")
@@ -356,6 +367,14 @@ where Value.RawValue == String {
     let all = Value.allCases.map(\.rawValue)
     let guess = nearest(to: text, among: all).map { "; did you mean \($0)?" } ?? ""
     throw InvalidValue("'\(text)' is not one of \(all.joined(separator: ", "))\(guess)")
+}
+
+private func tags(_ texts: [String]) throws(InvalidValue) -> [Label] {
+    let (tags, reserved) = (try labels(texts), ReplicaRole.requestTag.key)
+    guard !tags.contains(where: { $0.key == reserved }) else {
+        throw InvalidValue("'\(reserved)' is reserved for --no-replicas")
+    }
+    return tags
 }
 
 private func labels(_ texts: [String]) throws(InvalidValue) -> [Label] {

@@ -80,7 +80,9 @@ extension Daemon {
                 case .changed(let change, let member):
                     self.runtime.membersChanged()
                     // Whose activations run there begin them elsewhere: that need not wait for the next look.
-                    if change.to == .dead || change.to == .left {
+                    // Nor may a new member without replicas get ordinary work until then.
+                    let declinesReplicas = member?.description.tags.contains(ReplicaRole.requestTag) == true
+                    if change.to == .dead || change.to == .left || declinesReplicas {
                         self.runtime.membersChanged(await self.network.members().map { MeshMember($0, at: .now()) })
                     }
                     whenChanged.yield()

@@ -33,7 +33,7 @@ extension Daemon {
             let before = self.network.keyring
             for token in news.tokens { try await self.network.accept(token) }
             let next = news.configuration
-            if next.tags != current.tags { try self.network.retag(next.tags) }
+            if next.tags != current.tags { try self.network.retag(self.tags(of: next)) }
             LogLevel.shared.set(next.logLevel)
             var applied: [String] = []
             if next.tags != current.tags { applied.append("tags") }
@@ -61,7 +61,7 @@ extension Daemon {
 
     private func readNews() throws -> News {
         let configuration = try self.configure()
-        try self.network.check(tags: configuration.tags)
+        try self.network.check(tags: self.tags(of: configuration))
         // The files in which an operator puts a new token for a node whose keys were rotated out. After the first join
         // the token's own file may be gone.
         let files = [configuration.tokenFile, self.directory.path + "/mesh.token"].compactMap(\.self)
@@ -75,6 +75,13 @@ extension Daemon {
             return token
         }
         return News(configuration: configuration, tokens: tokens)
+    }
+
+    /// `--no-replicas` changes only with a restart.
+    private func tags(of next: NodeConfiguration) -> [Label] {
+        var configuration = self.configuration
+        configuration.tags = next.tags
+        return configuration.gossipedTags
     }
 
     private static func list(_ names: [String]) -> String { names.isEmpty ? "nothing" : names.joined(separator: ", ") }

@@ -142,7 +142,7 @@ package struct Daemon: Sendable {
             name: configuration.name, bind: HostAndPort(configuration.bind),
             membership: configuration.profile.membership)
         network.zone = configuration.zone
-        network.tags = configuration.tags
+        network.tags = configuration.gossipedTags
         network.version = Daemon.version
         network.advertise = configuration.advertise.map(HostAndPort.init)
         network.keepKeys = { [directory, mesh] in try directory.save($0, of: mesh.cluster) }
@@ -223,6 +223,7 @@ package struct Daemon: Sendable {
         if let tls = self.tls {
             parts.append(self.part("certificate") { await tls.run(logger: Logger(label: "http")) })
         }
+        if self.configuration.declinesReplicas { parts.append(self.part("the role") { try await self.followRole() }) }
         if let jwt = self.jwt { parts.append(self.part("JWKS") { await jwt.run() }) }
         if let manager = self.manager {
             parts.append(self.part("service manager") { await self.keepInformed(manager) })

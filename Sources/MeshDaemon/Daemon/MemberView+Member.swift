@@ -43,7 +43,9 @@ extension MemberView {
             rtt_ms: member.roundTrip.map { ($0.inSeconds * 1000).rounded(toPlaces: 3) },
             path: member.isStreamOnly ? "stream" : "udp", zone: described.zone,
             version: described.version,
-            tags: Dictionary(described.tags.map { ($0.key, $0.value) }, uniquingKeysWith: { $1 }),
+            tags: Dictionary(
+                described.tags.filter { $0 != ReplicaRole.requestTag }.map { ($0.key, $0.value) },
+                uniquingKeysWith: { $1 }),
             capabilities: capabilities, hardware: HardwareView(capabilities),
             actors: member.count(fields[AdvertisedField.actors]),
             mailbox_depth: member.count(fields[AdvertisedField.mailboxDepth]))

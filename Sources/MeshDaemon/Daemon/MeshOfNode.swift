@@ -25,6 +25,11 @@ struct MeshOfNode: Sendable {
             directoryHasMesh: kept != nil, wasMember: wasMember, tokenGiven: given != nil,
             seedsGiven: !configuration.join.isEmpty,
             sameMesh: kept?.cluster == given?.cluster)
+        guard self.plan != .create || !configuration.declinesReplicas else {
+            throw MeshError(
+                .invalidArgument, "a node with --no-replicas cannot create a mesh",
+                hint: "name a member with --join and give its token, or leave the flag out")
+        }
         self.founders = given?.founders
         self.identity = try directory.identity(mayCreate: kept == nil)
         self.cluster = kept?.cluster ?? given?.cluster ?? .random()

@@ -53,8 +53,10 @@ final class NodeGauges: Sendable {
     }
 
     private func measure(members: [Member], health: UInt8, of node: NodeService) {
+        // A workstation that sleeps must not raise the alert about dead members.
+        let states = members.map { $0.state == .alive || node.mayHoldReplicas($0) ? $0.state : .left }
         for state in MemberState.allCases {
-            gauge("meshnode_members", Double(members.count { $0.state == state }), ("state", state.name))
+            gauge("meshnode_members", Double(states.count { $0 == state }), ("state", state.name))
         }
         let live = members.filter { $0.state == .alive || $0.state == .suspect }
         gauge("meshnode_members_stream_only", Double(live.count { $0.isStreamOnly }))

@@ -93,10 +93,15 @@ extension NodeService {
         await self.network.members().filter { !self.runtime.evictions.contains($0.description.id) }
     }
 
+    /// The absence of any other member is no fault.
+    func mayHoldReplicas(_ member: Member) -> Bool { self.runtime.role(of: member.description.id) != .withoutReplicas }
+
     /// Members that are suspect or dead. Nothing waits for a dead member whose name a new node has taken.
-    static func absent(among members: [Member]) -> [Member] {
+    func absent(among members: [Member]) -> [Member] {
         let present = Set(members.filter { $0.state == .alive }.map(\.description.name))
-        return members.filter { $0.state == .suspect || $0.state == .dead && !present.contains($0.description.name) }
+        return members.filter(self.mayHoldReplicas).filter {
+            $0.state == .suspect || $0.state == .dead && !present.contains($0.description.name)
+        }
     }
 
     /// Why this node is outside its mesh; nil if it is not. It names no member, because `/readyz` needs no token.

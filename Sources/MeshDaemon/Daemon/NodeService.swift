@@ -47,10 +47,12 @@ struct NodeService: NodeControl {
         var counts = MeshView.Counts()
         for member in members { counts.add(member.state) }
         let isDegraded =
-            !Self.absent(among: members).isEmpty || self.runtime.isWithoutQuorum || self.runtime.awaitsMembers
-            || self.runtime.hasStoppedReplicas || self.shutOut != nil || !self.linkWarnings(of: members).isEmpty
-        let views = self.views(of: members, at: now)
+            !self.absent(among: members).isEmpty || self.runtime.isWithoutQuorum || self.runtime.awaitsMembers
+            || self.runtime.hasStoppedReplicas || self.shutOut != nil
+            || !self.linkWarnings(of: members.filter(self.mayHoldReplicas)).isEmpty
+        async let dispensable = self.runtime.dispensableMembers()
         let troubles = await self.troubles.warnings(among: members)
+        let views = self.views(of: members, dispensable: await dispensable, at: now)
         var status = StatusView(
             mesh: MeshView(
                 id: self.facts.cluster.description, name: "mesh-" + self.facts.cluster.description.prefix(8),
@@ -68,11 +70,21 @@ struct NodeService: NodeControl {
     }
 
     /// This node first, then by name and id.
-    private func views(of members: [Member], at now: Instant) -> [MemberView] {
-        members.map { MemberView($0, at: now) }.sorted {
+    private func views(of members: [Member], dispensable: Set<NodeID>? = nil, at now: Instant) -> [MemberView] {
+        members.map { self.view(of: $0, dispensable: dispensable, at: now) }.sorted {
             ($0.id != self.facts.id.description ? 1 : 0, $0.name, $0.id)
                 < ($1.id != self.facts.id.description ? 1 : 0, $1.name, $1.id)
         }
+    }
+
+    private func view(of member: Member, dispensable: Set<NodeID>? = nil, at now: Instant) -> MemberView {
+        let id = member.description.id
+        var view = MemberView(member, at: now)
+        view.replicas = self.runtime.role(of: id)?.name ?? "pending"
+        if member.state == .alive {
+            view.can_be_lost = dispensable.map { $0.contains(id) || !self.mayHoldReplicas(member) }
+        }
+        return view
     }
 
     func capabilities(of node: String?) async throws -> [CapabilitiesView] {
@@ -89,7 +101,7 @@ struct NodeService: NodeControl {
         let member = try await self.member(node)
         let name = { (id: NodeID) in self.network.name(of: id) ?? id.description }
         return WhyView(
-            member: MemberView(member, at: now),
+            member: self.view(of: member, at: now),
             changes: await self.network.why(member.description.id).map {
                 WhyView.Change($0, at: now, name: name)
             })

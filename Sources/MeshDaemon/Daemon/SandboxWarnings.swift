@@ -32,10 +32,9 @@ struct SandboxWarnings: Sendable {
         let hosts = self.runtime.hosts(for: path, agent.placement)
         // This node advertises its sandbox only a moment after it has started.
         guard !hosts.isEmpty, self.probe.fails || !hosts.contains(self.runtime.localNode) else { return nil }
-        var confining = ActorPlacement()
-        confining.requires = .isAdvertised(.capability(Agent.sandboxField))
-        let able = self.runtime.hosts(for: path, confining)
-        guard Set(able).isDisjoint(with: hosts) else { return nil }
+        let sandbox = Requirement.isAdvertised(.capability(Agent.sandboxField))
+        let confining = ActorPlacement(requires: agent.placement.requires.map { .all([$0, sandbox]) } ?? sandbox)
+        guard self.runtime.hosts(for: path, confining).isEmpty else { return nil }
         let nodes = agent.placement.requires == nil ? "no node" : "no node that meets its requirements"
         return "needs a sandbox, which \(nodes) has, so the calls of its sandboxed tools fail"
     }

@@ -93,7 +93,7 @@ package enum Doctor {
     }
 
     private static func members(_ members: [Member], of node: NodeService) -> [Finding] {
-        let absent = NodeService.absent(among: members).map { member in
+        let absent = node.absent(among: members).map { member in
             Finding(
                 .warning, "members", "\(member.description.name) at \(member.description.endpoint)",
                 "is \(member.state.name)", fix: "meshnode status --why \(member.description.name) shows why")

@@ -99,7 +99,7 @@ struct Executor: MeshService {
         let placement = self.placement(of: agent)
         guard !placement.isEmpty else {
             let others = Chance.shuffled(self.mesh.members.filter { $0 != local })
-            return self.byWorkers(of: agent, self.mesh.isDraining ? others : [local] + others)
+            return self.byWorkers(of: agent, self.volunteers(among: self.mesh.isDraining ? others : [local] + others))
         }
         let hosts = self.mesh.hosts(for: SystemPath.attempt(agent, run), placement)
         guard placement.prefers.isEmpty else { return hosts }
@@ -167,7 +167,9 @@ struct Executor: MeshService {
         let needsWorker = request.needsWorker && self.engine.workers != nil
         let route = needsWorker ? self.engine.route(for: request) : nil
         guard self.mesh.supports(.dispatcher), self.takesRuns, self.mayBeginAtOnce(request),
-            needsWorker || self.placement(of: agent).isEmpty && self.engine.agent(agent)?.callees.isEmpty != false
+            needsWorker
+                || self.placement(of: agent).isEmpty && self.engine.agent(agent)?.callees.isEmpty != false
+                    && !self.mesh.takesOnlyAskedWork(self.mesh.localNode)
                 || self.hosts(for: run, of: agent, route: nil).first == self.mesh.localNode,
             let room = self.engine.room.take()
         else { return nil }

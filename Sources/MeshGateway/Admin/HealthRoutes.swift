@@ -38,9 +38,11 @@ struct HealthRoutes: RouteGroup {
         return .text("ready\n")
     }
 
-    /// Whether there are other members, and this node holds all of them for dead.
+    /// Whether there are other members with replicas, and this node holds all of them for dead.
     private func isCutOff() async -> Bool {
-        let states = await self.control.status().members.map(\.state).filter { $0 != "left" }
+        let status = await self.control.status()
+        let members = status.members.filter { $0.replicas != "none" || $0.id == status.node.id }
+        let states = members.map(\.state).filter { $0 != "left" }
         return states.count > 1 && states.count { $0 != "dead" } == 1
     }
 }

@@ -94,7 +94,7 @@ extension Runtime: ActorAdministration {
         while true {
             let leader = self.partitions.surroundings.service(of: partition)?.leader(of: partition)
             if leader != self.localNode { try await self.requireExtensions() }
-            for node in [leader].compactMap(\.self) + self.members.filter({ $0 != leader }) {
+            for node in [leader].compactMap(\.self) + self.possibleHolders.filter({ $0 != leader }) {
                 do { return try await self.ask(request, on: node, timeout: timeout) } catch let error as MeshError
                     where error.code == .unavailable
                 {}

@@ -145,7 +145,7 @@ public struct ActivationPlacer: Sendable {
         else { return nil }
         switch choice.judgements.first(where: { $0.node == holder.node })?.finding {
         // One that is drained may be at a turn, which would run twice; it refuses the next by itself.
-        case .fits?, .barred(.draining)?: return holder.node
+        case .fits?, .barred(.draining)?, .barred(.unasked)?: return holder.node
         default: return nil
         }
     }
@@ -201,13 +201,16 @@ public struct ActivationPlacer: Sendable {
         let zone = self.members.first { $0.id == self.local }?.zone ?? ""
         // Without requirements nobody else is considered.
         let considered = placement.isEmpty && !isPooled ? self.members.filter { $0.id == self.local } : self.members
-        let candidates = considered.map { member in
-            Candidate(
+        var candidates = considered.map { member in
+            var candidate = Candidate(
                 id: member.id, advertising: member.facts(isLocal: member.id == self.local),
                 granted: self.granted[member.id] ?? 0,
                 obstacle: member.obstacle ?? self.obstacles[member.id]
                     ?? refusals[member.id].map { .disowned($0) })
+            candidate.takesOnlyAskedWork = member.role != .holder
+            return candidate
         }
+        placement.barUnasked(among: &candidates)
         return HostChoice(
             for: path, requires: placement.requires, among: candidates,
             by: .standard(zone: zone, prefers: placement.prefers))

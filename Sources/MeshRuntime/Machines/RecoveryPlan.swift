@@ -32,7 +32,7 @@ struct RecoveryPlan: Sendable {
 
     init(_ survey: Survey, groups: [GroupID]) {
         let absent = survey.holders.union(survey.members.filter { !$0.isLeaving }.map(\.id))
-            .subtracting(survey.nodes.keys).subtracting(survey.evicted)
+            .subtracting(survey.nodes.keys).subtracting(survey.evicted).subtracting(survey.withoutReplicas)
         var outcomes: [GroupID: Outcome] = [:]
         for group in groups where !survey.hasQuorum(group) {
             guard let best = survey.best(of: group) else {
@@ -102,7 +102,8 @@ struct RecoveryPlan: Sendable {
     /// Prefers a node that has no files of the group, so that damaged ones stay as long as possible.
     private static func host(forEmpty group: GroupID, _ survey: Survey) -> (node: NodeID, isDamaged: Bool)? {
         let stopped = survey[group].filter { $0.condition != .removed }
-        if let node = survey.nodes.keys.filter({ node in !stopped.contains { $0.id.node == node } }).min() {
+        let able = Set(survey.nodes.keys).subtracting(survey.bystanders)
+        if let node = able.filter({ node in !stopped.contains { $0.id.node == node } }).min() {
             return (node, false)
         }
         return stopped.first { $0.condition == .damaged }.map { ($0.id.node, true) }

@@ -33,6 +33,7 @@ struct NodeReport: Sendable {
         var id: NodeID
         var name: String
         var isLeaving: Bool
+        var isWithoutReplicas = false
     }
 
     var replicas: [ReplicaReport]
@@ -45,8 +46,10 @@ struct NodeReport: Sendable {
 struct Survey: Sendable {
     let nodes: [NodeID: NodeReport]
     private let groups: [GroupID: [ReplicaReport]]
+    private let gossip: [MeshMember]
 
-    init(_ nodes: [NodeID: NodeReport]) {
+    init(_ nodes: [NodeID: NodeReport], gossip: [MeshMember] = []) {
+        self.gossip = gossip
         self.nodes = nodes
         self.groups = Dictionary(grouping: nodes.values.flatMap(\.replicas).sorted { $0.id < $1.id }, by: \.group)
     }
@@ -59,6 +62,20 @@ struct Survey: Sendable {
 
     /// The nodes that some configuration names.
     var holders: Set<NodeID> { Set(self.groups.values.joined().flatMap(\.replicas.all).map(\.node)) }
+
+    /// The members that have no replicas by every account: of the meta group's replicas, of gossip and of the configurations.
+    var withoutReplicas: Set<NodeID> {
+        let said =
+            self.members.filter(\.isWithoutReplicas).map(\.id)
+            + self.gossip.filter { $0.role == .withoutReplicas }.map(\.id)
+        let denied =
+            self.members.filter { !$0.isWithoutReplicas }.map(\.id)
+            + self.gossip.filter { !$0.declinesReplicas }.map(\.id)
+        return Set(said).subtracting(denied).subtracting(self.holders)
+    }
+
+    /// The running members without replicas, which are not asked for a report.
+    var bystanders: [NodeID] { self.gossip.filter { !$0.isDead && $0.role == .withoutReplicas }.map(\.id) }
 
     /// The replicas with data that belong to the group's latest incarnation.
     func survivors(of group: GroupID) -> [ReplicaReport] {

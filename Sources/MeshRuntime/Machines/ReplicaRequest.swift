@@ -4,6 +4,8 @@ internal import MeshCore
 enum ReplicaRequest: Sendable {
     /// Answered by a `NodeReport`.
     case report
+    /// Answered by a `VoterReport`. Needs protocol 11.
+    case voters
     /// Adds to the evicted nodes, durably. Answered by all of them.
     case evict([NodeID])
     case recover([RecoveryOrder])
@@ -131,11 +133,12 @@ extension NodeReport.Member: ReplicaCodable {
     func write(to writer: inout WireWriter) {
         writer.write(self.id)
         writer.write(shortText: self.name)
-        writer.write(UInt8(self.isLeaving ? 1 : 0))
+        writer.write(UInt8(self.isLeaving ? 1 : 0) | UInt8(self.isWithoutReplicas ? 2 : 0))
     }
 
     init(from reader: inout WireReader) throws(WireError) {
-        self.init(id: try reader.nodeID(), name: try reader.shortText(), isLeaving: try reader.read(UInt8.self) == 1)
+        let (id, name, flags) = (try reader.nodeID(), try reader.shortText(), try reader.read(UInt8.self))
+        self.init(id: id, name: name, isLeaving: flags & 1 != 0, isWithoutReplicas: flags & 2 != 0)
     }
 }
 
@@ -198,6 +201,7 @@ extension ReplicaRequest: ReplicaCodable {
         }
         switch self {
         case .report: begin(1)
+        case .voters: begin(20)
         case .evict(let nodes):
             begin(2)
             nodes.write(to: &writer)
@@ -225,6 +229,7 @@ extension ReplicaRequest: ReplicaCodable {
     init(from reader: inout WireReader) throws(WireError) {
         switch try reader.read(UInt8.self) {
         case 1: self = .report
+        case 20: self = .voters
         case 2: self = .evict(try reader.value())
         case 3: self = .recover(try reader.value())
         case 4: self = .rebuild(try reader.value(), on: try reader.nodeID())

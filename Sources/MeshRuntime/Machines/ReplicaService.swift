@@ -28,6 +28,7 @@ struct ReplicaService: MeshService {
     private func answer(_ request: ReplicaRequest, on node: PartitionNode) async throws(MeshError) -> [UInt8] {
         switch request {
         case .report: return self.report(of: node).bytes
+        case .voters: return VoterReport(of: node).bytes
         case .evict(let nodes):
             await node.evictions.add(nodes)
             return node.evictions.all.bytes
@@ -63,7 +64,10 @@ struct ReplicaService: MeshService {
         let members = (node.meta.metaState?.members ?? []).filter { !$0.isEvicted }
         return NodeReport(
             replicas: Array(node.updateShards { $0.replicaReports(at: $1) }.joined()),
-            members: members.map { NodeReport.Member(id: $0.id, name: $0.name, isLeaving: $0.isLeaving) },
+            members: members.map {
+                NodeReport.Member(
+                    id: $0.id, name: $0.name, isLeaving: $0.isLeaving, isWithoutReplicas: $0.role == .withoutReplicas)
+            },
             evicted: node.evictions.all)
     }
 

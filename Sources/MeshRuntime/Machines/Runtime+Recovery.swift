@@ -6,6 +6,7 @@ internal import Synchronization
 // Eviction and forced recovery. They are one procedure: shut the lost nodes out on every survivor, then continue each
 // group that has no quorum from its most recent surviving replica.
 extension Runtime {
+    private static let bystanderTimeout = Duration.seconds(1)
     private static let recoveryTimeout = Duration.seconds(60)
 
     /// Evicts a member that is down, or all such members of one name. Refuses if acknowledged data could be lost.
@@ -30,12 +31,13 @@ extension Runtime {
         }
     }
 
-    /// Evicts all members that are down, and continues the groups that have no quorum without them.
+    /// Evicts all members that are down and may hold replicas, and continues the groups that have no quorum without them.
     public func recover(acceptingLoss: Bool, known: [NodeID: String]) async throws -> RecoveryView {
         try await self.exclusively { survey, plan in
             let names = Self.names(known, survey)
             // Any of them could hold a later configuration of a recovered group, and form a quorum with another.
             let down = survey.holders.union(names.keys).subtracting(survey.nodes.keys).subtracting(survey.evicted)
+                .subtracting(survey.withoutReplicas).subtracting(survey.bystanders)
             let lost = plan.outcomes.isEmpty ? [] : down.sorted()
             guard acceptingLoss else {
                 var view = plan.view
@@ -78,7 +80,10 @@ extension Runtime {
         }
         // The same survivors throughout: one that dropped out may have taken over a group already.
         let survivors = first.nodes.keys.sorted()
-        try await self.ask(all: survivors, .evict(first.evicted.union(lost).sorted()))
+        let eviction = ReplicaRequest.evict(first.evicted.union(lost).sorted())
+        try await self.ask(all: survivors, eviction)
+        // One that misses this learns it from the leader of the meta group.
+        await self.answers(of: first.bystanders, to: eviction, within: Self.bystanderTimeout)
         let incarnationID = UInt64.random(in: 1 ... .max)
         let deadline = MonotonicClock.now + Self.recoveryTimeout
         while MonotonicClock.now < deadline {
@@ -111,7 +116,7 @@ extension Runtime {
         let matches =
             named.isEmpty && text.utf8.count >= 4
             ? survey.holders.union(names.keys).filter { $0.description.hasPrefix(text) }.sorted() : named
-        let down = matches.filter { survey.nodes[$0] == nil }
+        let down = matches.filter { survey.nodes[$0] == nil && !survey.bystanders.contains($0) }
         let open = down.filter { !survey.evicted.contains($0) }
         guard !matches.isEmpty else {
             throw MeshError(

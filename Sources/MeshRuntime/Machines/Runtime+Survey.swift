@@ -49,8 +49,9 @@ extension Runtime {
 
     // MARK: Asking
 
+    /// This node, and the running members that may have replicas.
     var liveMembers: [NodeID] {
-        Set(self.directory.placeable + [self.directory.localID]).filter { !self.evictions.contains($0) }.sorted()
+        Set(self.possibleHolders + [self.directory.localID]).filter { !self.evictions.contains($0) }.sorted()
     }
 
     /// Members that are up and cannot answer a `ReplicaRequest`.
@@ -91,8 +92,25 @@ extension Runtime {
         }
     }
 
+    /// Leaves out those that do not answer in time.
+    @discardableResult
+    func answers(of nodes: [NodeID], to request: ReplicaRequest, within timeout: Duration) async -> [NodeID: [UInt8]] {
+        await withTaskGroup(of: (NodeID, [UInt8]?).self) { group in
+            for node in nodes {
+                group.addTask {
+                    let answer = try? await self.ask(node, request, timeout: timeout)
+                    return (node, answer)
+                }
+            }
+            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
+        }
+    }
+
     func survey(of nodes: [NodeID]? = nil, with request: ReplicaRequest = .report) async throws -> Survey {
-        Survey(try await self.ask(all: nodes ?? self.liveMembers, request).mapValues { try NodeReport(bytes: $0) })
+        let reports = try await self.ask(all: nodes ?? self.liveMembers, request).mapValues {
+            try NodeReport(bytes: $0)
+        }
+        return Survey(reports, gossip: self.partitions.meta.state.withLock { $0.members })
     }
 
     // MARK: Upkeep
@@ -128,7 +146,7 @@ extension Runtime {
         guard !requests.isEmpty else { return false }
         let local = self.directory.localID
         let peers = self.partitions.meta.state.withLock { $0.members }.filter {
-            $0.isAlive && $0.id != local && $0.supports >= MeshVersion.extensions
+            $0.isAlive && $0.id != local && $0.role != .withoutReplicas && $0.supports >= MeshVersion.extensions
         }
         var isAnswered = false
         for peer in peers {

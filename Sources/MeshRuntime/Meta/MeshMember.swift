@@ -20,6 +20,8 @@ public struct MeshMember: Hashable, Sendable {
     public var isFull: Bool
     /// The highest version of log entries that it understands.
     public var supports: UInt16
+    /// Nil for a member that declines replicas, until the meta group's decision is known here.
+    public var role: ReplicaRole? = .holder
 
     public init(
         id: NodeID, name: String, endpoint: Endpoint, zone: String = "", health: PlacementView.Member.Health,
@@ -42,6 +44,8 @@ public struct MeshMember: Hashable, Sendable {
         self.supports = supports
     }
 
+    /// It runs with `--no-replicas`.
+    public var declinesReplicas: Bool { self.labels.contains(ReplicaRole.requestTag) }
     public var isAlive: Bool { if case .alive = self.health { true } else { false } }
     public var isDead: Bool { if case .dead = self.health { true } else { false } }
 

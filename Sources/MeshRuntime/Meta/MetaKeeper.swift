@@ -40,6 +40,8 @@ public struct MetaKeeper: Sendable {
     private let planner: PlacementPlanner
     /// For a mesh that begins here.
     private let replicas: Int
+    private let flaw: PartitionFlaw?
+    private var roles: RoleAssignment
     private var reports: [Partition: Report] = [:]
     /// Admitted members that gossip does not know, since when: a node that was just started has met nobody yet, and must not
     /// take that for their death.
@@ -66,11 +68,15 @@ public struct MetaKeeper: Sendable {
     /// Partitions whose leaders did not hand over, and until when they are left alone.
     private var busyUntil: [Partition: Instant] = [:]
 
-    public init(local: NodeID, placement: Placement, replicas: Int = MeshSettings().replicas) {
+    public init(
+        local: NodeID, placement: Placement, replicas: Int = MeshSettings().replicas, flaw: PartitionFlaw? = nil
+    ) {
         self.local = local
         self.placement = placement
         self.planner = PlacementPlanner(placement)
         self.replicas = replicas
+        self.flaw = flaw
+        self.roles = RoleAssignment(flaw: flaw)
     }
 
     /// - Parameter node: leads these partitions, and no others.
@@ -98,12 +104,13 @@ public struct MetaKeeper: Sendable {
         }
         self.noteMissing(state, members, at: now)
         self.superseded = Set(state.members.filter { self.isSuperseded($0, members) }.map(\.id))
-        duties.commands = self.admissions(state, members) + self.departures(state, members)
+        duties.commands = self.admissions(state, members, voters: voters, at: now) + self.departures(state, members)
         if duties.commands.isEmpty { duties.commands = self.versionRaise(state, members, at: now) }
+        if duties.commands.isEmpty { duties.commands = self.roleChange(state, members, voters: voters, at: now) }
         duties.metaVoters = self.metaVoters(state, members, now: voters, at: now)
-        if state.member(self.local)?.isDraining == true {
+        if let admitted = state.member(self.local), admitted.isDraining || admitted.role != .holder {
             duties.heir = voters.first { node in
-                state.member(node)?.standing == .active && members.contains { $0.id == node && $0.isAlive }
+                state.member(node)?.takesReplicas == true && members.contains { $0.id == node && $0.isAlive }
             }
         }
         let plan = self.plan(self.view(state, members, at: now))
@@ -185,7 +192,9 @@ public struct MetaKeeper: Sendable {
     }
 
     /// Present members that hold the token, and members whose name, place or version has changed.
-    private func admissions(_ state: MetaState, _ members: [MeshMember]) -> [MetaCommand] {
+    private func admissions(_ state: MetaState, _ members: [MeshMember], voters: [NodeID], at now: Instant)
+        -> [MetaCommand]
+    {
         let fresh = members.filter { member in
             guard member.isAlive, member.supports >= state.entryVersion else { return false }
             guard let known = state.member(member.id) else { return true }
@@ -193,13 +202,37 @@ public struct MetaKeeper: Sendable {
             return !known.isEvicted
                 && (known.name, known.endpoint, known.supports) != (told.name, told.endpoint, told.supports)
         }
-        return fresh.prefix(MetaEntry.commandsMax / 2).map { .admit(Self.admitted($0)) }
+        let commands = fresh.compactMap { member -> MetaCommand? in
+            let known = state.member(member.id)?.role
+            guard let role = known ?? RoleAssignment.first(of: member, state, self.holdings(voters, at: now)) else {
+                return nil
+            }
+            var admitted = Self.admitted(member)
+            admitted.role = role
+            return .admit(admitted)
+        }
+        return Array(commands.prefix(MetaEntry.commandsMax / 2))
+    }
+
+    private mutating func roleChange(_ state: MetaState, _ members: [MeshMember], voters: [NodeID], at now: Instant)
+        -> [MetaCommand]
+    {
+        var roles = self.roles
+        defer { self.roles = roles }
+        return roles.change(state, members, self.holdings(voters, at: now), at: now)
+    }
+
+    private func holdings(_ voters: [NodeID], at now: Instant) -> RoleAssignment.Holdings {
+        let reports = self.reports.values.filter { now < $0.at + Self.reportsCountFor }
+        return RoleAssignment.Holdings(
+            nodes: Set(reports.flatMap(\.group.replicas.all).map(\.node) + voters),
+            reportedAt: reports.count == self.placement.partitions ? reports.map(\.at).min() : nil)
     }
 
     /// Raises the version of log entries once every member supports it; empty until then.
     ///
-    /// An older member that has left or was replaced, and holds no replica, would block that for ever. It is recorded as
-    /// upgraded, which is safe: after the raise its streams are refused unless it is.
+    /// An older member that has left, was replaced or is away without replicas would block that for ever. It is recorded
+    /// as upgraded, which is safe: after the raise its streams are refused unless it is.
     private func versionRaise(_ state: MetaState, _ members: [MeshMember], at now: Instant) -> [MetaCommand] {
         (MeshVersion.extensions...MeshVersion.entries).reversed().lazy
             .map { self.raise(to: $0, state, members, at: now) }.first { !$0.isEmpty } ?? []
@@ -214,7 +247,8 @@ public struct MetaKeeper: Sendable {
         var commands: [MetaCommand] = []
         for var old in state.members where !old.isEvicted && old.supports < version {
             guard let since = self.deadSince(old.id, members),
-                old.isLeaving || self.superseded.contains(old.id) || now >= since + state.settings.replaceAfter,
+                old.isLeaving || old.role == .withoutReplicas || self.superseded.contains(old.id)
+                    || now >= since + state.settings.replaceAfter,
                 !state.placement.contains(where: { $0.replicas.contains(old.id) })
             else { return [] }
             old.supports = version
@@ -255,7 +289,7 @@ public struct MetaKeeper: Sendable {
             else { return false }
             return self.deadSince(node, members).map { now < $0 + state.settings.replaceAfter } ?? true
         }
-        let staying = state.members.filter { mayStay($0.id) }
+        let staying = state.members.filter { ($0.role == .holder || self.flaw == .everyMemberVotes) && mayStay($0.id) }
         let able = staying.filter { !$0.isDraining }.map(\.id)
         let kept = voters.filter(able.contains)
         // One that is drained goes if another takes its place; one voter less would help nobody.
@@ -263,9 +297,15 @@ public struct MetaKeeper: Sendable {
         let joining = able.filter { node in
             !kept.contains(node) && members.contains { $0.id == node && $0.isAlive }
         }
-        let most = min(Self.metaVotersMax, kept.count + joining.count + spare.count)
+        var candidates = kept + joining + spare
+        // One that hands over stays only while the group would be smaller than a partition without it.
+        let handing = voters.filter {
+            state.member($0)?.role == .handingOver && mayStay($0) && !candidates.contains($0)
+        }
+        candidates += handing.prefix(max(0, state.settings.replicas - candidates.count))
+        let most = min(Self.metaVotersMax, candidates.count)
         let size = most > 2 && most.isMultiple(of: 2) ? most - 1 : most
-        return Array((kept + joining + spare).prefix(max(size, 1))).sorted()
+        return Array(candidates.prefix(max(size, 1))).sorted()
     }
 
     // MARK: The planner's view

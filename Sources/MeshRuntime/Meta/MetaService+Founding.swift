@@ -37,16 +37,16 @@ extension MetaService {
     /// Who waits to hear of a founding asks anybody, for whoever knows the leader of the meta group says so.
     func seekFounding() {
         let (alive, other) = self.state.withLock { state in
-            let alive = state.members.filter(\.isAlive).map(\.id)
-            return (alive, alive.filter { $0 != self.local }.randomElement())
+            let alive = state.members.filter(\.isAlive)
+            return (alive, alive.filter { $0.id != self.local }.randomElement()?.id)
         }
         if let other { self.send(.report([]), to: other) }
-        self.vote(.look(alive))
+        self.vote(.look(alive.filter { !$0.declinesReplicas }.map(\.id)))
     }
 
     /// An operator wants this node to found: with the word of every member, and not without one that cannot be asked.
     func adminRequest(unmet: [String]) throws(MeshError) {
-        let others = self.state.withLock { $0.members.filter { $0.id != self.local } }
+        let others = self.state.withLock { $0.members.filter { $0.id != self.local && !$0.declinesReplicas } }
         let silent = (others.filter { !$0.isAlive }.map(\.name) + unmet).sorted()
         guard silent.isEmpty else {
             throw MeshError(

@@ -111,8 +111,9 @@ final class MetaService: ShardService {
 
     func fixOfShortness(wanted: Int) -> String {
         let members = self.state.withLock { $0.members }
-        guard members.count(where: \.isAlive) >= wanted else {
-            return "run \(wanted) nodes or more: restart those that are down, or join new ones"
+        guard members.count(where: { $0.isAlive && $0.role == .holder }) >= wanted else {
+            let kind = members.contains(where: \.declinesReplicas) ? " without --no-replicas" : ""
+            return "run \(wanted) nodes or more\(kind): restart those that are down, or join new ones"
         }
         // A node that has taken a name is getting the replicas of its predecessor.
         let away = self.awaited.filter { name in !members.contains { $0.isAlive && $0.name == name } }
@@ -221,7 +222,7 @@ final class MetaService: ShardService {
         case .orders, .elsewhere(.some):
             self.noteFounding()
             self.step(.frame(frame, from: node, nil))
-        case .elsewhere(nil), .stopping: self.step(.frame(frame, from: node, nil))
+        case .elsewhere(nil), .stopping, .roles: self.step(.frame(frame, from: node, nil))
         case .mayFound:
             if self.isFounded { self.vote(.founded) }
             self.vote(.asked(by: node))

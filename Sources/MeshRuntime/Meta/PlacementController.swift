@@ -66,16 +66,18 @@ public struct PlacementController: Sendable {
     private var reportAt = Instant(nanoseconds: 0)
     /// The desired number of replicas per partition, as last announced by the meta group's leader.
     private(set) var replicasWanted: Int?
+    /// The roles of the members that decline replicas, as last announced by the meta group's leader.
+    private var roles: [NodeID: ReplicaRole] = [:]
     /// What the shards were told last.
     private var told: [Partition: [NodeID]] = [:]
     /// The meta group's own shard was told where its voters shall be.
     private var hasPlacedMeta = false
 
     /// - Parameter replicas: of each partition, if the mesh begins here.
-    public init(local: NodeID, placement: Placement, replicas: Int, seed: UInt64) {
+    public init(local: NodeID, placement: Placement, replicas: Int, seed: UInt64, flaw: PartitionFlaw? = nil) {
         self.local = local
         self.random = RandomSource(seed: seed)
-        self.keeper = MetaKeeper(local: local, placement: placement, replicas: replicas)
+        self.keeper = MetaKeeper(local: local, placement: placement, replicas: replicas, flaw: flaw)
     }
 
     private var isLeading: Bool { self.leader == self.local }
@@ -85,6 +87,15 @@ public struct PlacementController: Sendable {
     func interval(at now: Instant) -> Duration {
         let isRecent = { (instant: Instant?) in instant.map { now < $0 + Self.batchLasts } ?? false }
         return isRecent(self.keeper.batchAt) || isRecent(self.ledChangedAt) ? Self.batchInterval : Self.interval
+    }
+
+    /// The members with their roles. Until a leader has announced them, this node's own replica of the meta group tells.
+    public func withRoles(_ members: [MeshMember], _ meta: MetaState?) -> [MeshMember] {
+        members.map { member in
+            var member = member
+            if member.declinesReplicas { member.role = self.roles[member.id] ?? meta?.member(member.id)?.role }
+            return member
+        }
     }
 
     /// For so long that it is no election.
@@ -136,6 +147,8 @@ public struct PlacementController: Sendable {
             self.keeper.received(own, from: node, at: now)
             let orders = self.keeper.orders(for: own, meta)
             effects.append(.send(.orders(orders, replicas: meta.settings.replicas), to: node))
+            if !self.roles.isEmpty { effects.append(.send(.roles(self.roles), to: node)) }
+        case .roles(let roles): if !self.isLeading { self.roles = roles }
         case .orders(let orders, let replicas) where !self.isLeading:
             // Whoever gives them leads, or did until just now: what two leaders want in turns, Raft does one after the other.
             self.leader = node
@@ -172,6 +185,7 @@ public struct PlacementController: Sendable {
             self.hasPlacedMeta = true
             effects.append(.submit(.place(FirstGroups.meta, duties.metaVoters)))
         }
+        self.announceRoles(meta, into: &effects)
         // Before the orders: a node that is drained hands over whatever turns are in progress.
         for member in self.members where !member.isDead && meta.member(member.id)?.isDraining == true {
             effects.append(.remindOfDrain(member.id))
@@ -188,6 +202,15 @@ public struct PlacementController: Sendable {
             let (number, input) = self.request(duties.commands, at: moment.wall)
             self.proposal = number
             effects.append(.submit(input))
+        }
+    }
+
+    /// A member that misses this hears it in the answer to its next report.
+    private mutating func announceRoles(_ meta: MetaState, into effects: inout [Effect]) {
+        guard meta.allowsRoles, case let roles = meta.roles(among: self.members), roles != self.roles else { return }
+        self.roles = roles
+        for member in self.members where member.isAlive && member.id != self.local {
+            effects.append(.send(.roles(roles), to: member.id))
         }
     }
 
@@ -211,7 +234,7 @@ public struct PlacementController: Sendable {
     /// Also who leads nothing: it hears in the answer how many replicas are wanted.
     private mutating func report(_ reports: [GroupReport], at now: Instant, into effects: inout [Effect]) {
         guard now >= self.reportAt || reports != self.reported, !self.isLeading else { return }
-        let others = self.members.filter { $0.isAlive && $0.id != self.local }.map(\.id)
+        let others = self.members.filter { $0.isAlive && $0.id != self.local && $0.role != .withoutReplicas }.map(\.id)
         guard let node = self.leader ?? others.randomElement(using: &self.random) else { return }
         self.reported = reports
         self.reportAt = now + Self.reportInterval

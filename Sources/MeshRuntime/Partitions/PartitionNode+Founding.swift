@@ -1,5 +1,6 @@
 internal import Logging
 internal import MeshCore
+internal import Synchronization
 
 // The beginning of a mesh: its groups are made on one node, with that node as their only voter, and go from there to the
 // others.
@@ -21,6 +22,11 @@ extension PartitionNode {
         let late = MeshError(
             .conflict, "the mesh is already bootstrapped", hint: "'meshnode partitions' lists its partitions")
         guard !self.meta.isFounded else { throw late }
+        guard self.declining.withLock({ $0[self.configuration.local] == nil }) else {
+            throw MeshError(
+                .invalidArgument, "this node runs with --no-replicas, so it cannot bootstrap the mesh",
+                hint: "run 'meshnode init' on a node without that flag")
+        }
         if isForced { return try await self.begin() }
         try self.meta.adminRequest(unmet: unmet)
         let deadline = self.configuration.clock().now + Self.foundingTimeout

@@ -58,6 +58,8 @@ public final class PartitionNode: Sendable {
     let meta: MetaService
     let metaDriver: MetaDriver
     let hosting: Hosting
+    /// The members that run with `--no-replicas`. The lock is their own, since every start of a run asks.
+    let declining = Mutex<[NodeID: MeshMember]>([:])
     var hosted: HostedTurns { self.hosting.hosted }
     let results: CommandResults
     private let tally: PartitionTally
@@ -242,10 +244,15 @@ public final class PartitionNode: Sendable {
     // MARK: The mesh
 
     public func membersChanged(_ members: [MeshMember]) {
-        let members = members.filter { !self.evictions.contains($0.id) }
+        let meta = self.meta.metaState
+        let members = self.meta.state.withLock { $0.controller.withRoles(members, meta) }.filter {
+            !self.evictions.contains($0.id)
+        }
+        let declining = Dictionary(members.filter(\.declinesReplicas).map { ($0.id, $0) }) { first, _ in first }
+        self.declining.withLock { $0 = declining }
         self.meta.members(members)
-        self.hosting.members(members, obstacles: self.meta.metaState?.obstacles(of: members) ?? [:])
-        let reachable = members.filter { if case .dead = $0.health { false } else { true } }.map(\.id)
+        self.hosting.members(members, obstacles: meta?.obstacles(of: members) ?? [:])
+        let reachable = members.filter { !$0.isDead && $0.role != .withoutReplicas }.map(\.id)
         for lane in self.surroundings.lanes { lane.service.route(.members(reachable)) }
     }
 

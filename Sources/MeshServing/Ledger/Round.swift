@@ -98,6 +98,7 @@ struct Round {
                 refusals.append((site.facts.name, error))
             }
         }
+        self.spareLenders(&offers, &refusals)
         let hosted = Dictionary(grouping: self.ledger.replicas.filter { !$0.isStopping }, by: \.node)
         func rank(_ offer: Offer) -> (Int, Int, Int, Int, String) {
             let others = hosted[offer.site.id] ?? []

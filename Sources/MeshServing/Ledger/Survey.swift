@@ -84,6 +84,7 @@ struct Survey: Sendable {
         var facts: MemberFacts
         /// Nil if the member did not answer.
         var report: NodeReport?
+        var takesOnlyAskedWork = false
 
         var isGone: Bool { self.state == .dead || self.state == .left }
     }

@@ -44,6 +44,7 @@ struct NodeOptions: ParsableArguments {
     @Option(help: .of("capability")) var capability: [String] = []
     @Option(help: .of("nvml")) var nvml: String?
     @Option(help: .of("replicas")) var replicas: String?
+    @Flag(help: .of("no-replicas")) var noReplicas = false
     @Option(help: .of("memory")) var memory: String?
     @Option(help: .of("definitions")) var definitions: String?
     @Option(help: .of("log-format")) var logFormat: String?
@@ -67,7 +68,7 @@ struct NodeOptions: ParsableArguments {
             "session-retention": self.sessionRetention, "profile": self.profile,
             "zone": self.zone, "nvml": self.nvml, "replicas": self.replicas, "memory": self.memory,
             "definitions": self.definitions, "log-format": self.logFormat, "log-level": self.logLevel,
-            "token-file": self.tokenFile, "token": self.token,
+            "token-file": self.tokenFile, "token": self.token, "no-replicas": self.noReplicas ? "true" : nil,
         ]
         let lists: [String: [String]] = [
             "cors-origin": self.corsOrigin, "jwt-audience": self.jwtAudience, "jwt-role-claim": self.jwtRoleClaim,

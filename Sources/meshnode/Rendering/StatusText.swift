@@ -22,6 +22,7 @@ public enum StatusText {
                 + "\(Human.duration(seconds: node.uptime_s)), at \(printable(node.address)), "
                 + "API at \(printable(node.http ?? "its socket only"))",
         ]
+        lines += self.quorum(status.members)
         if node.local_health > 0 {
             let text = """
                 local health \(node.local_health) of 7: this node is slow, so it waits longer before it suspects \
@@ -34,11 +35,30 @@ public enum StatusText {
             + self.members(status.members, isWide: isWide, width: width, color: color)
     }
 
+    /// Which members can be lost. Empty for a node that is alone or does not know.
+    private static func quorum(_ members: [MemberView]) -> [String] {
+        let holders = members.filter { $0.can_be_lost != nil && $0.replicas != "none" }
+        guard members.count > 1, !holders.isEmpty else { return [] }
+        let spare = holders.filter { $0.can_be_lost == true }.map { printable($0.name) }.sorted()
+        let hasOthers = members.contains { $0.replicas == "none" }
+        var parts = hasOthers ? ["all members without replicas"] : []
+        if spare.count == holders.count {
+            parts.append(hasOthers ? "any one of the others" : "any one member")
+        } else if !spare.isEmpty {
+            parts.append((spare.count == 1 ? "" : "one of ") + spare.joined(separator: ", "))
+        } else {
+            parts.append(hasOthers ? "no other" : "no member")
+        }
+        return ["can be lost without losing a quorum: " + parts.joined(separator: ", and ")]
+    }
+
     /// `isWide` adds what hardware the members have, and leaves out less needful columns where there is no room.
     public static func members(
         _ members: [MemberView], isWide: Bool = false, width: Int?, color: Bool
     ) -> String {
         let hasReservations = members.contains { $0.capabilities[FactKey.gpuReserved] != nil }
+        let hasRoles = members.contains { $0.replicas ?? "held" != "held" }
+        let roles: [Table.Column] = hasRoles ? [.left("REPLICAS")] : []
         let hardware: [Table.Column] =
             [
                 .right("CORES"), .right("MEMORY"), .flexible("GPUS", min: 8), .right("GPU MEMORY").dispensable(1),
@@ -52,7 +72,7 @@ public enum StatusText {
                 .right("SINCE"), optional(.right("INC"), 7), optional(.right("RTT"), 3), .flexible("ZONE", min: 4),
                 optional(.flexible("VERSION", min: 5), 6), optional(.right("ACTORS"), 4),
                 optional(.right("DEPTH"), 5),
-            ] + (isWide ? hardware : []) + [.flexible("CAPABILITIES", min: 8)])
+            ] + roles + (isWide ? hardware : []) + [.flexible("CAPABILITIES", min: 8)])
         for member in members {
             let told = member.hardware ?? HardwareView()
             let reserved = member.capabilities[FactKey.gpuReserved].flatMap { try? ByteCountText(parsing: $0).bytes }
@@ -61,13 +81,14 @@ public enum StatusText {
                     CapabilitiesText.cores(told), CapabilitiesText.memory(told), CapabilitiesText.gpus(told),
                     CapabilitiesText.gpuMemory(told),
                 ] + (hasReservations ? [Human.bytes(reserved ?? (told.gpus.isEmpty ? nil : 0))] : [])
+            let role: [String] = hasRoles ? [Human.text(member.replicas ?? "")] : []
             table.add(
                 [
                     Human.text(member.name), String(member.id.prefix(8)), member.address, self.state(of: member),
                     Human.duration(seconds: member.since_s), String(member.incarnation),
                     Human.milliseconds(member.rtt_ms), Human.text(member.zone), Human.text(member.version),
                     Human.count(member.actors), Human.count(member.mailbox_depth),
-                ] + (isWide ? ofHardware : []) + [Human.labels(CapabilitiesText.said(member.capabilities))],
+                ] + role + (isWide ? ofHardware : []) + [Human.labels(CapabilitiesText.said(member.capabilities))],
                 styles: [3: member.path == "stream" ? .warning : Style(state: member.state)])
         }
         return table.text(width: width, color: color)

@@ -337,6 +337,20 @@ struct VersionRaiseTests {
         }
     }
 
+    @Test("a member without replicas blocks it only while it runs")
+    func away() throws {
+        var mesh = Self.mixed(members: 4)
+        var admitted = try #require(mesh.state.member(Mesh.node(4)))
+        admitted.role = .withoutReplicas
+        mesh.members[3].labels = [ReplicaRole.requestTag]
+        mesh.apply(.admit(admitted))
+        Self.settle(&mesh)
+        #expect(mesh.state.entryVersion == 1)
+        mesh.members[3].health = .dead(since: mesh.now)
+        Self.settle(&mesh)
+        #expect(mesh.state.entryVersion == MeshVersion.entries)
+    }
+
     @Test("an older member that is dead blocks it until its replicas are replaced", arguments: [3, 4] as [UInt64])
     func dead(members: UInt64) {
         var mesh = Self.mixed(members: members)

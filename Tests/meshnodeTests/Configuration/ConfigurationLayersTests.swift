@@ -154,8 +154,9 @@ struct ConfigurationLayersTests {
     @Test("the flags of start are those of the table, each reaching its own setting")
     func flags() throws {
         for setting in Setting.all {
-            let options = try NodeOptions.parse(["--\(setting.name)", "value"])
-            #expect(options.given.filter { !$0.value.isEmpty } == [setting.name: ["value"]])
+            let isSwitch = setting.name == "no-replicas"
+            let options = try NodeOptions.parse(["--\(setting.name)"] + (isSwitch ? [] : ["value"]))
+            #expect(options.given.filter { !$0.value.isEmpty } == [setting.name: [isSwitch ? "true" : "value"]])
         }
     }
 }

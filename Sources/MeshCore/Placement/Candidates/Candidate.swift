@@ -7,6 +7,8 @@ public struct Candidate: Sendable {
         case notAdmitted
         /// It gave back the grant of this actor, and said why.
         case disowned(String)
+        /// It takes only work that asks for it, and this does not.
+        case unasked
     }
 
     public struct Load: Hashable, Sendable {
@@ -29,6 +31,8 @@ public struct Candidate: Sendable {
     public var facts: MemberFacts
     public var load: Load
     public var obstacle: Obstacle?
+    /// It runs without replicas, so it hosts only what prefers it, or what no other kind of member can host.
+    public var takesOnlyAskedWork = false
 
     public init(id: NodeID, facts: MemberFacts, load: Load = Load(), obstacle: Obstacle? = nil) {
         self.id = id
@@ -70,6 +74,7 @@ extension Candidate.Obstacle: CustomStringConvertible {
         case .left: "it has left"
         case .draining: "it is being drained"
         case .notAdmitted: "it is not admitted to the mesh"
+        case .unasked: "it runs with --no-replicas, is not preferred, and another member qualifies"
         case .disowned(let reason): "it gave the actor back: \(reason)"
         }
     }
@@ -101,4 +106,21 @@ public struct ActorPlacement: Hashable, Sendable {
     }
 
     public var isEmpty: Bool { self.requires == nil && self.prefers.isEmpty }
+
+    /// Bars the candidates that take only work which asks for them, unless this placement does.
+    public func barUnasked(among candidates: inout [Candidate]) {
+        let unasked = candidates.indices.filter { place in
+            let candidate = candidates[place]
+            return candidate.takesOnlyAskedWork && self.admits(candidate)
+                && !self.prefers.contains { $0.when.evaluate(candidate.facts).qualifies }
+        }
+        guard !unasked.isEmpty, candidates.contains(where: { !$0.takesOnlyAskedWork && self.admits($0) }) else {
+            return
+        }
+        for place in unasked { candidates[place].obstacle = .unasked }
+    }
+
+    private func admits(_ candidate: Candidate) -> Bool {
+        candidate.obstacle == nil && self.requires?.evaluate(candidate.facts).qualifies != false
+    }
 }

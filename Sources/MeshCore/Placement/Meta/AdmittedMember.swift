@@ -23,6 +23,7 @@ public struct AdmittedMember: Hashable, Sendable {
     public var standing: Standing
     /// Since when `standing` holds, by the clock of whoever proposed it.
     public var since: WallMilliseconds
+    public var role = ReplicaRole.holder
 
     public init(
         id: NodeID, name: String, endpoint: Endpoint, supports: UInt16 = MeshVersion.entries,
@@ -41,6 +42,9 @@ public struct AdmittedMember: Hashable, Sendable {
     public var isLeaving: Bool { self.standing == .leaving }
     /// Gets nothing new, and gives away what others can take.
     public var isDraining: Bool { if case .draining = self.standing { true } else { self.isLeaving } }
+    var mayHoldReplicas: Bool { !self.isEvicted && self.role != .withoutReplicas }
+    /// It may be given replicas, and a vote in the meta group.
+    public var takesReplicas: Bool { self.standing == .active && self.role == .holder }
 }
 
 /// Since 1970, for people to read. It decides nothing.
@@ -57,7 +61,7 @@ public enum MeshVersion {
     public static let thirdRunFormat: UInt16 = 4
     /// Adds to what sessions and runs store of a conversation. An older member would drop or misread it.
     public static let fourthRunFormat: UInt16 = 5
-    /// Adds to what runs store of tool calls and their effects. An older member would drop it.
+    /// Adds to what runs store of tool calls and their effects, and the roles of members. An older member would drop it.
     public static let fifthRunFormat: UInt16 = 6
 
     /// The highest version of log entries that a node with these protocol versions understands.

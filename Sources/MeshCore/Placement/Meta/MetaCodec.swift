@@ -92,19 +92,21 @@ extension WireWriter {
         self.write(member.endpoint)
         self.write(member.supports)
         self.write(member.since)
-        self.write(member.standing)
+        self.write(member.standing, role: member.role)
     }
 
-    public mutating func write(_ standing: AdmittedMember.Standing) {
+    /// The role is in the high four bits of the first byte, so a holder is written as older releases read it.
+    public mutating func write(_ standing: AdmittedMember.Standing, role: ReplicaRole = .holder) {
+        let high = role.rawValue << 4
         switch standing {
-        case .active: self.write(0 as UInt8)
+        case .active: self.write(high)
         case .draining(let reason):
-            self.write(1 as UInt8)
+            self.write(high | 1)
             self.write(shortText: reason)
         case .evicted(let reason):
-            self.write(2 as UInt8)
+            self.write(high | 2)
             self.write(shortText: reason)
-        case .leaving: self.write(3 as UInt8)
+        case .leaving: self.write(high | 3)
         }
     }
 
@@ -191,13 +193,24 @@ extension WireReader {
         var member = AdmittedMember(
             id: try self.nodeID(), name: try self.shortText(), endpoint: try self.endpoint(), supports: try self.read(),
             since: try self.read())
-        member.standing = try self.standing()
+        let byte = try self.read(UInt8.self)
+        member.role = try self.role(byte >> 4)
+        member.standing = try self.standing(byte & 0x0F)
         return member
     }
 
     public mutating func standing() throws(WireError) -> AdmittedMember.Standing {
-        let place = self.offset
-        switch try self.read(UInt8.self) {
+        try self.standing(try self.read(UInt8.self))
+    }
+
+    func role(_ number: UInt8) throws(WireError) -> ReplicaRole {
+        guard let role = ReplicaRole(rawValue: number) else { throw WireError(.invalidValue, at: self.offset - 1) }
+        return role
+    }
+
+    private mutating func standing(_ number: UInt8) throws(WireError) -> AdmittedMember.Standing {
+        let place = self.offset - 1
+        switch number {
         case 0: return .active
         case 1: return .draining(reason: try self.shortText())
         case 2: return .evicted(reason: try self.shortText())

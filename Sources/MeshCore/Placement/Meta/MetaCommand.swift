@@ -2,7 +2,7 @@
 public enum MetaCommand: Hashable, Sendable {
     /// The first of all: how many partitions there are, for ever, and who holds them at first.
     case found(partitions: Int, AdmittedMember)
-    /// Lets a member in, or tells anew where it is and what it understands.
+    /// Lets a member in, or tells anew where it is, what it understands and which role it has.
     case admit(AdmittedMember)
     case evict(NodeID, reason: String)
     case drain(NodeID, reason: String)

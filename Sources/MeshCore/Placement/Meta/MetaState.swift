@@ -24,6 +24,8 @@ public struct MetaState: ReplicatedState {
     public var partitions: Int { self.mesh.partitions }
     public var settings: MeshSettings { self.mesh.settings }
     public var entryVersion: UInt16 { self.mesh.entryVersion }
+    /// Every member can read a `ReplicaRole`.
+    public var allowsRoles: Bool { self.entryVersion >= MeshVersion.fifthRunFormat }
     /// What a plan is made on.
     public var version: LogIndex { self.mesh.version }
 
@@ -183,6 +185,10 @@ public struct MetaState: ReplicatedState {
         var told = member
         (told.standing, told.since) = (known.standing, known.since)
         guard told != known else { return .unchanged }
+        if told.role != known.role {
+            self.mesh.version = index
+            changes.mesh = true
+        }
         self.members[self.place(of: member.id)] = told
         changes.members.insert(member.id)
         return .done
@@ -219,7 +225,7 @@ public struct MetaState: ReplicatedState {
     ) throws(MeshError) -> MetaOutcome {
         guard expects == self.version else { return .stale }
         for move in moves {
-            let isSound = move.replicas.allSatisfy { self.member($0).map { !$0.isEvicted } ?? false }
+            let isSound = move.replicas.allSatisfy { self.member($0)?.mayHoldReplicas == true }
             guard Int(move.partition.index) < self.partitions, isSound else {
                 throw MeshError(
                     .invalidArgument, "partition \(move.partition.index) cannot be placed on \(move.replicas)")
@@ -328,11 +334,11 @@ extension MetaState {
         member: (AdmittedMember) -> (zone: String, weight: Int, health: PlacementView.Member.Health, isFull: Bool),
         group: (Partition) -> PlacementView.Group?
     ) -> PlacementView {
-        let members = self.members.filter { !$0.isEvicted }.map { admitted in
+        let members = self.members.filter(\.mayHoldReplicas).map { admitted in
             let live = member(admitted)
             return PlacementView.Member(
                 id: admitted.id, zone: live.zone, weight: live.weight, health: live.health,
-                isDraining: admitted.isDraining, isLeaving: admitted.isLeaving, isFull: live.isFull)
+                isDraining: !admitted.takesReplicas, isLeaving: admitted.isLeaving, isFull: live.isFull)
         }
         let groups = self.placement.enumerated().map { index, placed in
             let partition = Partition(index: UInt16(index))

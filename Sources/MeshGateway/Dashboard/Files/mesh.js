@@ -28,18 +28,25 @@ function gpu(device) {
   return meter(name, device.memory_total_bytes, device.memory_free_bytes, readings.filter(Boolean).join(" · ")) ?? h("p", name);
 }
 
+const ROLES = { none: "Holds no replicas", handing_over: "Hands over its replicas", pending: "Asks to hold no replicas" };
+
+/** The absence of a member without replicas is no fault, so it looks like one that has left. */
+const isAway = (member) => member.replicas === "none" && member.state !== "alive";
+
 function nodeCard(member, status) {
   const hardware = member.hardware ?? {};
   const isGone = member.state === "dead" || member.state === "left";
-  const figures = isGone ? [`${format.sentence(member.state)} for ${format.duration(Math.ceil(member.since_s) * 1000)}`] : [
+  const figures = isGone ? [`${isAway(member) ? "Away" : format.sentence(member.state)} for ${format.duration(Math.ceil(member.since_s) * 1000)}`] : [
     hardware.cpu_cores && format.counted(hardware.cpu_cores, "core"),
     member.actors != null && format.counted(member.actors, "actor"),
     member.id === status.node.id ? "this node" : member.rtt_ms != null && `${member.rtt_ms.toFixed(1)} ms`,
   ];
-  return h("article.card.node", { class: `is-${tone(member.state)}`, "data-key": member.id, "aria-label": member.name },
-    h("div.row.apart", h("h3.clip", member.name), badge(member.state)),
+  return h("article.card.node", { class: `is-${tone(isAway(member) ? "left" : member.state)}`, "data-key": member.id, "aria-label": member.name },
+    h("div.row.apart", h("h3.clip", member.name), badge(isAway(member) ? "away" : member.state)),
     h("p.muted.small", h("span.mono", member.address), ` · v${member.version}`),
     h("p.small", figures.filter(Boolean).join(" · ")),
+    ROLES[member.replicas] && h("p.muted.small", ROLES[member.replicas]),
+    member.can_be_lost === false && status.members.length > 1 && h("p.muted.small", "Needed for a quorum"),
     !isGone && [
       meter("Memory", hardware.memory_total_bytes, hardware.memory_available_bytes),
       meter("Disk", hardware.disk_total_bytes, hardware.disk_free_bytes),
@@ -58,7 +65,7 @@ function overview(status) {
   return [
     stats([
       ["Health", badge(status.mesh.health), status.mesh.name + (status.mesh.paused ? ", paused" : "")],
-      ["Nodes alive", `${alive.length} of ${members.length - status.mesh.members.left}`,
+      ["Nodes alive", `${alive.length} of ${members.filter((member) => member.state !== "left" && !isAway(member)).length}`,
         zones.some(([zone]) => zone) && `in ${format.counted(zones.length, "zone")}`],
       ["GPUs", gpus.length, gpus.length ? `${format.bytes(sum(gpus, (each) => each.memory_free_bytes))} free` : "none detected"],
       ["Active actors", format.number(sum(alive, (each) => each.actors)),
