@@ -24,6 +24,9 @@ struct ClusterCommand: AsyncParsableCommand {
     @Option(help: "Shards of each node, 1 to \(ClusterScenario.shardsMax).")
     var shards = 2
 
+    @Option(help: "So many of the nodes come and go, with or without --no-replicas.")
+    var workstations = 0
+
     @Option(help: "Operations that clients begin in a virtual second, whether or not earlier ones are answered.")
     var operations = 100
 
@@ -37,6 +40,9 @@ struct ClusterCommand: AsyncParsableCommand {
     var shrink = true
 
     func validate() throws {
+        guard self.workstations == 0 || self.workstations > 0 && self.series.nodes - self.workstations >= 3 else {
+            throw ValidationError("--workstations \(self.workstations): three of the nodes must remain")
+        }
         guard (1...ClusterScenario.groupsMax).contains(self.groups) else {
             throw ValidationError("--groups \(self.groups): 1 to \(ClusterScenario.groupsMax) are possible")
         }
@@ -87,6 +93,7 @@ struct ClusterCommand: AsyncParsableCommand {
     private func scenario(seed: UInt64) -> ClusterScenario {
         var scenario = ClusterScenario()
         scenario.hosts = self.series.nodes
+        scenario.workstations = self.workstations
         scenario.groups = self.groups
         scenario.shards = self.shards
         scenario.seed = seed
@@ -159,7 +166,8 @@ extension ClusterScenario {
         let load = "--operations \(self.operations)"
         let words = ["meshsim cluster", size, "--minutes \(milliseconds / 60_000) \(load)"]
         let kept = self.kept.map { "--keep \(PlaceList(places: $0))" }
-        return (words + [self.faults.argument, kept].compactMap(\.self)).joined(separator: " ")
+        let workstations = self.workstations == 0 ? nil : "--workstations \(self.workstations)"
+        return (words + [workstations, self.faults.argument, kept].compactMap(\.self)).joined(separator: " ")
     }
 }
 

@@ -64,6 +64,8 @@ final class ClusterProcess: PausableProcess {
     /// Of the state of the meta group that the placer was told of.
     var metaVersion: LogIndex?
     var gossip = GossipView()
+    /// The roles that the placer was told of, for members that decline replicas.
+    var roles: [ReplicaRole?] = []
     var alive: [NodeID] = []
     var controller: PlacementController
     var heirs: [GroupID: ReplicaID] = [:]
@@ -82,9 +84,10 @@ final class ClusterProcess: PausableProcess {
         self.boot = Boot(epoch: epoch, nonce: random.next())
         self.id = id
         self.hasGPU = place.isMultiple(of: 2)
+        let request = setup.declinesReplicas ? [ReplicaRole.requestTag] : []
         self.member = MeshMember(
             id: id, name: "node\(place)", endpoint: Endpoint(ipv4: UInt32(place + 1), port: 1), health: .suspect,
-            boot: epoch, labels: self.hasGPU ? [Label("gpu", "yes")] : [])
+            boot: epoch, labels: (self.hasGPU ? [Label("gpu", "yes")] : []) + request)
         self.executors = Array(repeating: Executor(), count: count + 2)
         self.shards = (0..<count).map { _ in
             PartitionShard(
@@ -98,7 +101,8 @@ final class ClusterProcess: PausableProcess {
         self.meta = MetaShard(
             node: id, life: epoch, settings: setup.settings,
             makers: .init(state: { _ in MetaState() }, lead: { _, _ in CommandLead() }), seed: random.next())
-        self.controller = PlacementController(local: id, placement: setup.placement, replicas: 3, seed: random.next())
+        self.controller = PlacementController(
+            local: id, placement: setup.placement, replicas: 3, seed: random.next(), flaw: setup.rules.flaw)
         self.placer = ActivationPlacer(local: id)
         self.residences = Residences(host: host, configuration: setup.runtime)
         self.turns = SimulatedTurns(random: random.split())
@@ -133,6 +137,7 @@ struct NodeSetup: Sendable {
     let shards: Int
     let placement: Placement
     let rules: PartitionRules
+    var declinesReplicas = false
     private(set) var settings: ShardSettings
     private(set) var limits: LeadLimits
     private(set) var runtime = RuntimeConfiguration()

@@ -7,6 +7,8 @@ public struct ClusterScenario: Sendable {
     public static let shardsMax = 8
 
     public var hosts = 5
+    /// The last so many of the hosts come and go, with or without `--no-replicas`. At least three others remain.
+    public var workstations = 0
     /// Partitions; the meta group is one more.
     public var groups = 4
     /// Of each node, beside that of the meta group.
@@ -145,6 +147,8 @@ public struct ClusterCounters: Sendable {
     /// Nodes that joined with an empty disk in the place of another, and requests to evict one.
     public var wipes = 0
     public var evictions = 0
+    /// Members that have given all their replicas away after a restart with the flag.
+    public var rolesHandedOver = 0
     public var shortReplicas = 0
     public var partitionTurns = 0
     public var deliveries = 0

@@ -13,6 +13,7 @@ extension ClusterSimulation {
             self.partitions.finish(machine, of: partition, at: self.now)
         }
         // Reports are repeated after ten seconds, and a member that is back leads nothing for as long.
+        self.expect("members get their roles", within: .seconds(60)) { $0.unsettledRole }
         self.expect("replicas are where they are wanted", within: .seconds(30)) { $0.misplacedReplica }
         self.expect("removed replicas go", within: .seconds(10)) { $0.removedReplica }
         self.expect("followers catch up", within: .seconds(2)) { $0.lateFollower }
@@ -89,7 +90,8 @@ extension ClusterSimulation {
                 FirstGroups.partition(of: group).map { meta.placement[Int($0.index)].replicas }
                 ?? voters.filter(self.exists)
             guard voters == wanted, replicas.learners.isEmpty,
-                voters.count(where: self.exists) >= min(meta.settings.replicas, self.places.count)
+                voters.count(where: self.exists)
+                    >= min(meta.settings.replicas, meta.members.count(where: \.takesReplicas))
             else { return (nil, "\(group) is on \(replicas.all), and wanted on \(wanted.map(\.short))") }
         }
         return nil

@@ -43,7 +43,9 @@ extension ClusterSimulation: ReplicaSimulation {
         guard self.beginLife(of: host) else { return }
         let machine = self.hosts[host]
         let buggify = Buggify(self.points, until: machine.clock.reading(at: self.scenario.healAt))
-        let setup = NodeSetup(self.scenario, self.plan, self.placement, buggify)
+        var setup = NodeSetup(self.scenario, self.plan, self.placement, buggify)
+        setup.declinesReplicas = self.workstations.flagged.contains(host)
+        if !setup.declinesReplicas { self.workstations.volunteers.insert(machine.disk.id) }
         let process = ClusterProcess(on: machine, at: host, setup, random: &self.random)
         process.turns.fails = self.now < self.scenario.healAt
         machine.process = process

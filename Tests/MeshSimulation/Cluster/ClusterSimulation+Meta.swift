@@ -8,6 +8,7 @@ extension ClusterSimulation {
         guard process.pausedUntil == nil else { return process.held.append(.look(host, life: life)) }
         guard !process.isStopping else { return }
         self.gossip(process)
+        self.checkWorkstations()
         self.step(controller: .look(process.shards.flatMap(\.reports), process.meta.authority), process)
         self.wakePrograms(of: process)
         self.queue.schedule(.look(host, life: life), at: self.now + PlacementController.interval)
@@ -77,11 +78,17 @@ extension ClusterSimulation {
         let heard = running.filter { other in near.contains { self.network.joins($0, other) } }
         let isNews = process.gossip.hear(
             heard.compactMap { self.hosts[$0].process?.member }, at: self.moment(on: process.place).now)
-        let (members, meta) = (process.gossip.members, process.meta.state(of: FirstGroups.meta))
+        let meta = process.meta.state(of: FirstGroups.meta)
+        let members = process.controller.withRoles(process.gossip.members, meta)
+        let hasNewRoles =
+            exchange(&process.roles, with: members.filter(\.declinesReplicas).map(\.role)) != process.roles
         process.alive = members.compactMap { $0.isAlive ? $0.id : nil }
         self.step(controller: .members(members), process)
-        guard exchange(&process.metaVersion, with: meta?.version) != meta?.version || isNews else { return }
+        guard exchange(&process.metaVersion, with: meta?.version) != meta?.version || isNews || hasNewRoles else {
+            return
+        }
         self.step(placer: .members(members, obstacles: meta?.obstacles(of: members) ?? [:]), process)
-        self.tellRouters(.members(members.filter { !$0.isDead }.map(\.id)), on: process.place)
+        self.tellRouters(
+            .members(members.filter { !$0.isDead && $0.role != .withoutReplicas }.map(\.id)), on: process.place)
     }
 }

@@ -43,6 +43,7 @@ extension ClusterSimulation {
             let node = meta.members.filter({ !$0.isEvicted }).randomElement(using: &self.random)?.id
         else { return }
         guard self.random.below(6) != 0 else { return self.request(.drain(node, reason: "as simulated"), of: leader) }
+        guard meta.member(node)?.role == .holder else { return }
         let others = meta.placement.indices.filter { !meta.placement[$0].replicas.contains(node) }
         guard let index = others.randomElement(using: &self.random) else { return }
         var replicas = meta.placement[index].replicas
@@ -53,7 +54,7 @@ extension ClusterSimulation {
 
     /// A group that has just given up a replica for another does not survive the loss of a disk: not shortly before that, and not
     /// until it is fixed.
-    private var mayMoveReplicas: Bool {
+    var mayMoveReplicas: Bool {
         guard let loss = self.plan.diskLoss, loss <= self.now + .seconds(60) else { return true }
         return loss < self.now && self.hosts.allSatisfy { $0.process != nil }
             && self.groups.allSatisfy { group in

@@ -29,6 +29,7 @@ public struct ClusterSimulation {
         case attempt(Int, after: UInt64)
         case timeout(Int, attempt: UInt64)
         case administer
+        case switchWorkstation(Int)
     }
 
     /// A frame on its way. What it says was decoded when it was sent, for the checks, from the bytes that it is made of.
@@ -79,6 +80,7 @@ public struct ClusterSimulation {
     /// When clients last wanted each group to write.
     var askedAt: [GroupID: VirtualTime] = [:]
     var losesLeaders = false
+    var workstations = Workstations()
     /// Values are never written twice.
     var lastValue: ValueID = 0
 
@@ -178,7 +180,8 @@ public struct ClusterSimulation {
 
     /// The first host creates all groups alone; the meta group admits the others and gives them their share.
     private mutating func begin() {
-        for host in self.hosts.indices { self.startProcess(on: host) }
+        for host in self.hosts.indices.dropLast(self.scenario.workstations) { self.startProcess(on: host) }
+        for host in self.hosts.indices.suffix(self.scenario.workstations) { self.planWorkstation(host) }
         for group in self.groups {
             self.command(.create(GroupIncarnation(counter: 1, id: self.random.next())), group, on: 0)
         }
@@ -211,6 +214,7 @@ public struct ClusterSimulation {
         case .attempt(let client, let attempt): self.attempt(client, after: attempt)
         case .timeout(let client, let attempt): self.timeout(client, attempt: attempt)
         case .administer: self.administer()
+        case .switchWorkstation(let host): self.switchWorkstation(host)
         }
     }
 
