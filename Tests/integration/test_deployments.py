@@ -37,7 +37,7 @@ EVERYTHING = {
     "storage": {"className": "fast"},
     "nodeSelector": {"disk": "ssd"},
     "tolerations": [{"key": "dedicated", "operator": "Exists"}],
-    "gpu": {"replicas": 2, "image": "engine:1", "runtimeClassName": "nvidia"},
+    "gpu": {"replicas": 2, "noReplicas": True, "image": "engine:1", "runtimeClassName": "nvidia"},
     "zoneSpread": "DoNotSchedule",
     "definitionsConfigMap": "mine",
     "service": {"type": "LoadBalancer", "port": 80, "annotations": {"a": "b"}},

@@ -46,6 +46,10 @@ def wait_until(what, condition, seconds, otherwise=lambda: ""):
     return time.monotonic() - began
 
 
+def server_states(status):
+    return {member["name"]: member["state"] for member in status["members"] if member["name"] != "workstation"}
+
+
 class Testbed:
     def __init__(self, script):
         self.script = script
@@ -70,7 +74,7 @@ class Testbed:
         return json.loads(self.node(n, "meshnode", "status", "--format", "json").stdout)
 
     def states(self, n):
-        return {member["name"]: member["state"] for member in self.status(n)["members"]}
+        return server_states(self.status(n))
 
     def logs(self, n):
         done = run(DOCKER, "logs", "--tail", "12", self.ids[n])
@@ -86,7 +90,7 @@ class Testbed:
         def agree():
             seen = [self.status(n) for n in NODES]
             return len({each["mesh"]["id"] for each in seen}) == 1 and all(
-                each["mesh"]["health"] == "healthy" and {m["name"]: m["state"] for m in each["members"]} == everyone
+                each["mesh"]["health"] == "healthy" and server_states(each) == everyone
                 for each in seen)
 
         return wait_until("every status says that all five are alive", agree, seconds, self.all_logs)
@@ -200,6 +204,25 @@ def crashes(testbed, runs):
         survives(testbed, runs, "worker killed", ("kill", "worker"))
         survives(testbed, runs, "worker2 cut off from all nodes", ("partition", "worker2", "1,2,3,4,5"))
     survives(testbed, runs, "everything killed", *(("kill", n) for n in [*NODES, *testbed.workers]), needs_healing=True)
+
+
+def workstation(testbed, runs):
+    """A member without replicas comes, crashes, comes again and is switched off. The mesh stays healthy throughout."""
+    def shows(state):
+        members = (member for n in NODES for member in testbed.status(n)["members"] if member["name"] == "workstation")
+        return [(member["state"], member["replicas"]) for member in members] == [(state, "none")] * len(NODES)
+
+    for ending, state in (("kill", "workstation"), "dead"), (("workstation", "off"), "left"):
+        testbed("workstation", "on")
+        wait_until("the workstation is there, without replicas", lambda: shows("alive"), PATIENCE, testbed.all_logs)
+        if "workstation" in testbed("cli", "workstation", "partitions", "-o", "json").stdout:
+            raise Failure("the workstation has a replica")
+        runs("hold")
+        testbed(*ending)
+        runs("release")
+        wait_until(f"the workstation is {state}", lambda: shows(state), PATIENCE, testbed.all_logs)
+        testbed.wait_agreement()
+        say(f"workstation {state}: {runs('settle')}")
 
 
 def part_zones(testbed):
@@ -358,6 +381,7 @@ def main():
             datagrams_blocked(testbed, 15 if short else 60)
             rolling_restart(testbed)
             key_rotation(testbed)
+            workstation(testbed, runs)
             say(runs("finish"))
         finally:
             run(DOCKER, "rm", "--force", f"{PROJECT}-runs", allow=(0, 1))

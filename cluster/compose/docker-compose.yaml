@@ -98,6 +98,16 @@ services:
     environment: {<<: *environment, MESHNODE_NAME: node5, MESHNODE_ZONE: west, MESHNODE_CAPABILITY: "gpu.count=1,gpu.0.model=testbed"}
     volumes: ["token:/mesh:ro", "node5:/data", "../examples/wordcount:/handlers:ro"]
 
+  # A member without replicas, which comes and goes: scripts/testbed workstation on|off.
+  workstation:
+    <<: *node
+    profiles: [workstation]
+    hostname: workstation
+    command: [start, --no-replicas]
+    # After a rotation of the keys, it needs a newer token than the one in the file.
+    environment: {<<: *environment, MESHNODE_NAME: workstation, MESHNODE_TOKEN: "${TESTBED_TOKEN:-}"}
+    volumes: ["token:/mesh:ro", "workstation:/data", "../examples/wordcount:/handlers:ro"]
+
   # The model and the tool of the agents `clerk`, `packer` and `coder`.
   model:
     <<: *hardened
@@ -133,3 +143,4 @@ volumes:
   node3:
   node4:
   node5:
+  workstation:

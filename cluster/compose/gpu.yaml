@@ -10,7 +10,7 @@ services:
   gpu1:
     image: ${MESHNODE_GPU_IMAGE:?name an image with meshnode and an engine}
     hostname: gpu1
-    command: [start]
+    command: [start, --no-replicas]
     user: "7946:7946"
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]

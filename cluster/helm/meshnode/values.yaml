@@ -32,6 +32,8 @@ separateMachines: false
 # A second pool of members, on machines with GPUs.
 gpu:
   replicas: 0
+  # Recommended: the pool holds no data, so its pods may all stop at once. They then do not count for the token's --nodes.
+  noReplicas: false
   # A full reference to an image with meshnode and an engine. By default the image above.
   image: ""
   runtimeClassName: ""

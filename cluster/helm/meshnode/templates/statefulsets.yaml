@@ -138,6 +138,9 @@ spec:
             - {name: MESHNODE_TOKEN_FILE, value: /etc/meshnode/secret/join-token}
             - {name: MESHNODE_DEFINITIONS, value: /etc/meshnode/definitions}
             - {name: MESHNODE_TAG, value: pool={{ $poolName }}}
+            {{- if $pool.noReplicas }}
+            - {name: MESHNODE_NO_REPLICAS, value: "true"}
+            {{- end }}
             {{- if $tls }}
             - {name: MESHNODE_TLS_CERT, value: /etc/meshnode/tls/tls.crt}
             - {name: MESHNODE_TLS_KEY, value: /etc/meshnode/tls/tls.key}
