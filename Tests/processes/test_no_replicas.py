@@ -29,7 +29,9 @@ class Refusals(MeshCase):
         # A first node needs a seed, too. This one refuses every connection.
         seed = self.enterContext(socket.socket())
         seed.bind((self.mesh.address, 0))
-        alpha.start("--join", f"{self.mesh.address}:{seed.getsockname()[1]}", "--token-file", self.mesh.token_file, wait=False)
+        alpha.start(
+            "--join", f"{self.mesh.address}:{seed.getsockname()[1]}", "--token-file", self.mesh.token_file, wait=False
+        )
         alpha.wait_until("it listens", (alpha.data / "addresses.json").exists)
         desk = self.mesh.join("desk", FLAG)
         self.refuse(desk.command("init", "--force"), 2, "cannot bootstrap")

@@ -1,6 +1,8 @@
 internal import Logging
+internal import MeshAPI
 internal import MeshCore
 internal import MeshRuntime
+internal import MeshTransport
 
 extension Daemon {
     /// Logs what becomes of `--no-replicas`, since the mesh may delay or refuse it.
