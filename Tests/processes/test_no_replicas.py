@@ -34,7 +34,7 @@ class Refusals(MeshCase):
         )
         alpha.wait_until("it listens", (alpha.data / "addresses.json").exists)
         desk = self.mesh.join("desk", FLAG)
-        self.refuse(desk.command("init", "--force"), 2, "cannot bootstrap")
+        self.refuse(desk.command("init", "--force"), 1, "cannot bootstrap")
         wait_warning(desk, "this node sees 1")
         beta = self.mesh.join("beta")
         self.mesh.wait_replicas([alpha, beta])
@@ -92,9 +92,8 @@ class Lending(AgentCase):
     def test_status_shows_it_and_which_members_can_be_lost(self) -> None:
         line = "can be lost without losing a quorum: all members without replicas, and no other"
         for node in self.nodes:
-            text = self.succeed(node.command("status")).stdout
-            self.assertIn(line, text)
-            self.assertRegex(text, r"(?m)^desk .* none ")
+            node.wait_until("all have answered in time", lambda node=node: line in node.command("status").stdout)
+            self.assertRegex(node.command("status").stdout, r"(?m)^desk .* none ")
         self.assertEqual(member(self.node, "desk")["tags"], {})
         self.refuse(self.node.command("evict", "desk"), 1, "is running")
 

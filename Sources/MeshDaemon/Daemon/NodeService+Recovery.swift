@@ -112,7 +112,10 @@ extension NodeService {
         if self.state.isWithdrawn {
             return refusal("it was evicted, or an outdated copy of its data directory was started", Self.rejoin)
         }
-        let refusedBy = self.network.refusedBy.filter { !self.runtime.evictions.contains($0.key) }
+        // A member without replicas may have slept through a rotation of the keys, which is no fault of this node.
+        let refusedBy = self.network.refusedBy.filter {
+            !self.runtime.evictions.contains($0.key) && self.runtime.role(of: $0.key) != .withoutReplicas
+        }
         guard !refusedBy.isEmpty, self.network.placeable.count <= 1 else { return nil }
         if refusedBy.values.contains(where: { $0 != .unknownKey }) {
             return refusal(
@@ -133,7 +136,7 @@ extension NodeService {
         let refusedBy = self.network.refusedBy
         // A node that has rejoined properly answers at its predecessor's address.
         let strangers = (met + unmet).filter { member in
-            refusedBy[member.id] == .unknownKey
+            refusedBy[member.id] == .unknownKey && self.runtime.role(of: member.id) != .withoutReplicas
                 && !live.contains { $0.id != member.id && $0.endpoint == member.endpoint }
         }
         if !strangers.isEmpty {

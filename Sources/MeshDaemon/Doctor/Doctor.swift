@@ -31,7 +31,8 @@ package enum Doctor {
     static func examine(_ node: NodeService) async -> DoctorView {
         let members = await node.members()
         let live = members.filter {
-            $0.description.id != node.facts.id && ($0.state == .alive || $0.state == .suspect)
+            $0.description.id != node.facts.id
+                && ($0.state == .alive || $0.state == .suspect && node.mayHoldReplicas($0))
         }
         async let peers = self.peers(live, of: node)
         async let sandbox = SandboxCheck.finding()

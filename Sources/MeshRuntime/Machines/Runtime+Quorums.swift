@@ -1,16 +1,20 @@
 public import MeshCore
+internal import Synchronization
 
 // Which members the mesh can do without.
 extension Runtime {
-    /// A member that takes longer counts as down.
     private static let votersTimeout = Duration.milliseconds(500)
 
     /// The running members of which any one can be lost, while every group in which it votes keeps a quorum.
-    /// Nil while the mesh has an older member, which cannot be asked.
+    /// Nil while the mesh has an older member, which cannot be asked, or if a member that is alive does not answer in time.
     public func dispensableMembers() async -> Set<NodeID>? {
         guard self.usesFifthRunFormat else { return nil }
         let reports = await self.answers(of: self.liveMembers, to: .voters, within: Self.votersTimeout)
             .compactMapValues { try? VoterReport(bytes: $0) }
+        let expected = self.partitions.meta.state.withLock { $0.members }.filter {
+            $0.isAlive && $0.role != .withoutReplicas
+        }
+        guard expected.allSatisfy({ reports[$0.id] != nil }) else { return nil }
         let sound = Set(reports.filter(\.value.isSound).keys)
         var dispensable = Set(reports.keys)
         for voters in Set(reports.values.flatMap(\.configurations)) {

@@ -302,6 +302,11 @@ public struct MetaKeeper: Sendable {
         let handing = voters.filter {
             state.member($0)?.role == .handingOver && mayStay($0) && !candidates.contains($0)
         }
+        if !handing.isEmpty {
+            // The group may shrink, and must not keep a member that is down in the place of one that runs.
+            let alive = Set(members.filter(\.isAlive).map(\.id))
+            candidates = candidates.filter(alive.contains) + candidates.filter { !alive.contains($0) }
+        }
         candidates += handing.prefix(max(0, state.settings.replicas - candidates.count))
         let most = min(Self.metaVotersMax, candidates.count)
         let size = most > 2 && most.isMultiple(of: 2) ? most - 1 : most

@@ -8,11 +8,13 @@ extension Round {
         let others = Set(self.survey.sites.filter { !$0.takesOnlyAskedWork }.map(\.facts.name))
         let hasRoom = offers.contains { !$0.site.takesOnlyAskedWork && $0.choose(in: self.ledger) != nil }
         // A program that fails on the servers must not wander to somebody's laptop.
+        // Of a silent server, it is not known whether it has a GPU.
+        let needsGPU = offers.contains { $0.request.count > 0 }
         let triesAgain = refusals.contains {
-            others.contains($0.node) && (!$0.refusal.isLasting || $0.refusal.isBackoff == true)
+            others.contains($0.node) && (!$0.refusal.isLasting && !needsGPU || $0.refusal.isBackoff == true)
         }
         guard hasRoom || triesAgain else { return }
-        let refusal = Offer.Refusal(reason: Candidate.Obstacle.unasked.description)
+        let refusal = Offer.Refusal(reason: "\(Candidate.Obstacle.unasked); name it in 'prefers' or 'requires'")
         refusals += offers.filter(isUnasked).map { ($0.site.facts.name, refusal) }
         offers.removeAll(where: isUnasked)
     }
