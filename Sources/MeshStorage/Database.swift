@@ -35,7 +35,11 @@ internal import MeshCore
     private let scratch: ScratchDirectory?
 
     /// Opens the database, creating it if the directory has none. It has what its table files have; the rest is in the journal.
-    init(path: String, in scratch: ScratchDirectory? = nil, options: DatabaseOptions) throws(StorageError) {
+    ///
+    /// - Parameter isForVerifying: it takes no lock and writes nothing, and iterators also visit deleted ranges.
+    init(path: String, in scratch: ScratchDirectory? = nil, options: DatabaseOptions, isForVerifying: Bool = false)
+        throws(StorageError)
+    {
         let operation = "open the database \(path)"
         let directory = scratch?.path ?? path
         let names = try Self.familyNames(path: directory, options: options)
@@ -51,6 +55,10 @@ internal import MeshCore
         var failure: UnsafeMutablePointer<CChar>?
         let opened = unsafe withCStrings(known + [Self.defaultFamily]) { names in
             let familyOptions: [OpaquePointer?] = unsafe Family.allCases.map { unsafe options[$0] } + [options.pointer]
+            if isForVerifying {
+                return unsafe rocksdb_open_for_read_only_column_families(
+                    options.pointer, directory, Int32(handles.count), names, familyOptions, &handles, 0, &failure)
+            }
             return unsafe rocksdb_open_column_families(
                 options.pointer, directory, Int32(handles.count), names, familyOptions, &handles, &failure)
         }
@@ -65,6 +73,7 @@ internal import MeshCore
         unsafe rocksdb_writeoptions_disable_WAL(self.writing, 1)
         unsafe self.reading = rocksdb_readoptions_create()
         unsafe rocksdb_readoptions_set_verify_checksums(self.reading, 1)
+        unsafe rocksdb_readoptions_set_ignore_range_deletions(self.reading, isForVerifying ? 1 : 0)
         unsafe self.flushedReading = rocksdb_readoptions_create()
         unsafe rocksdb_readoptions_set_verify_checksums(self.flushedReading, 1)
         // kPersistedTier of rocksdb/options.h, which the C interface has no name for.
@@ -105,29 +114,79 @@ internal import MeshCore
         }
     }
 
-    /// Rewrites a table without what was deleted. Background compactions go on meanwhile.
+    /// Rewrites a table without what was deleted, in ranges of the size that `DatabaseOptions` sets.
     ///
     /// - Parameter rewritesAll: also the files of the last level that nothing newer overlaps.
     func compact(_ family: Family, rewritesAll: Bool = false) {
         let options: OpaquePointer = unsafe rocksdb_compactoptions_create()
         defer { unsafe rocksdb_compactoptions_destroy(options) }
         unsafe rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0)
-        // kForceOptimized of rocksdb/options.h, which the C interface has no name for.
-        if rewritesAll { unsafe rocksdb_compactoptions_set_bottommost_level_compaction(options, 3) }
+        // kForce of rocksdb/options.h, which the C interface has no name for. It skips no file, however the ranges fall.
+        if rewritesAll { unsafe rocksdb_compactoptions_set_bottommost_level_compaction(options, 2) }
         unsafe rocksdb_compact_range_cf_opt(self.handle, self.families[family], options, nil, 0, nil, 0)
     }
 
     /// Interrupts `compact`, now and from now on.
     func stopCompacting() { unsafe rocksdb_disable_manual_compaction(self.handle) }
 
-    /// The size of the files of the logs and the states.
-    var groupFileBytes: Int {
-        [Family.groupLog, .groupState].reduce(0) { sum, family in
-            var bytes: UInt64 = 0
-            _ = unsafe rocksdb_property_int_cf(
-                self.handle, self.families[family], "rocksdb.live-sst-files-size", &bytes)
-            return sum + Int(clamping: bytes)
+    /// Interrupts `compact` if it is running.
+    func interruptCompaction() {
+        self.stopCompacting()
+        unsafe rocksdb_enable_manual_compaction(self.handle)
+    }
+
+    /// Whether RocksDB may begin compactions of the logs and the states by itself. Returns false if that was not set.
+    func pauseCompactions(_ isPaused: Bool) -> Bool {
+        var failure: UnsafeMutablePointer<CChar>?
+        defer { unsafe rocksdb_free(failure) }
+        unsafe withCStrings(["disable_auto_compactions"]) { names in
+            unsafe withCStrings(["\(isPaused)"]) { values in
+                for family in Family.ofGroups {
+                    unsafe rocksdb_set_options_cf(self.handle, self.families[family], 1, names, values, &failure)
+                }
+            }
         }
+        return unsafe failure == nil
+    }
+
+    // MARK: Sizes
+
+    /// The size of the files of the logs and the states.
+    var groupFileBytes: Int { self.fileBytes(of: Family.ofGroups) }
+
+    func fileBytes(of families: [Family]) -> Int {
+        families.reduce(0) { $0 + self.property("rocksdb.live-sst-files-size", of: $1) }
+    }
+
+    /// About what a flush of all tables would write.
+    var memtableBytes: Int {
+        Family.allCases.reduce(0) { $0 + self.property("rocksdb.cur-size-all-mem-tables", of: $1) }
+    }
+
+    func largestMergeBytes(of family: Family) -> Int {
+        let list = unsafe rocksdb_livefiles(self.handle)
+        defer { unsafe rocksdb_livefiles_destroy(list) }
+        let name = family.name
+        var files = [TableFile]()
+        for index in 0..<(unsafe rocksdb_livefiles_count(list)) {
+            guard unsafe String(cString: rocksdb_livefiles_column_family_name(list, index)) == name else { continue }
+            var firstCount = 0
+            var lastCount = 0
+            let first = unsafe rocksdb_livefiles_smallestkey(list, index, &firstCount)
+            let last = unsafe rocksdb_livefiles_largestkey(list, index, &lastCount)
+            let file = unsafe TableFile(
+                level: Int(rocksdb_livefiles_level(list, index)), byteCount: rocksdb_livefiles_size(list, index),
+                firstKey: [UInt8](copying: UnsafeRawBufferPointer(start: first, count: firstCount)),
+                lastKey: [UInt8](copying: UnsafeRawBufferPointer(start: last, count: lastCount)))
+            files.append(file)
+        }
+        return files.largestMergeBytes(baseLevel: self.property("rocksdb.base-level", of: family))
+    }
+
+    private func property(_ name: String, of family: Family) -> Int {
+        var value: UInt64 = 0
+        _ = unsafe rocksdb_property_int_cf(self.handle, self.families[family], name, &value)
+        return Int(clamping: value)
     }
 
     /// About what the keys from `first` up to `end` take in table files, deleted or not.

@@ -7,6 +7,8 @@ internal import MeshCore
     /// because both are taken only as they fill.
     static let memoryDefault = 128 << 20
     static let memoryMin = 4 << 20
+    /// The free space that a large disk keeps for the database.
+    static let reserveMax = 512 << 20
 
     /// The RocksDB options for the database and for the tables that are read by key.
     nonisolated(unsafe) let pointer: OpaquePointer
@@ -19,15 +21,15 @@ internal import MeshCore
     /// A third of the budget caches reads, and two thirds hold unflushed writes. Writes occur in every workload, while
     /// most reads are for recently written data, which the write buffers serve.
     ///
-    /// - Parameter most: up to three times as much may have to be written at once.
-    static func buffers(of memory: Int, atMost most: Int) -> Int {
-        min(max(memory, self.memoryMin) / 3 * 2, max(most, self.memoryMin / 2))
+    /// - Parameter reserve: up to three times the buffers may have to be written into it at once.
+    static func buffers(of memory: Int, reserve: Int) -> Int {
+        min(max(memory, self.memoryMin) / 3 * 2, max(reserve / 3, self.memoryMin / 2))
     }
 
     /// - Parameter isForReading: everything is read once, and nothing is to be made better.
-    init(memory: Int, buffersMax: Int = .max, isForReading: Bool = false) throws(StorageError) {
+    init(memory: Int, reserve: Int = DatabaseOptions.reserveMax, isForReading: Bool = false) throws(StorageError) {
         let memory = max(memory, Self.memoryMin)
-        let buffers = Self.buffers(of: memory, atMost: buffersMax)
+        let buffers = Self.buffers(of: memory, reserve: reserve)
         let cache: OpaquePointer = unsafe rocksdb_cache_create_lru(isForReading ? Self.memoryMin : memory - buffers)
         let byKey: OpaquePointer = unsafe Self.tableOptions(cache)
         // Most keys that a state asks for by name are not there (is this a duplicate?): ten bits a key spare the disk 99
@@ -40,6 +42,7 @@ internal import MeshCore
         unsafe rocksdb_options_set_disable_auto_compactions(options, isForReading ? 1 : 0)
         unsafe rocksdb_options_set_block_based_table_factory(options, byKey)
         unsafe Self.limitMemory(options, buffers: buffers)
+        unsafe Self.limitCompactions(options, reserve: reserve)
         unsafe Self.keepDiaryShort(options)
         unsafe rocksdb_options_set_create_if_missing(options, 1)
         unsafe rocksdb_options_set_create_missing_column_families(options, 1)
@@ -71,6 +74,20 @@ internal import MeshCore
         }
     }
 
+    /// Before the database is opened. `Database.pauseCompactions` resumes them.
+    func pauseCompactions() {
+        for family in Family.ofGroups { unsafe rocksdb_options_set_disable_auto_compactions(self[family], 1) }
+    }
+
+    /// All files are opened at once, so that another process may delete them, and iterators skip no overwritten value.
+    func prepareForVerifying() {
+        unsafe rocksdb_options_set_create_if_missing(self.pointer, 0)
+        unsafe rocksdb_options_set_max_open_files(self.pointer, -1)
+        for family in Family.allCases {
+            unsafe rocksdb_options_set_max_sequential_skip_in_iterations(self[family], .max)
+        }
+    }
+
     func emptyCache() {
         let capacity = unsafe rocksdb_cache_get_capacity(self.cache)
         unsafe rocksdb_cache_set_capacity(self.cache, 0)
@@ -99,7 +116,8 @@ internal import MeshCore
         // What lives so briefly is not worth compressing; payloads often are compressed already.
         unsafe rocksdb_options_set_compression(log, Int32(rocksdb_no_compression))
         // Small files: the sooner lies one whole in a dropped range, and goes without being read.
-        unsafe rocksdb_options_set_target_file_size_base(log, 8 << 20)
+        unsafe rocksdb_options_set_target_file_size_base(
+            log, min(8 << 20, rocksdb_options_get_target_file_size_base(base)))
         return unsafe log
     }
 
@@ -113,8 +131,10 @@ internal import MeshCore
     /// The C interface has these only as text.
     private static func strictOptions() throws(StorageError) -> OpaquePointer {
         // Never resume by itself after a background error: what was not written must not look written later. What shall be in
-        // files in the end is flushed by us.
-        let text = "max_bgerror_resume_count=0;avoid_flush_during_shutdown=true;memtable_whole_key_filtering=true"
+        // files in the end is flushed by us. Preallocation would make a small file take the room of a large one.
+        let text =
+            "max_bgerror_resume_count=0;avoid_flush_during_shutdown=true;memtable_whole_key_filtering=true"
+            + ";allow_fallocate=false"
         let base: OpaquePointer = unsafe rocksdb_options_create()
         defer { unsafe rocksdb_options_destroy(base) }
         let strict: OpaquePointer = unsafe rocksdb_options_create()
@@ -145,6 +165,16 @@ internal import MeshCore
         unsafe rocksdb_options_set_max_file_opening_threads(options, 1)
         // Long writes leave for the disk in pieces, so that an fsync never finds a flood before it.
         unsafe rocksdb_options_set_bytes_per_sync(options, 1 << 20)
+    }
+
+    /// Sizes the files and levels so that one compaction takes at most about half of the reserve. By RocksDB's defaults
+    /// it takes up to 1.6 GB.
+    private static func limitCompactions(_ options: OpaquePointer, reserve: Int) {
+        let quarter = UInt64(max(reserve / 4, 1 << 20))
+        // Level 0 is merged into the base level when it has this size too.
+        unsafe rocksdb_options_set_max_bytes_for_level_base(options, quarter)
+        unsafe rocksdb_options_set_max_compaction_bytes(options, quarter)
+        unsafe rocksdb_options_set_target_file_size_base(options, quarter / 4)
     }
 
     /// RocksDB's own diary, for whoever repairs a database.

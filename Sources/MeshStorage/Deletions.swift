@@ -33,9 +33,9 @@ final class Deletions: Sendable {
 extension Deletions.Sample {
     /// Everything from a deleted key to the next live key is dead. A gap that only one sampled key fell into stands for
     /// the gaps that none did.
-    func deadBytes(in database: Database) throws(StorageError) -> Int {
-        var total = 0
-        for family in [Family.groupLog, .groupState] {
+    func deadBytes(in database: Database) throws(StorageError) -> [Family: Int] {
+        var total = [Family: Int]()
+        for family in Family.ofGroups {
             var keys = self.keys.filter { $0.family == family }.map(\.key)
                 .sorted { $0.lexicographicallyPrecedes($1) }[...]
             guard !keys.isEmpty else { continue }
@@ -46,7 +46,7 @@ extension Deletions.Sample {
                 let others = keys.prefix { $0.lexicographicallyPrecedes(live) }.count
                 keys = keys.dropFirst(others)
                 let bytes = database.fileBytes(of: family, from: first, to: live)
-                total += others == 0 ? bytes * self.count / self.keys.count : bytes
+                total[family, default: 0] += others == 0 ? bytes * self.count / self.keys.count : bytes
             }
         }
         return total

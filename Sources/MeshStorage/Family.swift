@@ -11,6 +11,9 @@ enum Family: UInt8, CaseIterable, Sendable {
 
     var name: String { "\(self)" }
 
+    /// The tables that grow with the data.
+    static let ofGroups = [Family.groupLog, .groupState]
+
     /// What databases of older formats have besides.
     static let former: Set<String> = ["mailboxes", "messages", "state", "idempotency", "outcomes", "deadLetters"]
 }

@@ -12,6 +12,7 @@ final class Flusher: Sendable {
         let progress = Progress()
         self.progress = progress
         self.worker = Worker(name: "storage-flush") { orders in
+            FreeSpace.wait(for: database.memtableBytes, at: database.path)
             for families in orders { demand { () throws(StorageError) in try database.flush(families) } }
             progress.isBusy.store(false, ordering: .releasing)
         }

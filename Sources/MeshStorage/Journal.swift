@@ -84,9 +84,13 @@ final class Journal {
             open.fileBytes = (open.segment.byteCount / Self.growthBytes + 1) * Self.growthBytes
             self.buffer.fill(to: open.fileBytes - offset)
         }
-        guard self.buffer.write(to: open.descriptor, at: offset) else {
-            throw fileError(.failed, "write to the database \(self.directory)")
+        var isWritten = self.buffer.write(to: open.descriptor, at: offset)
+        if !isWritten, errno == ENOSPC {
+            // Unlike a repeated fsync, this writes all of the record again.
+            FreeSpace.wait(for: self.buffer.count, at: self.directory)
+            isWritten = self.buffer.write(to: open.descriptor, at: offset)
         }
+        guard isWritten else { throw fileError(.failed, "write to the database \(self.directory)") }
         self.open = open
         self.last = number
         self.told = self.needed

@@ -5,10 +5,9 @@ extension Database {
     /// Opens the database of a node, making it if there is none. What the journal has goes to table files first, so the journal
     /// goes on with nothing.
     static func open(
-        _ path: String, memory: Int, buffersMax: Int
+        _ path: String, options: DatabaseOptions
     ) throws(StorageError) -> (database: Database, journal: FoundJournal) {
         try self.refuseLeftovers(in: path)
-        let options = try DatabaseOptions(memory: memory, buffersMax: buffersMax)
         let database = try Database(path: path, options: options)
         let journal = try database.catchUp()
         try database.flush()

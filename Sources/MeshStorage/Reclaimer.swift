@@ -8,6 +8,8 @@ internal import Synchronization
 final class Reclaimer: Sendable {
     enum Occasion: Sendable {
         case busy, quiet
+        /// The disk is nearly full, so a small gain is worth it.
+        case low
         /// The journal is emptied, however little it has.
         case flush
         /// So it is, and the tables are rewritten, however little is dead.
@@ -31,26 +33,40 @@ final class Reclaimer: Sendable {
     /// Owned by the thread.
     private struct Ledger {
         /// In table files, as estimated since the last compaction.
-        var deadBytes = 0
+        var deadBytes: DeadSpace
         /// How much the journal had written at the last flush.
         var flushedAt = 0
+        /// When a low disk is compacted whatever the estimate says, which misses overwritten values.
+        var sweepDue = ContinuousClock.now
+        /// The last compaction did not fit, so the next waits for `sweepDue`.
+        var wasInterrupted = false
     }
 
     /// A quiet node empties its memtables and its journal once it has written so much.
     private static let flushBytesMin = 16 << 20
+    /// The pause before a sweep is at least so long, and so many times as long as the last compaction took.
+    private static let sweepPause = (least: Duration.seconds(20), factor: 20)
 
     /// Nil once closed: the database closes with its last reference.
     private let open = Mutex<(database: Database, worker: Worker<Stage>)?>(nil)
     private let writer: Worker<Committer.Job>
     private let activity: WriteActivity
+    private let compactions: CompactionGuard
+    private let recentBytesMax: Int
 
-    init(_ database: Database, writer: Worker<Committer.Job>, activity: WriteActivity) {
+    /// - Parameter recentBytesMax: of the log entries that are in no table yet.
+    init(
+        _ database: Database, writer: Worker<Committer.Job>, activity: WriteActivity, compactions: CompactionGuard,
+        recentBytesMax: Int
+    ) {
+        self.compactions = compactions
+        self.recentBytesMax = recentBytesMax
         self.writer = writer
         self.activity = activity
         let worker = Worker<Stage>(
             name: "storage-reclaim",
             making: { [weak self] in
-                var ledger = Ledger()
+                var ledger = Ledger(deadBytes: DeadSpace(ofDatabase: database.path))
                 return { [weak self] stages in for stage in stages { self?.perform(stage, database, &ledger) } }
             })
         self.open.withLock { $0 = (database, worker) }
@@ -70,8 +86,13 @@ final class Reclaimer: Sendable {
             let written = self.activity.journalBytes.load(ordering: .relaxed)
             let isFlushDue =
                 request.occasion == .flush
-                || request.occasion == .quiet && written - ledger.flushedAt >= Self.flushBytesMin
-            guard self.isCompactionDue(request, database, &ledger) || isFlushDue else { return request.done(false) }
+                || [.quiet, .low].contains(request.occasion) && written - ledger.flushedAt >= Self.flushBytesMin
+            let needed =
+                self.compactions.floorBytes(of: database) + min(written - ledger.flushedAt, self.recentBytesMax)
+            guard !self.dueTables(request, database, &ledger).isEmpty || isFlushDue, request.freeBytes > needed else {
+                return request.done(false)
+            }
+            self.compactions.adjust(database)
             ledger.flushedAt = written
             demand { () throws(StorageError) in try database.flush([.groupState]) }
             self.write(.dropLogs { self.submit(.flush(through: $0, request), of: request) }, for: request)
@@ -79,32 +100,49 @@ final class Reclaimer: Sendable {
             demand { () throws(StorageError) in try database.flush() }
             self.write(.shrinkJournal(through: record) { self.submit(.compact(request), of: request) }, for: request)
         case .compact(let request):
-            guard self.isCompactionDue(request, database, &ledger) else {
-                return request.done(request.occasion != .purge)
-            }
-            for family in [Family.groupLog, .groupState] {
-                database.compact(family, rewritesAll: request.occasion == .purge)
-            }
-            database.emptyCache()
-            ledger.deadBytes = 0
-            request.done(true)
+            let tables = self.dueTables(request, database, &ledger)
+            request.done(tables.isEmpty || self.compact(tables, request, database, &ledger))
         }
     }
 
-    /// A compaction rewrites everything, so it must gain enough, and what remains must fit on the disk.
-    private func isCompactionDue(_ request: Request, _ database: Database, _ ledger: inout Ledger) -> Bool {
+    /// Returns whether all of it had room.
+    private func compact(_ tables: [Family], _ request: Request, _ database: Database, _ ledger: inout Ledger) -> Bool {
+        let began = ContinuousClock.now
+        let compacted = tables.filter {
+            self.compactions.compact($0, in: database, rewritesAll: request.occasion == .purge)
+        }
+        for family in compacted { ledger.deadBytes[family] = 0 }
+        ledger.wasInterrupted = compacted != tables
+        if tables.contains(.groupState) {
+            ledger.sweepDue = .now + max(Self.sweepPause.least, (.now - began) * Self.sweepPause.factor)
+            database.emptyCache()
+        }
+        return !ledger.wasInterrupted
+    }
+
+    /// A compaction rewrites most of a table, so it must gain enough.
+    private func dueTables(_ request: Request, _ database: Database, _ ledger: inout Ledger) -> [Family] {
         // Damage is reported by the reads that need the data.
-        ledger.deadBytes += (try? self.activity.deletions.take().deadBytes(in: database)) ?? 0
+        let found = (try? self.activity.deletions.take().deadBytes(in: database)) ?? [:]
+        for family in Family.ofGroups {
+            let dead = ledger.deadBytes[family] + found[family, default: 0]
+            ledger.deadBytes[family] = min(dead, database.fileBytes(of: [family]))
+        }
+        let dead = ledger.deadBytes.total
         let stored = database.groupFileBytes
-        ledger.deadBytes = min(ledger.deadBytes, stored)
-        let gainMin =
-            switch request.occasion {
-            case .busy: max(64 << 20, stored / 2)
-            case .quiet: max(4 << 20, stored / 8)
-            case .flush: Int.max
-            case .purge: 0
+        let isSweepDue = .now >= ledger.sweepDue
+        switch request.occasion {
+        case .flush: return []
+        case .purge: return Family.ofGroups
+        case _ where ledger.wasInterrupted && !isSweepDue: return []
+        case .busy: return dead >= max(64 << 20, stored / 2) ? Family.ofGroups : []
+        case .quiet: return dead >= max(4 << 20, stored / 8) ? Family.ofGroups : []
+        case .low:
+            let gainMin = min(max(4 << 20, stored / 64), 64 << 20)
+            return Family.ofGroups.filter {
+                isSweepDue && stored >= 2 * gainMin || ledger.deadBytes[$0] >= gainMin
             }
-        return ledger.deadBytes >= gainMin && request.freeBytes > stored - ledger.deadBytes
+        }
     }
 
     private func write(_ job: Committer.Job, for request: Request) {
@@ -116,9 +154,10 @@ final class Reclaimer: Sendable {
     }
 }
 
-/// What the writing thread tells the `Reclaimer`.
+/// What the writing thread tells the others.
 final class WriteActivity: Sendable {
     /// Written to the journal since the start.
     let journalBytes = Atomic(0)
+    let replicaCount = Atomic(0)
     let deletions = Deletions()
 }

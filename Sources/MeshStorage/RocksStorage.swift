@@ -10,6 +10,8 @@ public final class RocksStorage: Storage {
     private let writer: Worker<Committer.Job>
     private let readers: GroupReaders
     private let reclaimer: Reclaimer
+    private let compactions: CompactionGuard
+    private let surveyor: Worker<Void>
     private let activity: WriteActivity
     private let mayLend: Bool
 
@@ -17,22 +19,27 @@ public final class RocksStorage: Storage {
     ///
     /// - Parameters:
     ///   - memory: bytes for caches and write buffers together.
-    ///   - buffersMax: bytes for write buffers. Up to three times as many may have to be written at once.
+    ///   - reserve: the bytes that the caller keeps free on the disk. Write buffers and compactions are sized to fit.
     ///   - tailBytesMax: payloads that each recovered log may keep in memory.
     ///   - mayLend: who hands over jobs may be kept for a write (`lend`). Tasks share as many threads as there are processors, and a
     ///     disk that stands still must not keep the only one.
     ///   - repeatedBytesMax: of the logs, so much is applied again after a crash, or a little more: some seconds of work.
     public init(
-        directory: String, node: NodeID, memory: Int = RocksStorage.memoryDefault, buffersMax: Int = .max,
+        directory: String, node: NodeID, memory: Int = RocksStorage.memoryDefault,
+        reserve: Int = RocksStorage.reserveMax,
         tailBytesMax: Int = RaftSettings().tailBytesMax, repeatedBytesMax: Int = 32 << 20, mayLend: Bool = false
     ) throws(StorageError) {
         try makeDirectory(directory)
         // Somebody else's, perhaps: then they are none of this node's business.
         try? ScratchDirectory.removeRemains(of: directory)
-        let (database, journal) = try Database.open(directory, memory: memory, buffersMax: buffersMax)
+        let options = try DatabaseOptions(memory: memory, reserve: reserve)
+        // RocksDB may compact as soon as it is open, before the size of that compaction is known.
+        let isPaused = FreeSpace.bytes(at: directory) < 8 * Self.reserveMax
+        if isPaused { options.pauseCompactions() }
+        let (database, journal) = try Database.open(directory, options: options)
         try database.claim(for: node)
         // What has to fit into the room that is kept: buffers, the files that they become, and the journal.
-        let journalBytes = min(4 * repeatedBytesMax, DatabaseOptions.buffers(of: memory, atMost: buffersMax))
+        let journalBytes = min(4 * repeatedBytesMax, DatabaseOptions.buffers(of: memory, reserve: reserve))
         let limits = Committer.Limits(
             repeatedBytes: journalBytes / 4, recentBytes: journalBytes / 2, journalBytes: journalBytes)
         let readers = GroupReaders(database)
@@ -48,13 +55,20 @@ public final class RocksStorage: Storage {
                     activity: activity)
                 return { committer.work($0) }
             })
-        self.reclaimer = Reclaimer(database, writer: self.writer, activity: activity)
+        let compactions = CompactionGuard(reserve: reserve, isPaused: isPaused)
+        compactions.adjust(database)
+        self.compactions = compactions
+        self.surveyor = Worker(name: "storage-survey") { _ in compactions.adjust(database) }
+        self.reclaimer = Reclaimer(
+            database, writer: self.writer, activity: activity, compactions: compactions,
+            recentBytesMax: limits.recentBytes)
     }
 
     deinit { self.close() }
 
     public static let memoryDefault = DatabaseOptions.memoryDefault
     public static let memoryMin = DatabaseOptions.memoryMin
+    public static let reserveMax = DatabaseOptions.reserveMax
 
     /// Batches and reads that no thread has taken yet.
     public var waiting: (writes: Int, reads: Int) { (self.writer.waiting, self.readers.waiting) }
@@ -85,14 +99,28 @@ public final class RocksStorage: Storage {
     /// Written to the journal since the start.
     public var writtenBytes: Int { self.activity.journalBytes.load(ordering: .relaxed) }
 
+    /// The groups that have a replica on this disk.
+    public var replicaCount: Int { self.activity.replicaCount.load(ordering: .relaxed) }
+
+    /// Has background compactions paused or resumed, as the free space allows. It does not wait for that, and returns
+    /// the room that the largest one needed at the previous call.
+    public func surveyCompactions() -> Int {
+        if self.surveyor.waiting == 0 { self.surveyor.submit(()) }
+        return self.compactions.mergeBytes
+    }
+
     /// Empties the memtables and the journal, and rewrites the table files without what was deleted, as far as that is
     /// worth its cost. One call at a time.
     ///
     /// - Parameters:
     ///   - isQuiet: little is being written, so a smaller gain is worth it.
-    ///   - freeBytes: of the disk. A compaction needs room for what remains.
-    public func reclaimSpace(isQuiet: Bool, freeBytes: Int, done: @escaping @Sendable (_ hasReclaimed: Bool) -> Void) {
-        self.reclaimer.begin(Reclaimer.Request(occasion: isQuiet ? .quiet : .busy, freeBytes: freeBytes, done: done))
+    ///   - isLow: the disk is nearly full, so almost any gain is.
+    ///   - freeBytes: of the disk. The memtables must fit.
+    public func reclaimSpace(
+        isQuiet: Bool, isLow: Bool = false, freeBytes: Int, done: @escaping @Sendable (_ hasReclaimed: Bool) -> Void
+    ) {
+        let occasion: Reclaimer.Occasion = if isLow { .low } else if isQuiet { .quiet } else { .busy }
+        self.reclaimer.begin(Reclaimer.Request(occasion: occasion, freeBytes: freeBytes, done: done))
     }
 
     /// Leaves no file with a value that was deleted or overwritten, or with an entry that was dropped, before this call.
@@ -101,13 +129,16 @@ public final class RocksStorage: Storage {
         let purge = Reclaimer.Request(occasion: .purge, freeBytes: freeBytes, done: done)
         // On a busy node, one pass keeps the journal's segment that was open during its flush.
         self.reclaimer.begin(
-            Reclaimer.Request(occasion: .flush, freeBytes: freeBytes) { [reclaimer] _ in reclaimer.begin(purge) })
+            Reclaimer.Request(occasion: .flush, freeBytes: freeBytes) { [reclaimer] hasFlushed in
+                if hasFlushed { reclaimer.begin(purge) } else { done(false) }
+            })
     }
 
     /// Finishes what was begun and closes the database. A batch that comes later is dropped and never reported as
     /// durable, as if the process had ended before it. Blocks; not to be called from a callback.
     public func close() {
         self.reclaimer.close()
+        self.surveyor.close()
         self.writer.close()
         self.readers.close()
     }

@@ -26,7 +26,10 @@ final class WatermarkFile: Sendable {
                 state.isScheduled = false
                 return state.mark
             }
-            do { try SmallFile.replace(path, with: mark.bytes) } catch { endProcess(because: "\(error)") }
+            do { try SmallFile.replace(path, with: mark.bytes) } catch {
+                // The old mark is still true, and the next write brings it up to date.
+                if !"\(error)".contains("No space left") { endProcess(because: "\(error)") }
+            }
         }
     }
 

@@ -71,6 +71,29 @@ import Testing
         }
     }
 
+    @Test("works in ranges that fit the reserve, and remembers what is dead across a restart")
+    func ranges() async throws {
+        try await withDirectory { directory in
+            let (path, reserve) = (directory + "/db", 12 << 20)
+            let first = try RocksStorage(directory: path, node: thisNode, reserve: reserve)
+            try await self.fill(first, values: 160)
+            #expect(
+                await withCheckedContinuation { done in first.purge(freeBytes: .max) { done.resume(returning: $0) } })
+            let deletes = stride(from: 0, to: 160, by: 2).map { StateBatch.Change.delete(key: self.key($0)) }
+            await first.perform(Self.group, write(21, [entry(21)]), apply(21, deletes))
+            #expect(await self.reclaim(first, freeBytes: 0) == false)
+            first.close()
+
+            let second = try RocksStorage(directory: path, node: thisNode, reserve: reserve)
+            defer { second.close() }
+            _ = try await second.recover()
+            #expect(1...reserve / 2 ~= second.surveyCompactions())
+            #expect(await self.reclaim(second))
+            #expect(try self.mebibytes(in: path) == 10)
+            #expect(await second.state(Self.group)?.count == 80)
+        }
+    }
+
     @Test("does not rewrite the tables for a small gain")
     func little() async throws {
         try await withDirectory { directory in

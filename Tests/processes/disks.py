@@ -55,3 +55,16 @@ class SmallDisk:
         self.holder.kill()
         self.holder.wait()
         self.holder.stdout.close()
+
+
+def small_node(case, name, mib):
+    """A node of the test's mesh whose data directory is a file system of its own, and that disk. It is not started."""
+    data = case.mesh.folder / name
+    data.mkdir(mode=0o700)
+    disk = SmallDisk(data, mib)
+    case.addCleanup(disk.close)
+    case.addCleanup(case.mesh.close)
+    node = case.mesh.node(name, "--data", str(data), host=disk)
+    # The directory as it is seen from here; the node's command line names its own.
+    node.data = disk.inside
+    return disk, node

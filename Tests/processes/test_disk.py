@@ -9,7 +9,7 @@ import threading
 import time
 import unittest
 
-from disks import MIB, SmallDisk, unavailable
+from disks import MIB, small_node, unavailable
 from support import MeshCase
 
 WHY_NOT = unavailable()
@@ -52,21 +52,8 @@ class FullDisk(MeshCase):
         super().setUp()
 
     def start(self, mib):
-        disk, alpha = self.small("alpha", mib)
-        self.addCleanup(self.mesh.close)
+        disk, alpha = small_node(self, "alpha", mib)
         return disk, alpha.start()
-
-    def small(self, name, mib):
-        """A node whose data folder is a file system of its own."""
-        data = self.mesh.folder / name
-        data.mkdir(mode=0o700)
-        disk = SmallDisk(data, mib)
-        self.addCleanup(disk.close)
-        node = self.mesh.node(name, host=disk)
-        # The folder as it is seen from here; the command line of the node names its own.
-        node.data = disk.inside
-        node.flags += ["--data", str(data)]
-        return disk, node
 
     def send(self, node, path, body=b"1"):
         return node.request("POST", f"/v1/send{path}", body)
@@ -92,6 +79,18 @@ class FullDisk(MeshCase):
         alpha.wait_until("the warning goes", lambda: not full())
         reply = alpha.request("POST", "/v1/call/meshnode/counter/a", b'{"add":1}')
         self.assertEqual((reply.status, reply.json), (200, {"value": 2}), reply.body)
+        self.assertEqual(alpha.stop(), 0)
+
+    def test_a_disk_that_is_full_for_a_moment_is_survived(self):
+        disk, alpha = self.start(mib=120)
+        self.assertEqual(alpha.request("POST", "/v1/call/meshnode/counter/a", b'{"add":1}').status, 200)
+        disk.fill(until=0)
+        # A deletion is never refused, so the node must write.
+        with concurrent.futures.ThreadPoolExecutor(1) as threads:
+            deletion = threads.submit(alpha.request, "DELETE", "/v1/state/meshnode/counter/a")
+            time.sleep(1)
+            disk.empty()
+            self.assertLess(deletion.result().status, 300)
         self.assertEqual(alpha.stop(), 0)
 
     def test_without_memory_no_message_is_taken_until_there_is_some(self):

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from disks import MIB, SmallDisk, unavailable
 from fault_support import apply_flows, flow, metric
 from memory_support import MemoryCase
+from sandbox_support import RUN_CODE, cached, obey, require_namespaces, rounds, shell
 from support import Mesh
 
 WHY_NOT = unavailable()
@@ -98,6 +99,8 @@ class LowDisk(MemoryCase):
         agent, pipeline = self.agent(self.model(["Noted."]), memory=memory), self.pipeline()
         run = self.ask(agent, session="old", files=[{"name": "a.txt", "data": "aGk="}])["id"]
         self.ask(agent, session="bobs", user="bob")
+        for session in "rewound", "whole":
+            self.ask(agent, session=session)
         large, waiting = self.ask("same", "x" * 300_000)["id"], self.start("waits")
         executing = self.start(self.agent(model := self.model([self.gate()])), session="busy")
         self.node.wait_until("the model is asked", lambda: model.requests)
@@ -119,17 +122,32 @@ class LowDisk(MemoryCase):
         reads += [f"runs/{run}/{part}" for part in ("steps", "events", "files/0")]
         reads += ["runs?q=hello", "sessions", "usage", "audit", "kv", "schedules", "versions", "deadletters", "serving"]
         deletes = [*stored, f"{documents}?source=a", f"memory/{agent}/semantic", "users/bob", "apikeys/old"]
-        rounds = [
+        batches = [
             [("GET", f"/v1/{path}") for path in reads],
             [("POST", "/v1/rag/query", {"pipeline": pipeline, "query": "apples"})],
             [("POST", f"/v1/runs/{each}/cancel") for each in (waiting, executing)],
+            [("POST", f"/v1/agents/{agent}/sessions/rewound/rewind", {"before": "0.0"})],
+            [("DELETE", f"/v1/agents/{agent}/sessions/whole?runs=true")],
             [("DELETE", f"/v1/{path}") for path in deletes],
             [("DELETE", f"/v1/{documents}"), ("POST", "/v1/runs/delete?label=batch=old")],
+            [("DELETE", f"/v1/rag/pipelines/{pipeline}"), ("DELETE", f"/v1/definitions/{agent}?kind=Agent")],
         ]
-        failures = [each for requests in rounds for each in self.unexpected(requests, lambda got: got.status < 300)]
+        failures = [each for requests in batches for each in self.unexpected(requests, lambda got: got.status < 300)]
         self.assertEqual(failures, [])
         self.get(f"/v1/runs/{large}", status=404)
         self.runs("label=batch=old", 0)
+
+    def test_an_idle_workspace_leaves_the_cache_before_work_is_refused(self):
+        require_namespaces()
+        agent = self.agent(self.model(obey), tools=[RUN_CODE])
+        self.ask(agent, rounds(shell("head -c 4M /dev/zero > build.o")), session="idle")
+        self.assertTrue(cached(self.node))
+        self.disk.fill(until=44 * MIB)
+        self.addCleanup(self.empty)
+        self.node.wait_until("the cache is dropped", lambda: not cached(self.node))
+        self.assertEqual(self.probe().status, 200)
+        self.empty()
+        self.assertIn("4194304", self.ask(agent, rounds(shell("wc -c build.o")), session="idle")["output"])
 
     def test_the_repeat_of_an_accepted_start_finds_its_run(self):
         def start(value):

@@ -99,6 +99,20 @@ package final class TreeCache: Sendable {
         } while (try? await Task.sleep(for: Self.tidyPeriod * 2)) != nil
     }
 
+    /// Removes the tree that has been idle longest. Returns false if none is idle.
+    package func dropOldest() async -> Bool {
+        guard let name = self.state.withLock({ $0.idle.first?.tree.name }) else { return false }
+        self.evict { $0.tree.name == name }
+        await self.removeUnused()
+        return true
+    }
+
+    /// Removes what an earlier process has left, before there is a cache.
+    package static func empty(at path: String) {
+        guard let directory = try? LocalDirectory(at: path) else { return }
+        for (name, _) in (try? directory.list()) ?? [] { try? directory.remove(name) }
+    }
+
     private static func isNeeded(_ idle: Idle, using actors: ActorClient) async throws -> Bool {
         if let scratch = idle.tree.scratch { return try await scratch.owner.needs(scratch.mark, using: actors) }
         let snapshot = idle.tree.manifest.snapshot

@@ -37,7 +37,7 @@ extension Daemon {
             load.depth == 0 ? nil : Label(AdvertisedField.mailboxDepth, "\(load.depth)"),
             digest == 0 ? nil : Label(AdvertisedField.definitions, String(digest, radix: 16)),
             self.state.isGoing ? Label(AdvertisedField.leaving, "1") : nil,
-            self.room.short.isEmpty ? nil : Label(AdvertisedField.full, "1"),
+            self.fullField,
             self.sandbox.works ? Label(Agent.sandboxField, "1") : nil,
             unreachable, ClockReport.field,
             Label(KeySummary.field, KeySummary(self.network.keyring).text),

@@ -90,6 +90,10 @@ extension Daemon {
                     self.note(change, of: member)
                     self.journal.publish(.member(MemberView(member, at: .now()), cause: change.cause.name))
                 case .advertised(let member):
+                    if member.capabilities.contains(FullMembers.halt) {
+                        self.fullMembers.note([member], except: self.network.localID)
+                        self.refuseMessagesIfFull()
+                    }
                     let digest = member.capabilities.first { $0.key == AdvertisedField.definitions }
                     self.runtime.advertised(
                         definitionsDigest: digest.flatMap { UInt64($0.value, radix: 16) } ?? 0,
@@ -110,7 +114,9 @@ extension Daemon {
         while !Task.isCancelled {
             let count = self.network.placeable.count
             await self.withdrawIfRefused()
-            self.runtime.membersChanged(await self.network.members().map { MeshMember($0, at: .now()) })
+            let members = await self.network.members()
+            self.fullMembers.note(members, except: self.network.localID)
+            self.runtime.membersChanged(members.map { MeshMember($0, at: .now()) })
             for _ in 0..<4 where self.network.placeable.count <= count {
                 try? await Task.sleep(for: .milliseconds(250))
             }

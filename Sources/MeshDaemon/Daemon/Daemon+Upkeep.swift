@@ -13,36 +13,10 @@ internal import MeshTransport
 // What the node does for whoever looks after it: the service manager, and the operator whose machine runs full.
 
 extension Daemon {
-    private static let roomInterval = Duration.seconds(1)
     /// How often the manager hears how it goes, if it does not want to hear from the watchdog more often.
     private static let reportInterval = Duration.seconds(5)
     /// A start that waits for a seed may take as long as it takes, but not without a word.
     private static let extensionMicroseconds = 30_000_000
-
-    /// While little room is left, on the disk or in memory, no new work is taken.
-    func watchRoom() async {
-        let memory = MemoryReading()
-        while !Task.isCancelled {
-            let room = memory.room
-            if let room { Extractor.note(freeBytes: room.freeBytes) }
-            let changes = self.room.look(room)
-            let short = self.room.short
-            // What is not kept needs no disk.
-            self.runtime.refuseMessages(
-                because: self.room.refusal, from: self.room.refusedDemand, evenEphemeral: short.contains(.memory))
-            for kind in changes { self.tell(of: kind, isShort: short.contains(kind)) }
-            try? await Task.sleep(for: Self.roomInterval)
-        }
-    }
-
-    private func tell(of kind: RoomGuard.Kind, isShort: Bool) {
-        let facts: Logger.Metadata = ["free": "\(self.room.free(kind).megabytes)", "folder": "\(self.directory.path)"]
-        if isShort {
-            self.logger.error("the \(kind) is nearly full: new messages are rejected", metadata: facts)
-        } else {
-            self.logger.notice("the \(kind) has free space again", metadata: facts)
-        }
-    }
 
     /// Tells the state, asks for more time while no seed answers, and feeds the watchdog: not because this task runs, but
     /// because the parts that the node cannot live without have answered.
@@ -149,7 +123,7 @@ extension Daemon {
             // By the second round the groups have fallen asleep, and dropped their logs.
             let isQuiet = quietRounds >= 2
             let isRare = round.isMultiple(of: Self.rareRounds)
-            guard isQuiet || isRare else { continue }
+            guard isQuiet || isRare || self.room.isDiskLow else { continue }
             let hasReclaimed = await self.reclaimDisk(isQuiet: isQuiet)
             if hasReclaimed { self.logger.debug("reclaimed disk space") }
             if hasReclaimed || (isQuiet && isRare) { trimHeap() }
@@ -160,7 +134,7 @@ extension Daemon {
     private func reclaimDisk(isQuiet: Bool) async -> Bool {
         let (results, result) = AsyncStream.makeStream(of: Bool.self, bufferingPolicy: .bufferingOldest(1))
         let free = Int(clamping: DiskRoom(of: self.directory.path)?.free ?? 0)
-        self.storage.reclaimSpace(isQuiet: isQuiet, freeBytes: free) { result.yield($0) }
+        self.storage.reclaimSpace(isQuiet: isQuiet, isLow: self.room.isDiskLow, freeBytes: free) { result.yield($0) }
         return await results.first { _ in true } ?? false
     }
 }

@@ -41,6 +41,7 @@ package struct Daemon: Sendable {
     let memory: MemberMemory
     let state: NodeState
     let room: RoomGuard
+    let fullMembers = FullMembers()
     let pulse = Pulse()
     let manager: ServiceManager?
     /// Reads the configuration again, for a reload.
@@ -73,6 +74,10 @@ package struct Daemon: Sendable {
         let lock = try directory.lock()
         try directory.requireKnownFormat()
         try directory.requireUsable()
+        // A start needs room, and the cache of an earlier process is of no use.
+        if let disk = DiskRoom(of: directory.path), disk.free < disk.reserve {
+            TreeCache.empty(at: directory.path + "/workspaces")
+        }
         try directory.forgetAddresses()
         try await Self.checkPorts(of: configuration)
         let manager = ServiceManager(takingFrom: ProcessInfo.processInfo.environment)
@@ -131,8 +136,7 @@ package struct Daemon: Sendable {
         if let memory = MemoryReading().room { partitions.fit(memory: memory.totalBytes) }
         self.storage = try RocksStorage(
             directory: directory.database, node: mesh.identity.id, memory: configuration.memory.bytes,
-            // What is written at once must fit into the room that is kept.
-            buffersMax: DiskRoom(of: directory.path).map { Int(clamping: $0.reserve / 3) } ?? .max,
+            reserve: directory.reserve,
             tailBytesMax: partitions.shard.raft.tailBytesMax, mayLend: System.coreCount > 1)
         try directory.record(.first)
         self.state = NodeState(phase: mesh.plan == .create ? .ready : .joining)
@@ -396,7 +400,7 @@ package struct Daemon: Sendable {
 
 /// Files of the database, streams to members, connections of clients and pipes of programs all count: take what the
 /// system allows, for a database that cannot open a file ends the process.
-private func raiseOpenFilesLimit() {
+func raiseOpenFilesLimit() {
     var limit = rlimit()
     guard unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return }
     limit.rlim_cur = limit.rlim_max

@@ -2,6 +2,7 @@ internal import Glibc
 internal import MeshAPI
 internal import MeshCore
 internal import MeshRuntime
+internal import MeshStorage
 internal import Synchronization
 
 /// Watches what a node can run out of: room on the data directory's disk, and memory. When little is left of one no more messages are
@@ -41,17 +42,31 @@ final class RoomGuard: Sendable {
     init(path: String) { self.path = path }
 
     /// Looks again; returns what runs short since the last look, or no longer does.
-    func look(_ memory: HostReading.Room?) -> [Kind] {
+    ///
+    /// - Parameter mergeBytes: what the largest compaction needs. Half of the reserve is for that. If compactions have fallen
+    ///   behind and need more, the reserve grows until they have caught up.
+    func look(_ memory: HostReading.Room?, mergeBytes: Int) -> [Kind] {
         let disk = DiskRoom(of: self.path)
         return self.state.withLock { state in
             let before = state
-            if let disk { state.disk.note(free: disk.free, reserve: disk.reserve) }
+            if let disk {
+                state.disk.note(free: disk.free, reserve: max(disk.reserve, UInt64(mergeBytes) + disk.reserve / 2))
+            }
             if let memory { state.memory.note(free: memory.freeBytes, reserve: memory.reserve) }
             return Kind.allCases.filter { before.room($0).isShort != state.room($0).isShort }
         }
     }
 
     func free(_ kind: Kind) -> UInt64 { self.state.withLock { $0.room(kind).free } }
+
+    /// The disk is looked at more often as it fills, so that writes of 1 GB/s are noticed in time.
+    var lookInterval: Duration { .milliseconds(min(max(self.spare(.disk) >> 20, 50), 1_000)) }
+
+    /// Whether it is time to drop caches and to compact, which comes before any refusal.
+    var isDiskLow: Bool { self.state.withLock { $0.disk.free < $0.disk.reserve * 3 / 2 } }
+
+    /// Whether half of the reserve is gone. A disk without any room is not counted, since no refusal would save its node.
+    var isDiskCritical: Bool { self.state.withLock { $0.disk.free < $0.disk.reserve / 2 && $0.disk.free > 1 << 20 } }
 
     /// What there is too little of.
     var short: [Kind] { self.shortRooms.map(\.kind) }
@@ -102,7 +117,7 @@ final class RoomGuard: Sendable {
         self.shortRooms.last.map { kind, room in
             MeshError(
                 .overloaded, "the \(kind) of this node is full: \(room.free.megabytes) are left",
-                hint: kind == .disk ? "free some space" : Self.memoryFix, retryAfter: .seconds(5))
+                hint: kind == .disk ? "delete data, or free some space" : Self.memoryFix, retryAfter: .seconds(5))
         }
     }
 }
@@ -130,7 +145,12 @@ struct DiskRoom: Hashable, Sendable {
     }
 
     /// What the database may need to go on with what it has: its log and one round of flushes and compaction.
-    var reserve: UInt64 { min(max(self.total / 20, 32 << 20), 512 << 20, self.total / 3) }
+    var reserve: UInt64 { min(max(self.total / 20, 32 << 20), UInt64(RocksStorage.reserveMax), self.total / 3) }
+}
+
+extension DataDirectory {
+    /// The free bytes that its disk keeps for the database.
+    var reserve: Int { DiskRoom(of: self.path).map { Int($0.reserve) } ?? RocksStorage.reserveMax }
 }
 
 extension HostReading.Room {

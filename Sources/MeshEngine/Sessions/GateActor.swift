@@ -133,7 +133,7 @@ package struct GateActor: CommandActor {
 
     package func demand(of command: Command) -> MessageDemand {
         switch command {
-        case .clear, .openVolume, .expireIfIdle: .nothing
+        case .clear, .rewind, .openVolume, .expireIfIdle: .nothing
         case .writeFiles(let changes): changes.allSatisfy { $0.content == nil } ? .nothing : .newWork
         default: .progress
         }

@@ -1,0 +1,71 @@
+internal import Glibc
+internal import Synchronization
+
+/// Keeps compactions from filling the disk, which would end the process.
+///
+/// A compaction frees its input only after it has written all of its output. RocksDB's own compactions cannot be
+/// interrupted, so they are paused unless the largest would fit. Ours are interrupted when the disk is almost full.
+final class CompactionGuard: Sendable {
+    private struct Survey {
+        var isPaused: Bool
+        /// The files are listed again only when their total size has changed.
+        var fileBytes = 0
+        var mergeBytes = 0
+    }
+
+    private final class Progress: Sendable {
+        let isOver = Atomic(false)
+        let wasInterrupted = Atomic(false)
+    }
+
+    private let reserve: Int
+    private let survey: Mutex<Survey>
+    private let merge = Atomic(0)
+
+    /// - Parameter isPaused: whether the database was opened with its compactions paused.
+    init(reserve: Int, isPaused: Bool) {
+        self.reserve = reserve
+        self.survey = Mutex(Survey(isPaused: isPaused))
+    }
+
+    /// The room for the largest compaction, as of the last `adjust`.
+    var mergeBytes: Int { self.merge.load(ordering: .relaxed) }
+
+    /// Pauses or resumes RocksDB's own compactions. Blocks.
+    func adjust(_ database: Database) {
+        self.survey.withLock { survey in
+            let fileBytes = database.groupFileBytes
+            if exchange(&survey.fileBytes, with: fileBytes) != fileBytes {
+                survey.mergeBytes = Family.ofGroups.map(database.largestMergeBytes).max() ?? 0
+                self.merge.store(survey.mergeBytes, ordering: .relaxed)
+            }
+            // The margin is for what is flushed before and during the compaction.
+            let mustPause = FreeSpace.bytes(at: database.path) < survey.mergeBytes + self.reserve / 2
+            if mustPause != survey.isPaused, database.pauseCompactions(mustPause) { survey.isPaused = mustPause }
+        }
+    }
+
+    /// What a compaction must leave free, for the journal and the next flush.
+    func floorBytes(of database: Database) -> Int { max(4 << 20, self.reserve / 16) + database.memtableBytes }
+
+    /// Rewrites a table range by range. Returns false if a range did not fit; the earlier ones stay done.
+    func compact(_ family: Family, in database: Database, rewritesAll: Bool) -> Bool {
+        let progress = Progress()
+        let watch = Worker<Void>(name: "storage-watch") { _ in
+            while !progress.isOver.load(ordering: .relaxed) {
+                let spare = FreeSpace.bytes(at: database.path) - self.floorBytes(of: database)
+                if spare < 0 {
+                    progress.wasInterrupted.store(true, ordering: .relaxed)
+                    database.interruptCompaction()
+                }
+                // A compaction writes less than 4 kB in a microsecond.
+                usleep(UInt32(min(max(spare / 4_000, 1_000), 20_000)))
+            }
+        }
+        watch.submit(())
+        database.compact(family, rewritesAll: rewritesAll)
+        progress.isOver.store(true, ordering: .relaxed)
+        watch.close()
+        return !progress.wasInterrupted.load(ordering: .relaxed)
+    }
+}
