@@ -73,8 +73,9 @@ package enum BackupOutput {
 
     private static let pipeTimeout = Duration.seconds(120)
 
-    package static func write(to path: String, _ produce: Producer) async throws {
-        guard path == "-" else { return try await self.create(path, produce) }
+    /// - Parameter force: also replaces a file that is no backup.
+    package static func write(to path: String, force: Bool, _ produce: Producer) async throws {
+        guard path == "-" else { return try await self.create(path, force: force, produce) }
         let name = "standard output"
         guard isatty(STDOUT_FILENO) == 0 else {
             throw MeshError(.invalidArgument, "\(name) is a terminal", hint: "pipe the backup on, or name a file")
@@ -105,7 +106,7 @@ package enum BackupOutput {
     }
 
     /// The file appears under its name only once it is complete and durable.
-    private static func create(_ path: String, _ produce: Producer) async throws {
+    private static func create(_ path: String, force: Bool, _ produce: Producer) async throws {
         // The rename would replace a device or a link, such as /dev/null or /dev/stdout.
         var status = stat()
         guard unsafe lstat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG else {
@@ -113,8 +114,13 @@ package enum BackupOutput {
                 .invalidArgument, "cannot write \(path): it is not a regular file",
                 hint: "give the name of a new file, or - for standard output")
         }
+        guard force || status.st_size == 0 || (try? BackupInput(path).file()) != nil else {
+            throw MeshError(
+                .conflict, "\(path) exists, and cannot be read as a backup",
+                hint: "give the name of a new file, or pass --force to replace it")
+        }
         let temporary = path + ".partial"
-        let descriptor = unsafe open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
+        let descriptor = unsafe open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
             throw fileFailure("write", temporary, fix: "name a file in a directory that exists and is writable")
         }

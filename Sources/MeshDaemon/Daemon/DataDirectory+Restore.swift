@@ -31,14 +31,15 @@ extension DataDirectory {
         MeshError(
             .conflict, "the data directory \(self.path) cannot be used: \(reason)",
             hint: reason == Self.unfinishedRestore
-                ? "repeat the restore" : "empty it, then join the mesh with --join and a token, or restore a backup")
+                ? "repeat the restore, or empty the directory to start without the backup"
+                : "empty it, then join the mesh with --join and a token, or restore a backup")
     }
 
     /// Makes this empty directory the first node of the mesh that a backup holds.
     ///
     /// The mesh keeps its id, because the id seeds the hash of actor paths. It gets new keys, so it never exchanges a
     /// packet with the original.
-    package func restore(from input: BackupInput, paused: Bool) async throws -> BackupReport {
+    package func restore(from file: String, paused: Bool) async throws -> (report: BackupReport, input: BackupInput) {
         let lock = try self.lock()
         defer { withExtendedLifetime(lock) {} }
         // A daemon of the first release would ignore the mark, and leave its admin token.
@@ -51,17 +52,19 @@ extension DataDirectory {
                 .conflict, "\(self.path) already holds a node",
                 hint: "restore into an empty directory, given with --data")
         }
+        // Before the backup is opened. If that fails, the next start must not found an empty mesh here.
+        if !isRetry { try self.markUnusable(because: Self.unfinishedRestore) }
         var scan = BackupScan()
+        let input = try BackupInput(file)
         let backup = try input.file()
 
-        try self.markUnusable(because: Self.unfinishedRestore)
         for leftover in [self.database, self.database + ".watermark"]
         where isRetry && FileManager.default.fileExists(atPath: leftover) {
             try FileManager.default.removeItem(atPath: leftover)
         }
         let identity = NodeIdentity.generate()
         try self.save(nodeKey: identity.secret)
-        let storage = try RocksStorage(directory: self.database, node: identity.id)
+        let storage = try RocksStorage(directory: self.database, node: identity.id, reserve: self.reserve)
         do {
             defer { storage.close() }
             try await backup.install(on: identity.id, in: storage, paused: paused, showing: &scan)
@@ -72,6 +75,6 @@ extension DataDirectory {
         try self.save(.generate(), of: backup.cluster)
         guard unsafe unlink(self.unusable) == 0 else { throw fileFailure("remove", self.unusable) }
         try FileIO.syncDirectory(of: self.unusable)
-        return scan.report(of: backup)
+        return (scan.report(of: backup), input)
     }
 }

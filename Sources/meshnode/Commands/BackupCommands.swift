@@ -22,14 +22,19 @@ struct BackupCommand: DataDirectoryCommand {
     @OptionGroup var client: ClientOptions
     @OptionGroup var directory: DataDirectoryOptions
     @Argument(
-        help: "A file, or - for a pipe. An existing file is replaced once the backup is complete.", completion: .file())
+        help: "A file, or - for a pipe. An existing backup is replaced once the new one is complete.",
+        completion: .file())
     var file: String
     @Flag(help: "Read the backup instead, and check all of it. This needs no node.") var verify = false
     @Flag(inversion: .prefixedNo, help: "Record it as the mesh's last backup. The default, except with --verify.")
     var record: Bool?
     @Flag(help: "Write it without compression, as release 0.3.0 reads it.") var uncompressed = false
+    @Flag(help: "Also replace a file that is not a backup.") var force = false
 
     func validate() throws {
+        if self.force, self.verify || self.file == "-" {
+            throw ValidationError("--force is for replacing a file, and none is written; leave it out")
+        }
         if self.uncompressed, self.verify {
             throw ValidationError("--verify reads either form; leave out --uncompressed")
         }
@@ -42,7 +47,7 @@ struct BackupCommand: DataDirectoryCommand {
         var result = Result(file: self.file, bytes: 0)
         var start = [UInt8]()
         try await self.withNode(silenceMax: NodeAPI.downloadSilenceMax) { node in
-            try await BackupOutput.write(to: self.file) { write in
+            try await BackupOutput.write(to: self.file, force: self.force) { write in
                 let compressor = self.uncompressed ? nil : try BackupCompressor()
                 try await node.download("POST", "/v1/backup", headers: [("Prefer", "no-record")]) { bytes in
                     let stored = try compressor?.compress(bytes) ?? bytes
@@ -100,8 +105,7 @@ struct RestoreCommand: AsyncParsableCommand {
 
     func run() async throws {
         let path = dataDirectoryPath(named: self.data)
-        let input = try BackupInput(self.file)
-        let report = try await DataDirectory(creating: path).restore(from: input, paused: self.paused)
+        let (report, input) = try await DataDirectory(creating: path).restore(from: self.file, paused: self.paused)
         var view = ReportView(report, of: input)
         view.data = path
         view.paused = self.paused

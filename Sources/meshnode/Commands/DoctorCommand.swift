@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshDaemon
 
@@ -21,9 +22,22 @@ struct DoctorCommand: DataDirectoryCommand {
     @Option(help: ArgumentHelp("Seeds to check if no daemon is running.", valueName: "HOST:PORT[,...]")) var join:
         [String] = []
     @Option(help: ArgumentHelp("The YAML configuration file of 'start'.", valueName: "FILE")) var config: String?
+    @Flag(help: "Also read the database's table files and verify their checksums. The daemon may be running.")
+    var checksums = false
+
+    func validate() throws {
+        let node = self.client.node ?? ProcessInfo.processInfo.environment["MESHNODE_NODE"] ?? ""
+        guard self.checksums, !node.isEmpty, self.namedDirectory == nil else { return }
+        throw ValidationError(
+            "--checksums reads local files; run it on the node's machine, and give --data")
+    }
 
     func run() async throws {
-        let (view, bytes) = try await self.examined()
+        var (view, bytes) = try await self.examined()
+        if self.checksums {
+            view.findings.append(ChecksumCheck.finding(in: try self.configuration().data))
+            bytes = nil
+        }
         try self.output.show(bytes ?? JSON.encode(view)) {
             printLine(DoctorText.text(view, color: Terminal.hasColor))
         }
