@@ -40,6 +40,8 @@ final class Reclaimer: Sendable {
         var sweepDue = ContinuousClock.now
         /// The last compaction did not fit, so the next waits for `sweepDue`.
         var wasInterrupted = false
+        /// What the journal had written at the last compaction, and what was free after it.
+        var last = (writtenBytes: 0, freeBytes: 0)
     }
 
     /// A quiet node empties its memtables and its journal once it has written so much.
@@ -108,6 +110,7 @@ final class Reclaimer: Sendable {
     /// Returns whether all of it had room.
     private func compact(_ tables: [Family], _ request: Request, _ database: Database, _ ledger: inout Ledger) -> Bool {
         let began = ContinuousClock.now
+        let written = self.activity.journalBytes.load(ordering: .relaxed)
         let compacted = tables.filter {
             self.compactions.compact($0, in: database, rewritesAll: request.occasion == .purge)
         }
@@ -115,6 +118,7 @@ final class Reclaimer: Sendable {
         ledger.wasInterrupted = compacted != tables
         if tables.contains(.groupState) {
             ledger.sweepDue = .now + max(Self.sweepPause.least, (.now - began) * Self.sweepPause.factor)
+            ledger.last = (written, FreeSpace.bytes(at: database.path))
             database.emptyCache()
         }
         return !ledger.wasInterrupted
@@ -130,7 +134,10 @@ final class Reclaimer: Sendable {
         }
         let dead = ledger.deadBytes.total
         let stored = database.groupFileBytes
-        let isSweepDue = .now >= ledger.sweepDue
+        // Without new writes or more room, a sweep would end as the last one did.
+        let written = self.activity.journalBytes.load(ordering: .relaxed) - ledger.last.writtenBytes
+        let hasChanged = written > 64 << 10 || request.freeBytes - ledger.last.freeBytes > 4 << 20
+        let isSweepDue = hasChanged && .now >= ledger.sweepDue
         switch request.occasion {
         case .flush: return []
         case .purge: return Family.ofGroups

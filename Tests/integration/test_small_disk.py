@@ -127,7 +127,10 @@ class SmallDisks(MeshCase):
 
         def wait_for(part):
             wanted = free + part * (live - clients.live)
-            is_back = lambda: clients.check_running() or disk.free >= wanted
+
+            def is_back():
+                return clients.check_running() or disk.free >= wanted
+
             clients.node.wait_until(f"{wanted // MIB} MiB are free", is_back, PATIENCE)
 
         if kills:
@@ -160,8 +163,13 @@ class SmallDisks(MeshCase):
     def test_space_comes_back_with_less_room_than_the_remaining_data_takes(self):
         disk, alpha = small_node(self, "alpha", 160)
         alpha.start()
-        value = lambda number: base64.b64encode(random.Random(number).randbytes(45 << 10)).decode()
-        call = lambda number, body: alpha.request("POST", f"/v1/call/meshnode/register/{number}", json.dumps(body))
+
+        def value(number):
+            return base64.b64encode(random.Random(number).randbytes(45 << 10)).decode()
+
+        def call(number, body):
+            return alpha.request("POST", f"/v1/call/meshnode/register/{number}", json.dumps(body))
+
         for number in range(850):
             alpha.wait_until("it is stored", lambda number=number: call(number, {"write": value(number)}).status == 200)
         alpha.wait_until("only the 50 MiB of values are left", lambda: disk.free > 92 * MIB)
@@ -182,7 +190,10 @@ class SmallDisks(MeshCase):
         self.mesh.wait_replicas([alpha, beta, gamma], seconds=PATIENCE)
         clients = Clients(beta, SEED)
         clients.fill(90 * MIB, kill_chance=0)
-        is_named = lambda: not clients.put_some() and b"member alpha is full" in getattr(clients.refusal(), "body", b"")
+
+        def is_named():
+            return not clients.put_some() and b"member alpha is full" in getattr(clients.refusal(), "body", b"")
+
         beta.wait_until("the refusal names the member", is_named, PATIENCE)
         self.wait_freed(clients, disk, 0.5, kills=0)
         beta.wait_until("the mesh takes data again", clients.put_some)

@@ -32,6 +32,10 @@ class Accidents(NodeCase):
             data = self.mesh.folder / name
             self.refuse(self.mesh.command("restore", source, "--data", data, input=""), 1)
             self.refuse(self.refused_start(data=data), 1, "did not finish", "repeat the restore")
+        # The Helm chart writes this file before each start.
+        (data / "admin.token").touch(mode=0o600)
+        (data / "admin.token").write_text("a" * 64)
+        self.refuse(self.mesh.command("restore", self.save("cut", backup.read_bytes()[:-1]), "--data", data), 1)
         self.succeed(self.mesh.command("restore", backup, "--data", data))
         restored = self.mesh.node(name).start()
         self.assertEqual(restored.request("POST", "/v1/call/meshnode/counter/a", '{"read":true}').json, {"value": 7})
@@ -52,15 +56,17 @@ class Accidents(NodeCase):
             return found | {"status": result.returncode}
 
         self.assertEqual(finding()["severity"], "fine")
-        file = max(node.data.glob("db/*.sst"), key=lambda each: each.stat().st_size)
-        with open(file, "r+b") as opened:
-            opened.seek(file.read_bytes().index(value[200_000:200_016]))
-            opened.write(b"rot")
+        part = value[200_000:200_016]
+        files = [file for file in node.data.glob("db/*.sst") if part in file.read_bytes()]
+        for file in files:
+            with open(file, "r+b") as opened:
+                opened.seek(file.read_bytes().index(part))
+                opened.write(b"rot")
         running = finding()
         node.kill()
         for found in running, finding():
             self.assertEqual((found["severity"], found["status"]), ("problem", 1))
-            self.assertIn(file.name, found["what"])
+            self.assertTrue(any(file.name in found["what"] for file in files), found)
         self.refuse(self.mesh.command("doctor", "--checksums", "--node", "http://127.0.0.1:1"), 2, "local files")
 
 

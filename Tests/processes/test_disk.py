@@ -85,7 +85,7 @@ class FullDisk(MeshCase):
         disk, alpha = self.start(mib=120)
         self.assertEqual(alpha.request("POST", "/v1/call/meshnode/counter/a", b'{"add":1}').status, 200)
         disk.fill(until=0)
-        # A deletion is never refused, so the node must write.
+        # A deletion is never refused, so the node must write: to the journal, and a new watermark file.
         with concurrent.futures.ThreadPoolExecutor(1) as threads:
             deletion = threads.submit(alpha.request, "DELETE", "/v1/state/meshnode/counter/a")
             time.sleep(1)
@@ -132,7 +132,8 @@ class FullDisk(MeshCase):
             next((replica["node"] for replica in partition["replicas"] if replica["role"] == "leader"), None)
             for partition in nodes[1].request("GET", "/v1/partitions").json["partitions"]}
         self.assertIn("alpha", leaders())
-        disk.fill(until=20 * MIB)
+        # Below the reserve of 32 MiB, and well above the half at which all members refuse.
+        disk.fill(until=28 * MIB)
         alpha.wait_until("the others lead everything", lambda: leaders() == {"beta", "gamma"})
         # On a busy machine alpha can win an election, and then refuses until it has handed over again.
         alpha.wait_until("every node accepts every message", lambda: all(

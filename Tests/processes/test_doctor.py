@@ -5,9 +5,9 @@ import socket
 import unittest
 
 from namespaces import run
+from disks import MIB, SmallDisk
 from support import MeshCase
 from test_disk import WHY_NOT as NO_DISK
-from test_disk import MIB, SmallDisk
 from test_paths import WireCase
 
 

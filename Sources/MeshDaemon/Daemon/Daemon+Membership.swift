@@ -91,7 +91,7 @@ extension Daemon {
                     self.journal.publish(.member(MemberView(member, at: .now()), cause: change.cause.name))
                 case .advertised(let member):
                     if member.capabilities.contains(FullMembers.halt) {
-                        self.fullMembers.note([member], except: self.network.localID)
+                        self.fullMembers.note(await self.network.members(), except: self.network.localID)
                         self.refuseMessagesIfFull()
                     }
                     let digest = member.capabilities.first { $0.key == AdvertisedField.definitions }

@@ -39,9 +39,10 @@ extension Daemon {
     }
 
     func refuseMessagesIfFull() {
+        let ofMember = self.fullMembers.refusal
         // What is not kept needs no disk.
         self.runtime.refuseMessages(
-            because: self.room.refusal ?? self.fullMembers.refusal, from: self.room.refusedDemand,
+            because: self.room.refusal ?? ofMember, from: ofMember == nil ? self.room.refusedDemand : .progress,
             evenEphemeral: self.room.short.contains(.memory))
     }
 

@@ -42,10 +42,10 @@ extension DataDirectory {
     package func restore(from file: String, paused: Bool) async throws -> (report: BackupReport, input: BackupInput) {
         let lock = try self.lock()
         defer { withExtendedLifetime(lock) {} }
-        // A daemon of the first release would ignore the mark, and leave its admin token.
-        let isRetry =
-            try FileIO.read(self.unusable, limit: 4096) == Array(Self.unfinishedRestore.utf8)
-            && !FileManager.default.fileExists(atPath: self.path + "/admin.token")
+        // A daemon of the first release would ignore the mark, and leave both tokens. The Helm chart writes only the admin's.
+        let hasServed =
+            try FileManager.default.fileExists(atPath: self.path + "/admin.token") && self.meshToken() != nil
+        let isRetry = try !hasServed && FileIO.read(self.unusable, limit: 4096) == Array(Self.unfinishedRestore.utf8)
         let isEmpty = try self.nodeKey() == nil && self.meshToken() == nil && !self.hasDatabase
         guard isEmpty || isRetry else {
             throw MeshError(

@@ -27,6 +27,8 @@ final class RoomGuard: Sendable {
     private struct State {
         var disk = Room()
         var memory = Room()
+        /// Less than half of the disk's reserve is left, without what lagging compactions add to it.
+        var isHalfSpent = false
 
         func room(_ kind: Kind) -> Room {
             switch kind {
@@ -51,6 +53,7 @@ final class RoomGuard: Sendable {
             let before = state
             if let disk {
                 state.disk.note(free: disk.free, reserve: max(disk.reserve, UInt64(mergeBytes) + disk.reserve / 2))
+                state.isHalfSpent = disk.free < disk.reserve / 2
             }
             if let memory { state.memory.note(free: memory.freeBytes, reserve: memory.reserve) }
             return Kind.allCases.filter { before.room($0).isShort != state.room($0).isShort }
@@ -66,7 +69,7 @@ final class RoomGuard: Sendable {
     var isDiskLow: Bool { self.state.withLock { $0.disk.free < $0.disk.reserve * 3 / 2 } }
 
     /// Whether half of the reserve is gone. A disk without any room is not counted, since no refusal would save its node.
-    var isDiskCritical: Bool { self.state.withLock { $0.disk.free < $0.disk.reserve / 2 && $0.disk.free > 1 << 20 } }
+    var isDiskCritical: Bool { self.state.withLock { $0.isHalfSpent && $0.disk.free > 1 << 20 } }
 
     /// What there is too little of.
     var short: [Kind] { self.shortRooms.map(\.kind) }
@@ -83,6 +86,7 @@ final class RoomGuard: Sendable {
     }
 
     var warnings: [Warning] {
+        let reach = self.isDiskCritical ? ", by all members while this node runs and holds replicas" : ""
         let refusals = self.shortRooms.map { kind, room in
             let free = room.free.megabytes
             let reserve = room.reserve.megabytes
@@ -90,7 +94,7 @@ final class RoomGuard: Sendable {
             case .disk:
                 Warning(
                     "the disk of \(self.path) has \(free) left, and \(reserve) are reserved for accepted messages",
-                    fix: "new messages are rejected; free disk space", isGrave: true)
+                    fix: "new messages are rejected\(reach); free disk space", isGrave: true)
             case .memory:
                 Warning(
                     "this node has \(free) of memory left, and \(reserve) are reserved",
@@ -107,7 +111,7 @@ final class RoomGuard: Sendable {
 
     /// Accepted runs may use half of the disk's reserve. The rest is kept for reads, deletes and compaction.
     var refusedDemand: MessageDemand {
-        self.state.withLock { $0.memory.isShort || $0.disk.free < $0.disk.reserve / 2 ? .progress : .newWork }
+        self.state.withLock { $0.memory.isShort || $0.isHalfSpent ? .progress : .newWork }
     }
 
     private static let memoryFix = "check what else runs on the machine, or add memory"
