@@ -46,6 +46,8 @@ package final class LocalDirectory: Sendable {
         fileprivate init(_ descriptor: Int32, _ name: String) { (self.descriptor, self.name) = (descriptor, name) }
         deinit { close(self.descriptor) }
 
+        func seek(to offset: Int) throws { try checked(lseek(self.descriptor, offset, SEEK_SET), "read", self.name) }
+
         /// Exactly `count` bytes.
         package func read(_ count: Int) throws -> [UInt8] {
             var bytes = [UInt8](repeating: 0, count: count)

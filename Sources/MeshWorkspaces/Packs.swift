@@ -2,11 +2,14 @@ internal import MeshCore
 package import MeshStore
 
 /// Reads pieces, and keeps the last few chunks of their packs for the next ones.
+///
+/// It asks another node only for what this one has neither in a replica nor in an unpacked tree.
 package final class PackReader {
     private static let keptMax = 16
 
     private let actors: ActorClient
     private var kept: [(pack: String, index: Int, bytes: [UInt8])] = []
+    private var unpacked = UnpackedPieces()
 
     package init(_ actors: ActorClient) { self.actors = actors }
 
@@ -15,7 +18,9 @@ package final class PackReader {
         var bytes: [UInt8] = []
         while bytes.count < piece.size {
             let (index, start) = (piece.offset + bytes.count).quotientAndRemainder(dividingBy: Blob.chunkBytes)
-            let chunk = try await self.chunk(index, of: piece.pack)
+            let local = await self.localChunk(index, of: piece.pack)
+            if local == nil, let whole = await self.unpacked.read(piece) { return whole }
+            let chunk = if let local { local } else { try await self.fetchChunk(index, of: piece.pack) }
             guard start < chunk.count else { throw DamagedSnapshot() }
             bytes += chunk[start..<min(chunk.count, start + piece.size - bytes.count)]
         }
@@ -29,9 +34,18 @@ package final class PackReader {
         return bytes
     }
 
-    private func chunk(_ index: Int, of pack: String) async throws -> [UInt8] {
+    private func localChunk(_ index: Int, of pack: String) async -> [UInt8]? {
         if let known = self.kept.last(where: { $0.index == index && $0.pack == pack }) { return known.bytes }
+        let bytes = await self.actors.localChunk(index, of: Piece.blob(ofPack: pack))
+        return bytes.map { self.keep($0, as: index, of: pack) }
+    }
+
+    private func fetchChunk(_ index: Int, of pack: String) async throws -> [UInt8] {
         let bytes = try await self.actors.piece(index, of: StoredBytes(blob: Piece.blob(ofPack: pack))) ?? []
+        return self.keep(bytes, as: index, of: pack)
+    }
+
+    private func keep(_ bytes: [UInt8], as index: Int, of pack: String) -> [UInt8] {
         self.kept = self.kept.suffix(Self.keptMax - 1) + [(pack, index, bytes)]
         return bytes
     }
@@ -54,8 +68,13 @@ final class PackWriter {
     /// By whether they take small pieces.
     private var open: [Bool: Open] = [:]
     private var written: [String] = []
+    /// See `Piece.lender(ofPack:)`.
+    private let suffix: String
 
-    init(_ actors: ActorClient) { self.actors = actors }
+    init(_ actors: ActorClient, lender: String? = nil) {
+        self.actors = actors
+        self.suffix = lender.map { "." + $0 } ?? ""
+    }
 
     func add(_ bytes: [UInt8], digest: String = "") async throws -> Piece {
         let isSmall = bytes.count <= Self.smallBytesMax || digest.isEmpty
@@ -68,7 +87,7 @@ final class PackWriter {
         chunks = max(chunks, (bytes.count + Blob.chunkBytes - 1) / Blob.chunkBytes)
         var pack =
             self.open.removeValue(forKey: isSmall)
-            ?? Open(id: "\(randomID().prefix(24))-\(chunks)", capacity: chunks * Blob.chunkBytes)
+            ?? Open(id: "\(randomID().prefix(24))\(self.suffix)-\(chunks)", capacity: chunks * Blob.chunkBytes)
         let piece = Piece(pack: pack.id, offset: pack.bytes.count, size: bytes.count, digest: digest)
         pack.bytes += bytes
         self.open[isSmall] = pack

@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshEngine
 internal import Synchronization
 

@@ -5,7 +5,7 @@ internal import MeshEngine
 internal import MeshRuns
 internal import MeshServices
 package import MeshStore
-internal import MeshWorkspaces
+package import MeshWorkspaces
 internal import Synchronization
 
 /// The workspaces that this node has unpacked. It is never the truth, so it starts empty.
@@ -33,7 +33,10 @@ package final class TreeCache: Sendable {
     /// Nil outside a node.
     package static var ofNode: TreeCache? {
         get { Self.installed.withLock { $0 } }
-        set { Self.installed.withLock { $0 = newValue } }
+        set {
+            Self.installed.withLock { $0 = newValue }
+            UnpackedPieces.use(newValue)
+        }
     }
 
     /// The free bytes that a sandbox must leave on the disk.
@@ -164,5 +167,15 @@ package final class TreeCache: Sendable {
                 try? directory.remove(name)
             }
         }
+    }
+}
+
+extension TreeCache: UnpackedTrees {
+    package var unpacked: [(manifest: Manifest, files: LocalDirectory, top: WorkPath?)] {
+        self.state.withLock { $0.idle.map { ($0.tree.manifest, $0.tree.top, WorkPath("state")) } }
+    }
+
+    package func perform(_ read: @escaping @Sendable () throws -> [UInt8]) async throws -> [UInt8] {
+        try await BlockingWork.run { _ in try read() }
     }
 }

@@ -1,4 +1,4 @@
-internal import MeshAPI
+package import MeshAPI
 internal import MeshCore
 internal import MeshRuns
 internal import MeshStore

@@ -114,7 +114,10 @@ final class PartitionSurroundings: Sendable {
     /// What this node takes no more of is refused by who leads here: that knows what it has taken already.
     private func judged(_ request: PartitionRequest) -> PartitionRequest {
         guard self.isRefusing.load(ordering: .acquiring), case .message(let message) = request,
-            let refusal = self.parts.withLock({ $0.refusal }), message.delivery == .durable || refusal.evenEphemeral,
+            let refusal = self.parts.withLock({ $0.refusal }),
+            // The turn of a system actor stores data, however its message has come.
+            message.delivery == .durable || refusal.evenEphemeral
+                || self.kinds.installed.kind(at: message.letter.path) != nil,
             self.kinds.demand(of: message.letter) >= refusal.demand
         else { return request }
         return .refused(message, refusal.error)

@@ -36,10 +36,10 @@ package struct ActorClient: Sendable {
 
     /// Returns the reply as it is. After a failed try it calls `failed`, and `repeated` replaces the body.
     package func send(
-        _ body: [UInt8], to path: ActorPath, repeated: (() -> [UInt8])? = nil,
+        _ body: [UInt8], to path: ActorPath, as delivery: MeshAPI.Delivery = .durable, repeated: (() -> [UInt8])? = nil,
         failed: ((_ isLasting: Bool) -> Void)? = nil
     ) async throws -> [UInt8] {
-        var message = OutgoingMessage(path: path, body: body, timeout: Self.callTimeouts.lowerBound)
+        var message = OutgoingMessage(path: path, body: body, delivery: delivery, timeout: Self.callTimeouts.lowerBound)
         var backoff = PollBackoff(for: self.timeout)
         var accepted = MeshError.Accepted.no
         while true {

@@ -118,7 +118,7 @@ extension ActorClient {
     package func piece(_ index: Int, of stored: StoredBytes) async throws -> [UInt8]? {
         guard let blob = stored.blob else { return index == 0 ? Array(stored.data ?? Data()) : nil }
         guard index < blob.chunkCount else { return nil }
-        let chunk = try await self.send(ChunkActor.Verb.read.message(), to: blob.chunk(index))
+        let chunk = try await self.chunk(index, of: blob)
         guard !chunk.isEmpty else { throw MeshError(.notFound, "the value was deleted while it was being read") }
         return chunk
     }
@@ -142,11 +142,5 @@ extension ActorClient {
             index += 1
         }
         return Array(bytes.dropFirst(range.lowerBound % Blob.chunkBytes).prefix(range.count))
-    }
-
-    private func put(_ bytes: ArraySlice<UInt8>, at index: Int, of blob: Blob) async throws {
-        var message = ChunkActor.Verb.put.message(count: blob.chunkCount)
-        message += bytes
-        _ = try await self.send(message, to: blob.chunk(index))
     }
 }

@@ -19,7 +19,7 @@ package struct ChunkActor: InlineActor {
         }
     }
 
-    private static let key = "data"
+    static let key = "data"
 
     let unclaimedLife: Duration
     /// From the release to the removal. Readers can finish meanwhile, and a claim that an outage held up can arrive.

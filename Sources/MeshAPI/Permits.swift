@@ -1,5 +1,4 @@
 internal import DequeModule
-internal import MeshAPI
 internal import Synchronization
 
 /// A semaphore whose waiters are grouped by a key. The groups take turns, so a long line does not delay a short one.
@@ -48,10 +47,10 @@ package final class Permits: Sendable {
         return isFree ? Permit(self) : nil
     }
 
-    func length(ofLine key: String) -> Int { self.state.withLock { $0.lines[key]?.count ?? 0 } }
+    package func length(ofLine key: String) -> Int { self.state.withLock { $0.lines[key]?.count ?? 0 } }
 
     /// For work that must not wait. Others wait for it.
-    func force() -> Permit {
+    package func force() -> Permit {
         self.state.withLock { $0.used += 1 }
         return Permit(self)
     }

@@ -1,0 +1,46 @@
+internal import MeshAPI
+internal import MeshCore
+
+// How the chunks of blobs travel between nodes.
+extension ActorClient {
+    /// Chunks share their links and logs with all other messages. With few of them under way from each node, the wait of
+    /// such a message does not grow with the number of transfers.
+    private static let transfers = Permits(1)
+    /// After this time a chunk goes without its turn.
+    private static let transferWaitMax = Duration.seconds(60)
+    /// A blob of this size, such as a value of a run, takes no turns.
+    private static let smallChunksMax = 2
+
+    /// Nil unless this node's replica has the chunk.
+    package func localChunk(_ index: Int, of blob: Blob) async -> [UInt8]? {
+        await (self.mesh as? any LocalReplicas)?.localValue(ChunkActor.key, of: blob.chunk(index))
+    }
+
+    /// Empty if there is no such chunk.
+    func chunk(_ index: Int, of blob: Blob) async throws -> [UInt8] {
+        if let bytes = await self.localChunk(index, of: blob) { return bytes }
+        return try await self.transfer(
+            ChunkActor.Verb.read.message(), to: blob.chunk(index), as: .durable,
+            inTurn: blob.chunkCount > Self.smallChunksMax)
+    }
+
+    func put(_ bytes: ArraySlice<UInt8>, at index: Int, of blob: Blob) async throws {
+        var message = ChunkActor.Verb.put.message(count: blob.chunkCount)
+        message += bytes
+        // The log would have a durable message beside the state that it becomes. The reply to an ephemeral one also
+        // waits for the commit of that state. A leader of 0.4.0 would take it even on a full disk.
+        _ = try await self.transfer(
+            message, to: blob.chunk(index), as: self.mesh.usesFifthRunFormat ? .ephemeral : .durable,
+            inTurn: blob.chunkCount > Self.smallChunksMax && bytes.count == Blob.chunkBytes)
+    }
+
+    private func transfer(_ body: [UInt8], to path: ActorPath, as delivery: MeshAPI.Delivery, inTurn: Bool) async throws
+        -> [UInt8]
+    {
+        let waits = inTurn && self.mesh is any LocalReplicas
+        let permit = waits ? await Self.transfers.wait(in: "", timeout: Self.transferWaitMax) : nil
+        defer { permit?.release() }
+        // A partition without a leader must not stop the transfers to the others.
+        return try await self.send(body, to: path, as: delivery, failed: { _ in permit?.release() })
+    }
+}

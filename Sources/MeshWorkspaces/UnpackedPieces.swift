@@ -1,0 +1,59 @@
+internal import Synchronization
+
+/// The snapshots that a node has unpacked on its disk.
+package protocol UnpackedTrees: Sendable {
+    /// The one that was used last is at the end.
+    var unpacked: [(manifest: Manifest, files: LocalDirectory, top: WorkPath?)] { get }
+    /// Calls `read` on a thread that may block.
+    func perform(_ read: @escaping @Sendable () throws -> [UInt8]) async throws -> [UInt8]
+}
+
+/// Finds pieces in this node's unpacked trees, for a node that has no replica of their packs.
+package struct UnpackedPieces {
+    private struct Place: Sendable {
+        var files: LocalDirectory
+        var path: WorkPath
+        var offset: Int
+    }
+
+    private static let trees = Mutex<(any UnpackedTrees)?>(nil)
+
+    /// By their packs.
+    private var places: [String: [Piece: Place]] = [:]
+
+    package static func use(_ trees: (any UnpackedTrees)?) { Self.trees.withLock { $0 = trees } }
+
+    /// A program may change a tree at any time, so only bytes with the piece's digest count.
+    mutating func read(_ piece: Piece) async -> [UInt8]? {
+        guard !piece.digest.isEmpty, let trees = Self.trees.withLock({ $0 }) else { return nil }
+        if self.places[piece.pack] == nil { self.places[piece.pack] = Self.places(of: piece.pack, in: trees) }
+        guard let place = self.places[piece.pack]?[piece] else { return nil }
+        let bytes = try? await trees.perform {
+            let file = try place.files.directory(place.path.parent).open(place.path.name)
+            try file.seek(to: place.offset)
+            return try file.read(piece.size)
+        }
+        return bytes.map(contentDigest) == piece.digest ? bytes : nil
+    }
+
+    private static func places(of pack: String, in trees: any UnpackedTrees) -> [Piece: Place] {
+        var places: [Piece: Place] = [:]
+        // The trees of one base have most of their buckets in common.
+        var seen = Set<Piece>()
+        for tree in trees.unpacked.reversed() {
+            for bucket in tree.manifest.buckets.values
+            where bucket.packs.contains(pack) && seen.insert(bucket.piece).inserted {
+                for (path, entry) in bucket.entries {
+                    var offset = 0
+                    for piece in entry.pieces ?? [] {
+                        if piece.pack == pack, places[piece] == nil, let whole = path.below(tree.top) {
+                            places[piece] = Place(files: tree.files, path: whole, offset: offset)
+                        }
+                        offset += piece.size
+                    }
+                }
+            }
+        }
+        return places
+    }
+}

@@ -1,0 +1,56 @@
+"""How many bytes travel between the nodes for the files of a workspace."""
+
+import base64
+import random
+import unittest
+
+from sandbox_support import SandboxCase, rounds, shell
+from scripted import Call
+from workspace_support import Working, read, search
+
+SIZE = 8_000_000
+
+
+class Counting(Working):
+    def setUp(self):
+        super().setUp()
+        chance = random.Random(1)
+        self.texts = {f"f{number}.txt": base64.encodebytes(chance.randbytes(148_000)) for number in range(40)}
+
+    def sent(self):
+        lines = [line for node in self.nodes for line in node.request("GET", "/metrics").body.decode().splitlines()]
+        return sum(float(line.split()[-1]) for line in lines if line.startswith("meshnode_stream_bytes_sent_total"))
+
+    def assert_fetches_nothing(self, agent, *first):
+        cue = self.cue(gate := self.gate(), Call(*read("f1.txt", limit=1)))
+        line = self.texts["f7.txt"].decode().splitlines()[-2]
+        run = self.start(agent, rounds(*first, cue, search(rf"\Q{line}\E"), search("no.such.word")), session="s")
+        cue.wait()
+        before = self.sent()
+        gate.set()
+        self.assertIn(line, self.wait_run(run)["output"])
+        self.assertLess(self.sent() - before, SIZE / 8)
+
+
+class AllReplicas(Counting, SandboxCase):
+    node_names = ("alpha", "beta", "gamma")
+
+    def test_a_put_sends_three_times_its_size_and_a_search_nothing(self):
+        agent = self.coder()
+        before = self.sent()
+        self.put(agent, self.texts)
+        self.assertLess(self.sent() - before, 3.1 * SIZE)
+        self.assert_fetches_nothing(agent)
+
+
+class SomeReplicas(Counting, SandboxCase):
+    node_names = ("alpha", "beta", "gamma", "delta", "epsilon")
+
+    def test_a_search_reads_what_the_node_has_unpacked(self):
+        agent = self.coder()
+        self.put(agent, self.texts)
+        self.assert_fetches_nothing(agent, shell("true"))
+
+
+if __name__ == "__main__":
+    unittest.main()
