@@ -1723,6 +1723,7 @@ paths:
         - {$ref: '#/components/parameters/Owner'}
         - {name: path, in: query, schema: {type: string}, description: The directory that gets the members. The default is the top.}
         - {name: replace, in: query, schema: {type: boolean}, description: Remove what that directory had before.}
+        - {name: base, in: query, schema: {type: string}, description: The base that a new session begins with. The default is `default`.}
         - {name: if_revision, in: query, schema: {type: string}, description: Answer 409 unless `/versions` still has this `revision`.}
         - {name: dry_run, in: query, schema: {type: boolean}, description: Only check that the caller could put files now. It needs no body.}
       requestBody: {description: An archive without compression., content: {application/x-tar: {}}}
@@ -1772,6 +1773,97 @@ paths:
       summary: Read the version of each path, to compare the files with a local directory.
       description: A session or a path that does not exist has no files.
       parameters: [{$ref: '#/components/parameters/Owner'}, {$ref: '#/components/parameters/WorkspacePath'}]
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkspaceVersions'}}}}, default: *error}
+  /v1/agents/{name}/bases:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: listBases
+      tags: [Workspaces]
+      summary: List the bases with which an agent's new workspaces can begin.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json: {schema: {type: object, required: [bases], properties: {bases: {type: array, items: {$ref: '#/components/schemas/Base'}}}}}
+        default: *error
+  /v1/agents/{name}/bases/{base}:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Base'}]
+    post:
+      operationId: takeBase
+      tags: [Workspaces]
+      summary: Make a session's files the base.
+      description: It gets 409 if the session has an open run or an end user, or if its owner is in another namespace than the agent.
+      parameters: [{$ref: '#/components/parameters/Owner'}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, required: [session], additionalProperties: false, properties: {session: {type: string}}}}}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Base'}}}}, default: *error}
+    delete:
+      operationId: deleteBase
+      tags: [Workspaces]
+      summary: Delete a base. Sessions that have begun with it keep their files.
+      responses: {'204': {description: Deleted}, default: *error}
+  /v1/agents/{name}/bases/{base}/workspace:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Base'}]
+    get:
+      operationId: listBaseWorkspace
+      tags: [Workspaces]
+      summary: List the files, directories and links of a base.
+      parameters:
+        - {$ref: '#/components/parameters/WorkspacePath'}
+        - {$ref: '#/components/parameters/WorkspaceFrom'}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000}, description: 'The default is 1,000.'}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkspaceListing'}}}}, default: *error}
+    put:
+      operationId: putBase
+      tags: [Workspaces]
+      summary: Make the members of a tar archive the base, all or none.
+      description: A refusal during a large upload may close the connection, so send `dry_run` first.
+      parameters:
+        - {name: path, in: query, schema: {type: string}, description: The directory that gets the members. The default is the top.}
+        - {name: replace, in: query, schema: {type: boolean}, description: Remove what that directory had before. The default is true.}
+        - {name: dry_run, in: query, schema: {type: boolean}, description: Only check that the caller could store the base. The answer has no name.}
+      requestBody: {description: An archive without compression., content: {application/x-tar: {}}}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Base'}}}}, default: *error}
+  /v1/agents/{name}/bases/{base}/workspace/file:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Base'}]
+    get:
+      operationId: getBaseWorkspaceFile
+      tags: [Workspaces]
+      summary: Read one file. It follows no link.
+      parameters: [{name: path, in: query, required: true, schema: {type: string}}]
+      responses: {'200': {description: OK, content: {application/octet-stream: {}}}, default: *error}
+  /v1/agents/{name}/bases/{base}/workspace/archive:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Base'}]
+    get:
+      operationId: getBaseWorkspaceArchive
+      tags: [Workspaces]
+      summary: Read the content of a directory, or one file, as a tar archive.
+      description: 'The format is pax. Directories come first, and files in any order.'
+      parameters: [{$ref: '#/components/parameters/WorkspacePath'}]
+      responses: {'200': {description: OK, content: {application/x-tar: {}}}, default: *error}
+  /v1/agents/{name}/bases/{base}/workspace/diff:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Base'}]
+    get:
+      operationId: getBaseWorkspaceDiff
+      tags: [Workspaces]
+      summary: Read the files of a base as patches that add them.
+      description: 'It leaves out directories, changes of times, and .meshnode/outputs. It also leaves out .git and what git ignores,
+        unless `path` names that. A later page gets 409 if the diff has changed since the first.'
+      parameters:
+        - {$ref: '#/components/parameters/WorkspacePath'}
+        - {$ref: '#/components/parameters/WorkspaceFrom'}
+        - {$ref: '#/components/parameters/DiffIgnored'}
+        - {$ref: '#/components/parameters/DiffBrief'}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkspaceDiff'}}}}, default: *error}
+  /v1/agents/{name}/bases/{base}/workspace/versions:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Base'}]
+    get:
+      operationId: getBaseWorkspaceVersions
+      tags: [Workspaces]
+      summary: Read the version of each path, to compare the files with a local directory.
+      description: A path that does not exist has no files.
+      parameters: [{$ref: '#/components/parameters/WorkspacePath'}]
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkspaceVersions'}}}}, default: *error}
   /v1/runs/{id}/workspace/versions:
     parameters: [{$ref: '#/components/parameters/Id'}]
@@ -3268,6 +3360,7 @@ components:
       description: 'In a repeated write, the time since its first try.'
     Rest: {name: path, in: path, required: true, schema: {type: string}, description: 'The rest of the URL, which may contain slashes.'}
     Name: {name: name, in: path, required: true, schema: {type: string}}
+    Base: {name: base, in: path, required: true, schema: {type: string}}
     Session: {name: session, in: path, required: true, schema: {type: string}}
     Id: {name: id, in: path, required: true, schema: {type: string}}
     Type: {name: type, in: path, required: true, schema: {type: string}}
@@ -3485,6 +3578,12 @@ components:
       type: object
       required: [name, media_type, size]
       properties: {name: {type: string}, media_type: {type: string}, size: {type: integer}, step: {type: [string, 'null']}}
+    Base:
+      type: object
+      required: [files, bytes]
+      properties:
+        {name: {type: string}, files: {type: integer}, bytes: {type: integer}, modified: {type: string},
+         warnings: {type: array, items: {type: string}, description: 'The files that may hold credentials, when the base is stored.'}}
     WorkspaceVersions:
       type: object
       required: [workspace, directory, files]
@@ -3603,6 +3702,7 @@ components:
          labels: {type: [object, 'null'], maxProperties: 16, additionalProperties: {type: string}}, user: {type: [string, 'null']},
          delay_ms: {type: [integer, 'null'], minimum: 0, maximum: 31536000000},
          webhook: {type: [string, 'null']}, webhook_secret: {type: [string, 'null']},
+         base: {type: [string, 'null'], description: The base that a new workspace begins with. The default is `default`.},
          priority: {type: [integer, 'null'], minimum: -1000, maximum: 1000}, on_busy: {enum: [queue, interrupt, reject, steer, null]}}
     AstromeshRequest:
       type: object

@@ -111,6 +111,7 @@ public struct AgentService: Sendable {
             // A repeated request still finds its run.
             guard mayRepeat, try await self.record(of: id) != nil else { throw error }
         }
+        if request.tags?.base != nil { try await self.checkBase(of: request, as: id) }
         if !start.files.isEmpty || !start.earlierFiles.isEmpty {
             try await request.attach(filesOf: start, using: self.actors)
         }
@@ -196,6 +197,10 @@ public struct AgentService: Sendable {
             throw MeshError(.tooLarge, error.message, hint: error.hint)
         }
         try start.checkFiles(for: agent.contract)
+        if start.base != nil {
+            try self.engine.mesh.require(.bases)
+            try agent.checkTakesBases()
+        }
         if checksInput, let violations = agent.inputSchema?.violations(in: input), !violations.isEmpty {
             throw MeshError(
                 .invalidArgument,

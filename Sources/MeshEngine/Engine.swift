@@ -105,6 +105,7 @@ public final class Engine: Sendable {
                 inline(.segment, SegmentActor()), inline(.usage, UsageActor()), inline(.budget, BudgetActor()),
                 inline(.rate, RateActor()), inline(.index, IndexActor()), inline(.indexPage, IndexPageActor()),
                 AttemptActor(engine: self).kind,
+                inline(.bases, BaseActor()),
                 inline(.snapshots, SnapshotActor()), inline(.audit, AuditActor()),
                 inline(.provider, ProviderActor(mesh: self.mesh)),
             ], services: services)

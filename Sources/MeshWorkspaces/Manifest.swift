@@ -10,6 +10,8 @@ package struct Manifest: Sendable {
         let entries: [WorkPath: FileEntry]
         /// The size of its files.
         let size: Int
+        /// The part of that which is not in the packs of a base.
+        let ownSize: Int
         let packs: Set<String>
 
         init(_ entries: [WorkPath: FileEntry], at piece: Piece) {
@@ -18,6 +20,8 @@ package struct Manifest: Sendable {
             self.piece = piece
             self.size = pieces.reduce(0) { $0 + $1.size }
             self.packs = Set(pieces.map(\.pack) + [piece.pack])
+            let lent = self.packs.filter { Piece.lender(ofPack: $0) != nil }
+            self.ownSize = pieces.reduce(0) { $0 + (lent.contains($1.pack) ? 0 : $1.size) }
         }
     }
 

@@ -7,6 +7,7 @@ package enum PlantedBug: String, Sendable {
     case canceledFiles = "canceled_files"
     case blindPut = "blind_put"
     case trustedPut = "trusted_put"
+    case unheldBase = "unheld_base"
 
     #if DEBUG
         // The text is copied at once, and nothing sets this variable.

@@ -35,16 +35,18 @@ package struct ScratchMark: Codable, Hashable, Sendable {
 package struct SnapshotHold: Codable, Sendable {
     package var snapshot: Snapshot
     package var packs: [String]
-    /// The size of its files.
+    /// The size of its files, without what they share with a base.
     package var size: Int?
+    /// The name of the base, if a session begins with one here.
+    package var base: String?
 
     package init(_ manifest: Manifest) {
         self.snapshot = manifest.snapshot
         self.packs = manifest.packs.sorted()
-        self.size = manifest.size
+        self.size = manifest.buckets.values.reduce(0) { $0 + $1.ownSize }
     }
 
-    private enum CodingKeys: String, CodingKey { case snapshot, packs, size }
+    private enum CodingKeys: String, CodingKey { case snapshot, packs, size, base }
 }
 
 /// A range of a pack: a chunk of a file, or a part of a manifest. It is stored as `PACK:OFFSET:SIZE:DIGEST`.
@@ -58,6 +60,12 @@ package struct Piece: Hashable, Sendable {
     var digest: String
 
     var text: String { "\(self.pack):\(self.offset):\(self.size):\(self.digest)" }
+
+    /// The store of the base that owns the pack, whose id is then `RANDOM.STORE-CHUNKS`. Nil for a pack of a workspace.
+    static func lender(ofPack id: String) -> String? {
+        guard let dot = id.utf8.firstIndex(of: UInt8(ascii: ".")) else { return nil }
+        return String(Substring(id.utf8[dot...].dropFirst().prefix { $0 != UInt8(ascii: "-") }))
+    }
 
     static func blob(ofPack id: String) -> Blob {
         Blob(id: id, size: (id.split(separator: "-").last.flatMap { Int($0) } ?? 1) * Blob.chunkBytes)

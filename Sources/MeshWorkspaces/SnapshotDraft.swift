@@ -22,10 +22,11 @@ package final class SnapshotDraft {
     private var count: Int
     private var size: Int
 
-    package init(_ base: Manifest, using actors: ActorClient) {
+    /// With `isOfBase`, other stores can borrow the packs that it writes.
+    package init(_ base: Manifest, using actors: ActorClient, isOfBase: Bool = false) {
         self.base = base
         self.reader = PackReader(actors)
-        self.writer = PackWriter(actors)
+        self.writer = PackWriter(actors, lender: isOfBase ? base.snapshot.store : nil)
         self.count = base.count
         self.size = base.size
     }
@@ -96,6 +97,25 @@ package final class SnapshotDraft {
             return Array(bytes[offset..<offset + count])
         }
         self.set(path, to: FileEntry(content, mode: mode, modified: modified))
+    }
+
+    /// Adds entries of another store's snapshot, with their parents among them. It reads only the chunks that are new here.
+    package func copy(_ entries: [(path: WorkPath, entry: FileEntry)], until deadline: ContinuousClock.Instant)
+        async throws
+    {
+        let pieces = entries.flatMap { $0.entry.pieces ?? [] }.sorted { $0.precedes($1) }
+        for piece in pieces where self.known[piece.digest] == nil {
+            guard ContinuousClock.now < deadline else {
+                throw MeshError(.deadlineExceeded, "copying the files took too long", hint: "leave out some files")
+            }
+            let isOwn = Piece.lender(ofPack: piece.pack) == self.base.snapshot.store
+            self.known[piece.digest] =
+                isOwn ? piece : try await self.writer.add(self.reader.read(piece), digest: piece.digest)
+        }
+        for (path, var entry) in entries {
+            if let pieces = entry.pieces { entry.content = .file(pieces.compactMap { self.known[$0.digest] }) }
+            self.replace(path, with: entry)
+        }
     }
 
     @discardableResult

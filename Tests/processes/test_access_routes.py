@@ -57,6 +57,12 @@ TABLE = {
         GET /v1/agents/{name}/sessions/{session}/workspace/archive
         GET /v1/agents/{name}/sessions/{session}/workspace/diff
         GET /v1/agents/{name}/sessions/{session}/workspace/versions
+        GET /v1/agents/{name}/bases
+        GET /v1/agents/{name}/bases/{base}/workspace
+        GET /v1/agents/{name}/bases/{base}/workspace/file
+        GET /v1/agents/{name}/bases/{base}/workspace/archive
+        GET /v1/agents/{name}/bases/{base}/workspace/diff
+        GET /v1/agents/{name}/bases/{base}/workspace/versions
         GET /v1/runs/{id}/workspace
         GET /v1/runs/{id}/workspace/file
         GET /v1/runs/{id}/workspace/archive
@@ -191,6 +197,8 @@ TABLE = {
         POST /v1/tools/execute
         POST /v1/agents/{name}/check
         PUT /v1/agents/{name}/version
+        POST,DELETE /v1/agents/{name}/bases/{base}
+        PUT /v1/agents/{name}/bases/{base}/workspace
         POST /v1/agents/{name}/pause
         POST /v1/agents/{name}/resume
         POST /v1/rag/ingest

@@ -55,10 +55,12 @@ public final class NodeClient: Sendable {
     @_disfavoredOverload
     public func ask<Root: Agent>(
         _ agent: Root, _ input: Root.Input, session: String? = nil, files: [InputFile] = [],
-        labels: [String: String] = [:], priority: Int = 0, user: String? = nil, onBusy: OnBusy = .queue
+        labels: [String: String] = [:], priority: Int = 0, user: String? = nil, onBusy: OnBusy = .queue,
+        base: String? = nil
     ) async throws -> Root.Output {
         try await self.run(
-            agent, input, session: session, files: files, labels: labels, priority: priority, user: user, onBusy: onBusy
+            agent, input, session: session, files: files, labels: labels, priority: priority, user: user,
+            onBusy: onBusy, base: base
         ).output
     }
 
@@ -84,15 +86,17 @@ public final class NodeClient: Sendable {
     ///   - priority: from -1,000 to 1,000. Waiting runs with a higher one start first.
     ///   - user: the end user on whose behalf the run is started.
     ///   - onBusy: what happens if the session is executing another run.
+    ///   - base: the base that a new workspace begins with, instead of `default`.
     @_disfavoredOverload
     public func run<Root: Agent>(
         _ agent: Root, _ input: Root.Input, session: String? = nil, key: String? = nil, budget: Budget? = nil,
         files: [InputFile] = [], labels: [String: String] = [:], priority: Int = 0, user: String? = nil,
-        onBusy: OnBusy = .queue
+        onBusy: OnBusy = .queue, base: String? = nil
     ) async throws -> Run<Root.Output> {
         var body = try Self.body(
             of: agent, input, session: session, budget: budget, labels: labels, priority: priority, user: user)
         if !files.isEmpty { body["files"] = ExactJSON(encoding: files.map(\.fields)) }
+        body["base"] = base.map(ExactJSON.string)
         if onBusy != .queue { body["on_busy"] = .string(onBusy.rawValue) }
         return self.attach(to: try await self.start(agent.name, body: body, key: key))
     }

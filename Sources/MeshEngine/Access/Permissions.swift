@@ -220,6 +220,7 @@ extension RunRequest {
         if tags.reach == nil { tags.namespace = self.tags?.reach ?? tags.namespace ?? self.tags?.namespace }
         tags.reach = self.tags?.reach
         tags.isGuarded = self.tags?.isGuarded
+        tags.base = self.tags?.base
         self.tags = tags == RunTags() ? nil : tags
     }
 }

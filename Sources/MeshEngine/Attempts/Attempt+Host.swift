@@ -46,6 +46,7 @@ extension Attempt: RunHost {
                 checksInput: version?.hasOwnContract != true)
             try version?.apply(to: &request, in: self.service.engine)
             request.inherit(self.record.tags)
+            if self.record.rows != nil { request.keepBase(of: self.record) }
             request.addUninvitedNames(below: self.history, in: self.actors.mesh)
             request.noteCaller(self.record, in: self.actors.mesh)
             // A batch hides its rows from its events only.
@@ -189,6 +190,7 @@ extension Attempt: RunHost {
         // The contract may be that of other code by now. If the input does not fit that code, the new run stalls.
         var next = try self.service.engine.service(forOwnerOf: record).request(for: start, checksInput: false)
         next.inherit(record.tags)
+        next.keepBase(of: record)
         if record.parent?.sharesWorkspace == true { next.workspace = record.workspace }
         if (try? self.service.check(start)) == nil { next.code = record.open?.claim?.code ?? record.code }
         self.state.withLock { [next] in $0.next = next }

@@ -103,6 +103,6 @@ extension RunStart {
     var canSteer: Bool {
         self.onBusy == .steer && self.variables.isEmpty && self.files.isEmpty && self.earlierFiles.isEmpty
             && self.budget == nil && self.priority == 0 && self.delay == nil && self.webhooks?.isEmpty != false
-            && self.providerKey == nil && self.draft == nil && self.spec == nil
+            && self.providerKey == nil && self.draft == nil && self.spec == nil && self.base == nil
     }
 }

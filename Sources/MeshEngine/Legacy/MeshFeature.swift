@@ -49,6 +49,7 @@ package enum MeshFeature: String {
     case diskReports = "reports of the disk's use"
     // Need protocol 11.
     case rewoundPuts
+    case bases
     case scratchSpace = "tools with scratch space"
     case callRecords
     case skillCategories = "skills in directories of categories"
@@ -75,6 +76,7 @@ extension MeshClient {
         switch feature {
         case .skillCategories: self.usesFifthRunFormat
         case .uninvitedNames, .scratchSpace: self.usesFifthRunFormat
+        case .bases: self.usesFifthRunFormat
         case .clientConversations: self.usesFifthRunFormat
         case .callRecords, .repairs, .rewoundPuts: self.usesFifthRunFormat
         case .lentWorkspaces, .sessionTraces, .appliedWrites: self.usesFifthRunFormat

@@ -3,7 +3,7 @@ internal import MeshCore
 package import MeshRuns
 internal import MeshStore
 package import MeshWorkers
-internal import MeshWorkspaces
+package import MeshWorkspaces
 
 /// Owns one run: its status and its journal. It never waits, so it answers while a step is executing.
 package struct RunActor: CommandActor {
@@ -54,6 +54,8 @@ package struct RunActor: CommandActor {
         case end(attempt: Int, step: StepEnd)
         /// Ends a step, and begins it first unless `begin` has arrived. It has lasted for `milliseconds`.
         case record(attempt: Int, ordinal: Int, start: StepStart, end: StepEnd, milliseconds: UInt64)
+        /// Gives a run without a session the files of its base. It needs `MeshFeature.bases`.
+        case beginWorkspace(attempt: Int, SnapshotHold)
         case cancelWait(attempt: Int, key: String)
         /// Nil ends the step's wait.
         case awaitProvider(attempt: Int, key: String, ProviderWaits.Call?)
@@ -184,7 +186,7 @@ package struct RunActor: CommandActor {
         switch command {
         case .start(let request): turn = try RunMachine.start(request, turn, self.engine)
         case .claim, .renew, .release, .begin, .end, .record, .cancelWait, .awaitProvider, .returnSignal, .park,
-            .finish, .claimClosing:
+            .finish, .claimClosing, .beginWorkspace:
             turn.reply(Verdict.stale)
         case .admitted(let gate, _, _), .leftOut(let gate, _): turn.leave(Gate(path: gate, capacity: 1))
         case .indexed(let slot): turn.updateIndex(slot, nil)

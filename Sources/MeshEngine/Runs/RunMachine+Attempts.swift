@@ -3,6 +3,7 @@ internal import MeshCore
 internal import MeshRuns
 internal import MeshStore
 internal import MeshWorkers
+internal import MeshWorkspaces
 
 // The commands of attempts. All but a claim are fenced by the attempt's number.
 extension RunMachine {
@@ -40,6 +41,10 @@ extension RunMachine {
         case .renew(let attempt, let milliseconds) where self.isCurrent(attempt):
             guard self.record.open?.stop == nil else { return .declined }
             self.extendLease(by: min(milliseconds, Leases.lengthMax.wholeMilliseconds))
+        case .beginWorkspace(let attempt, let files) where self.isCurrent(attempt):
+            guard self.record.workspace == nil else { break }
+            self.record.workspace = files.snapshot
+            self.turn.hold(files.packs, in: files.snapshot.store, as: self.turn.runID)
         case .release(let token, let reason) where self.record.open?.claim?.token == token:
             return self.release(reason)
         case .claim(let dispatch, let token, let host, let node, let code):

@@ -141,7 +141,7 @@ package struct RunMachine {
             guard self.record.isRepeated(by: request) else {
                 throw MeshError(
                     .conflict,
-                    "this idempotency key belongs to run \(self.turn.runID), which has a different input, context, session or user",
+                    "this idempotency key belongs to run \(self.turn.runID), which has a different input, context, session, user or base",
                     hint: "use a new key for a new request")
             }
             for webhook in request.webhooks ?? [] { try self.changeWebhooks(put: webhook, remove: nil) }
@@ -176,7 +176,8 @@ package struct RunMachine {
             let definition = verdict == .stale ? nil : self.turn.state[RunActor.definitionKey]
             self.repliesWithSnapshot = definition != nil && self.record.open?.isScheduled == true
             self.turn.reply(verdict, entries: definition.flatMap { self.repliesWithSnapshot ? [$0] : nil } ?? [])
-        case .renew, .release, .begin, .end, .record, .cancelWait, .awaitProvider, .returnSignal, .park, .finish:
+        case .renew, .release, .begin, .end, .record, .cancelWait, .awaitProvider, .returnSignal, .park, .finish,
+            .beginWorkspace:
             let verdict = self.handleAttempt(command)
             self.turn.reply(verdict)
         case .admitted(let gate, _, _) where gate.hasSuffix(ProviderWaits.gateSuffix):

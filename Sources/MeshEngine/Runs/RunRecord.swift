@@ -165,7 +165,7 @@ package struct RunRecord: Boxable, Codable, Sendable {
         let digits = Set([request.digitsDigest, self.digitsDigest].compactMap(\.self))
         let users = Set([request.tags?.user, self.tags?.user].compactMap(\.self))
         return request.fingerprint == self.fingerprint && digits.count < 2 && users.count < 2
-            && request.owner == self.owner
+            && request.owner == self.owner && request.tags?.base == self.tags?.base
     }
 }
 

@@ -55,6 +55,8 @@ public struct RunStart: Sendable {
     /// The end user that the caller acts for.
     public var user: String?
     public var onBusy = OnBusy.queue
+    /// The base with which a new workspace begins, in place of the default one.
+    package var base: String?
     /// The client waits, and retries by itself, so the run does not wait for a model's provider.
     package var failsFast = false
 

@@ -34,11 +34,14 @@ package struct RunTags: Codable, Equatable, Sendable {
     var uninvited: UninvitedNames?
     /// The sessions of the runs above it.
     package var callers: [SessionTrace]?
+    /// `RunStart.base`. Children do not inherit this.
+    package var base: String?
 
     private enum CodingKeys: String, CodingKey {
         case labels, priority, user, userTokensPerDay, payer, firstPayer, namespace, reach, evaluation, failsFast,
             isSuspect,
             isGuarded, guardedBy, uninvited, callers
+        case base
     }
 
     /// Nil if the call has none.
@@ -60,7 +63,7 @@ package struct RunTags: Codable, Equatable, Sendable {
         }
         let tags = RunTags(
             labels: labels.isEmpty ? nil : labels, priority: start.priority == 0 ? nil : start.priority,
-            user: start.user)
+            user: start.user, base: start.base)
         return tags == RunTags() ? nil : tags
     }
 

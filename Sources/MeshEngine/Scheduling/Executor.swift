@@ -301,6 +301,7 @@ struct Executor: MeshService {
             }
             release = try await attempt.run { run in
                 let agent = try loaded.get()
+                try await BaseStart(of: attempt, executing: agent)?.perform()
                 guard let channel else { return try await agent.function(run, attempt) }
                 return try await WorkerExecution(run, of: attempt, contract: agent.contract, channel: channel).output()
             }

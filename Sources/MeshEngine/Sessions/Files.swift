@@ -42,10 +42,14 @@ package struct FileTable: Codable, Sendable {
     package var snapshot: Snapshot?
     /// The files that were put, without the changes of runs.
     package var origin: Snapshot?
+    /// The name of the base that they began with.
+    var base: String?
 
-    private enum CodingKeys: String, CodingKey { case files, volume, snapshot, origin }
+    private enum CodingKeys: String, CodingKey { case files, volume, snapshot, origin, base }
 
-    package var isEmpty: Bool { self.files.isEmpty && self.volume == nil && self.snapshot ?? self.origin == nil }
+    package var isEmpty: Bool {
+        self.files.isEmpty && self.volume == nil && self.snapshot ?? self.origin == nil && self.base == nil
+    }
 
     /// The id of a session's `SnapshotActor`.
     static func store(ofSession path: ActorPath) -> String { digest("snapshots", path.description) }
@@ -59,6 +63,7 @@ package struct FileTable: Codable, Sendable {
         let store = files.snapshot.store
         if snapshot != table.snapshot { turn.hold(files.packs, in: store, as: Self.holders.files, replaces: true) }
         table.snapshot = snapshot
+        table.base = table.base ?? files.base
         if let origin {
             turn.hold(origin.packs, in: store, as: Self.holders.origin, replaces: true)
             table.origin = origin.snapshot.root == nil ? nil : origin.snapshot

@@ -32,6 +32,8 @@ package struct GateActor: CommandActor {
         case rewind(from: Int, count: Int, EntryChange, snapshot: SnapshotHold? = nil, origin: SnapshotHold? = nil)
         /// Gives an idle session these files, if it still has that snapshot and `count` entries.
         case putFiles(SnapshotHold, origin: SnapshotHold, replacing: Snapshot?, count: Int, owner: String?)
+        /// The run that holds a session without files gives it those of a base. It needs `MeshFeature.bases`.
+        case beginFiles(run: String, SnapshotHold, callers: [SessionTrace]?)
         case rename(title: String?)
         /// Answers the `Record` and the conversation from an index.
         case read(from: Int?)
@@ -127,7 +129,7 @@ package struct GateActor: CommandActor {
         switch command {
         case .read, .readQueue, .listFiles, .readFile: true
         case .enter, .began, .refill, .leave, .clear, .writeFiles, .openVolume, .keep, .expire: false
-        case .replace, .rewind, .rename, .putFiles, .updateCopy, .adjust, .expireIfIdle: false
+        case .replace, .rewind, .rename, .putFiles, .beginFiles, .updateCopy, .adjust, .expireIfIdle: false
         }
     }
 
@@ -244,6 +246,10 @@ package struct GateActor: CommandActor {
             if isNew, let snapshot { try FileTable.adopt(snapshot, origin: origin, in: &turn) }
         case .putFiles(let files, let origin, let old, let count, let owner):
             try gate.put(files, origin: origin, replacing: old, of: count, owner: owner, in: &turn)
+        case .beginFiles(let run, let files, let callers):
+            guard gate.running.contains(run), !FileTable.exists(in: turn) else { return }
+            gate.noteFilling(for: callers ?? [], in: &turn)
+            try FileTable.adopt(files, origin: files, in: &turn)
         case .updateCopy: return gate.updateCopy(in: &turn)
         case .rename(let title): gate.title = title
         case .keep(let run, let milliseconds, let episodes, let shared, let copied):

@@ -29,7 +29,7 @@ extension RunSize {
 package struct DiskScan: PartitionQuery {
     package enum Kind: String, Codable, CaseIterable, Sendable {
         case runs, sessions, memory, documents
-        /// Keys, artifacts and shared files.
+        /// Keys, artifacts, shared files and bases.
         case state
     }
 
@@ -65,7 +65,9 @@ package struct DiskScan: PartitionQuery {
     /// In ascending order.
     private static let prefixes =
         [Self.runs, Self.sessions]
-        + [SystemPath.memory, .range].map { [PartitionKeys.Kind.value.rawValue] + "/meshnode/\($0.rawValue)/".utf8 }
+        + [SystemPath.bases, .memory, .range].map {
+            [PartitionKeys.Kind.value.rawValue] + "/meshnode/\($0.rawValue)/".utf8
+        }
 
     /// Nil in the first round.
     private var cursors: [UInt16: [UInt8]]?
@@ -120,9 +122,14 @@ package struct DiskScan: PartitionQuery {
                 .sessions, session.agent, in: session.owner.flatMap(namespaces.namespace(ofOwner:)), bytes: bytes)
         }
         let parts = entry.key.dropFirst().split(separator: 0, maxSplits: 1).map { String(decoding: $0, as: UTF8.self) }
-        guard parts.count == 2, let path = try? ActorPath(parts[0]), path.segments.count >= 4 else { return }
+        guard parts.count == 2, let path = try? ActorPath(parts[0]), path.segments.count >= 3 else { return }
         let set = String(path.segments[2])
         let value = try StateValue(decoding: entry.value).bytes
+        if path.segments[1] == SystemPath.bases.rawValue {
+            let bases = try JSON.decode([String: Base].self, from: value).values
+            return add(.state, set, in: nil, count: bases.count, bytes: bases.reduce(0) { $0 + $1.bytes })
+        }
+        guard path.segments.count >= 4 else { return }
         if path.segments[1] == SystemPath.range.rawValue {
             guard parts[1].hasPrefix("k"), let stored = try? JSON.decode(StoreEntry.self, from: value) else { return }
             let namespace = set.split(separator: ".", maxSplits: 1).dropFirst().first.map(String.init)

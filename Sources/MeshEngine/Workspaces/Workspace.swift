@@ -235,7 +235,7 @@ extension Workspace.State {
             // A canceled run still replays its steps, so this must not throw for a cancellation.
             table = try await Task { try await FileTable.read(at: gate, using: attempt.actors) }.value
         }
-        let store = gate.map(FileTable.store) ?? digest(history.id, String(history.record.created))
+        let store = gate.map(FileTable.store) ?? history.ownStore
         let start = history.record.workspace ?? table.snapshot ?? Snapshot(emptyIn: store)
         self.init(start: start, loose: LooseFiles(table, at: gate))
         for input in inputs where !self.loose.add(input, isLimited: !self.isUpgraded(in: attempt.actors.mesh)) {

@@ -57,6 +57,8 @@ final class RouteAudit: Sendable {
         (.always(.documentDeleted), "DELETE /v1/rag/pipelines/{name}/documents"),
         (.store(.dataWritten), "PUT /v1/kv/**, PUT /v1/artifacts/**, PUT /v1/agents/{name}/files/**"),
         (.ofAdmins(.dataWritten), "PUT /v1/agents/{name}/sessions/{session}/workspace"),
+        (.always(.dataWritten), "PUT /v1/agents/{name}/bases/{base}/workspace, POST /v1/agents/{name}/bases/{base}"),
+        (.always(.dataDeleted), "DELETE /v1/agents/{name}/bases/{base}"),
         (.store(.dataDeleted), "DELETE /v1/kv/**, DELETE /v1/artifacts/**, DELETE /v1/agents/{name}/files/**"),
         (.ofAdmins(.dataDeleted), "DELETE /v1/agents/{name}/files, DELETE /v1/agents/{name}/sessions/{session}"),
         (.ofAdmins(.dataDeleted), "POST /v1/agents/{name}/sessions/{session}/rewind"),
@@ -151,6 +153,7 @@ final class RouteAudit: Sendable {
         for name in Self.kept { entry.details[name] = value(name).map { .string(short($0)) } }
         for name in Self.personal where value(name) != nil { entry.details[name] = true }
         if self.route.path.hasSuffix("{id}") { entry.details["run"] = .string(short(request["id"])) }
+        if self.route.path.contains("{base}") { entry.details["base"] = .string(short(request["base"])) }
         let namespaces = request.policy.namespaces
         entry.namespace =
             request.caller.namespace ?? request.value("namespace")

@@ -66,7 +66,7 @@ public struct BatchRoutes: RouteGroup {
             try await next(
                 [
                     "concurrency", "context", "budget", "labels", "priority", "user", "delay_ms", "webhook",
-                    "webhook_secret",
+                    "webhook_secret", "base",
                 ], example: "{} as the first line") ?? [:]
         let concurrency = options.removeValue(forKey: "concurrency") ?? .integer(BatchRun.concurrencyDefault)
         guard 1...AgentLimits.openStepsMax ~= concurrency.integer ?? 0 else {

@@ -35,7 +35,7 @@ struct RunCall: Sendable {
         let (inputField, sessionField) = self.isAstromesh ? ("query", "session_id") : ("input", "session")
         let known = [
             inputField, sessionField, "context", "budget", "files", "labels", "priority", "user", "on_busy", "delay_ms",
-            "webhook", "webhook_secret",
+            "webhook", "webhook_secret", "base",
         ]
         // Astromesh ignores fields that it does not know.
         if !self.isAstromesh, let field = body.keys.sorted().first(where: { !known.contains($0) }) {
@@ -81,6 +81,7 @@ struct RunCall: Sendable {
         self.start.budget = try Self.budget(body["budget"] ?? .null)
         self.start.files = try Self.files(body["files"] ?? .null)
         if !self.isAstromesh { try self.readOptions(body) }
+        if !self.isAstromesh { try self.readBase(body["base"] ?? .null) }
         if !self.isAstromesh { try self.readWebhook(body.filter { $0.value != .null }, of: request) }
         guard
             !self.isEphemeral
@@ -114,6 +115,15 @@ struct RunCall: Sendable {
             throw MeshError(.invalidArgument, "'delay_ms' does not go with an ephemeral run or on_busy 'interrupt'")
         }
         self.start.delay = UInt64(delay)
+    }
+
+    private mutating func readBase(_ json: JSONValue) throws(MeshError) {
+        guard json != .null else { return }
+        guard let name = json.string, !self.isEphemeral else {
+            throw MeshError(.invalidArgument, "'base' must be the name of a base, and needs a durable run")
+        }
+        try AgentBases.check(name: name)
+        self.start.base = name
     }
 
     private mutating func readWebhook(_ body: JSONObject, of request: RoutedRequest) throws(MeshError) {

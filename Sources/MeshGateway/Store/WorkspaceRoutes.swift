@@ -8,7 +8,7 @@ internal import NIOCore
 
 /// The workspace of a session or of a run: its list, its files, an archive of it, and a diff.
 public struct WorkspaceRoutes: RouteGroup {
-    private typealias Finder = @Sendable (RoutedRequest, _ forDiff: Bool) async throws -> WorkspaceView
+    typealias Finder = @Sendable (RoutedRequest, _ forDiff: Bool) async throws -> WorkspaceView
 
     let engine: Engine
     /// The mesh's id.
@@ -18,21 +18,22 @@ public struct WorkspaceRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         let session = "/v1/agents/{name}/sessions/{session}/workspace"
-        self.addReading(session, scope: "owner", to: &routes) {
+        self.addReading(session, scope: ["owner"], to: &routes) {
             try await $0.owned(self.engine).workspaces.of(session: $0["session"], of: $0["name"], forDiff: $1)
         }
-        self.addReading("/v1/runs/{id}/workspace", scope: "step", to: &routes) { request, _ in
+        self.addReading("/v1/runs/{id}/workspace", scope: ["step"], to: &routes) { request, _ in
             try await request.agents(self.engine).workspaces.of(
                 run: request.runID(self.engine), step: request.value("step"))
         }
         routes.add(
             .put, session, label: "workspace", teams: .scoped, access: .invoke,
-            query: ["owner", "path", "replace", "dry_run", "if_revision"], options: .upload, on: self.engine
+            query: ["owner", "path", "replace", "dry_run", "if_revision", "base"], options: .upload, on: self.engine
         ) { request in
             let archive = try request.flag("dry_run") ? nil : request.upload
             let put = try await request.owned(self.engine).workspaces.put(
                 archive, into: request["session"], of: request["name"], below: Self.path(in: request),
-                replaces: request.flag("replace"), ifRevision: request.value("if_revision"))
+                replaces: request.flag("replace"), ifRevision: request.value("if_revision"),
+                base: request.query["base"].map(String.init))
             return .json(put)
         }
         routes.add(
@@ -55,12 +56,12 @@ public struct WorkspaceRoutes: RouteGroup {
         }
     }
 
-    private func addReading(_ root: String, scope: String, to routes: inout Routes, _ find: @escaping Finder) {
+    func addReading(_ root: String, scope: [String], to routes: inout Routes, _ find: @escaping Finder) {
         func add(
             _ path: String, _ query: [String], _ handler: @escaping @Sendable (RoutedRequest) async throws -> Response
         ) {
             routes.add(
-                .get, root + path, label: "workspace", teams: .scoped, access: .read, query: [scope] + query,
+                .get, root + path, label: "workspace", teams: .scoped, access: .read, query: scope + query,
                 on: self.engine, handler: handler)
         }
         add("", ["path", "from", "limit"]) { request in
@@ -88,7 +89,7 @@ public struct WorkspaceRoutes: RouteGroup {
     }
 
     /// A program's messages name paths below `/state`.
-    private static func path(in request: RoutedRequest) throws -> WorkPath? {
+    static func path(in request: RoutedRequest) throws -> WorkPath? {
         try WorkPath.parse(String((request.value("path") ?? "").trimmingPrefix("/state/")))
     }
 

@@ -183,6 +183,7 @@ package struct Retries: CallerService {
         request.lineage = lineage
         request.attachments = try await journal.files(history.record.attachments)
         request.workspace = history.record.workspace
+        request.keepBase(of: history.record)
         if copy.parent != nil {
             request.parent?.sharesWorkspace = history.record.parent?.sharesWorkspace
             request.timeout = history.record.timeout ?? history.record.open?.timeout?.limit ?? request.timeout

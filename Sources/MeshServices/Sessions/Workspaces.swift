@@ -14,7 +14,7 @@ package struct Workspaces: CallerService {
     }
 
     /// Well below the life of a pack that nobody holds yet.
-    private static let putTimeMax = Duration.seconds(30 * 60)
+    static let putTimeMax = Duration.seconds(30 * 60)
 
     package let service: AgentService
 
@@ -58,9 +58,10 @@ package struct Workspaces: CallerService {
     /// - Parameters:
     ///   - replaces: what was below `top` before is removed.
     ///   - revision: the put is refused unless the session's files still have this revision.
+    ///   - baseName: the base with which a new session begins, in place of the default one.
     package func put(
         _ upload: (@Sendable () async throws -> [UInt8]?)?, into name: String, of agent: String, below top: WorkPath?,
-        replaces: Bool, ifRevision revision: String? = nil
+        replaces: Bool, ifRevision revision: String? = nil, base baseName: String? = nil
     )
         async throws -> Put
     {
@@ -70,26 +71,56 @@ package struct Workspaces: CallerService {
         let path = try self.service.path(ofSession: name, agent: agent)
         let gate = try await self.service.sessions.settledSession(at: path)
         if let run = gate.running.first { throw MeshError.sessionHasOpenRun(run) }
+        if baseName != nil { try self.engine.mesh.require(.bases) }
+        let bases = try AgentBases(of: agent, using: self.actors)
+        let base = try await bases.base(named: baseName, forSessionAt: path, hasMessages: gate.conversation.count > 0)
         guard let upload else { return Put() }
         let (draft, table) = try await SnapshotDraft.ofSession(at: path, using: self.actors)
-        guard revision == nil || revision == Self.revision(of: table, at: gate) else {
+        guard revision == nil || revision == Self.revision(of: table, at: gate), base == nil || table.isEmpty else {
             draft.discard()
             throw MeshError(.conflict, "the session's files have changed meanwhile", hint: "put the files again")
         }
+        func store(in draft: SnapshotDraft, origin: Snapshot, base: String?) async throws -> Put {
+            let added = try await self.add(
+                Self.archive(from: upload), to: draft, origin: origin, below: top, replaces: replaces)
+            var files = SnapshotHold(draft.base)
+            files.base = base
+            let command = GateActor.Command.putFiles(
+                files, origin: SnapshotHold(added.origin), replacing: table.snapshot, count: gate.conversation.count,
+                owner: self.caller.id)
+            _ = try await self.actors.call(path, command, as: Ignored.self)
+            return added.put
+        }
+        let empty = Snapshot(emptyIn: draft.base.snapshot.store)
+        guard let base else { return try await store(in: draft, origin: table.origin ?? empty, base: nil) }
+        let files = try await bases.files(of: base, in: empty.store)
+        let first = SnapshotDraft(files, using: self.actors)
+        var isBorrowed = false
+        defer { if !isBorrowed { self.actors.endLease(in: base.snapshot.store, to: empty.store) } }
+        let put = try await store(in: first, origin: files.snapshot, base: base.name)
+        isBorrowed = !first.base.packs.isDisjoint(with: files.packs)
+        return put
+    }
+
+    static func archive(from upload: @escaping @Sendable () async throws -> [UInt8]?) -> TarReader {
         let deadline = ContinuousClock.now + Self.putTimeMax
-        let archive = TarReader {
+        return TarReader {
             guard ContinuousClock.now < deadline else {
                 throw MeshError(
                     .deadlineExceeded, "the upload took more than 30 minutes", hint: "put the files in parts")
             }
             return try await upload()
         }
+    }
+
+    /// Saves the members in the draft, and returns the session's new origin.
+    private func add(
+        _ archive: TarReader, to draft: SnapshotDraft, origin earlier: Snapshot, below top: WorkPath?, replaces: Bool
+    ) async throws -> (put: Put, origin: Manifest) {
         // What a diff compares with gets the same files, and none of the changes of runs.
         var origin = draft
-        if table.origin ?? Snapshot(emptyIn: draft.base.snapshot.store) != draft.base.snapshot, !replaces || top != nil
-        {
-            let snapshot = table.origin ?? Snapshot(emptyIn: draft.base.snapshot.store)
-            origin = SnapshotDraft(try await Manifest(loading: snapshot, using: self.actors), using: self.actors)
+        if earlier != draft.base.snapshot, !replaces || top != nil {
+            origin = SnapshotDraft(try await Manifest(loading: earlier, using: self.actors), using: self.actors)
         }
         var put = Put()
         do {
@@ -109,11 +140,7 @@ package struct Workspaces: CallerService {
             draft.discard()
             throw error
         }
-        let command = GateActor.Command.putFiles(
-            SnapshotHold(draft.base), origin: SnapshotHold(origin.base), replacing: table.snapshot,
-            count: gate.conversation.count, owner: self.caller.id)
-        _ = try await self.actors.call(path, command, as: Ignored.self)
-        return put
+        return (put, origin.base)
     }
 
     private static var concealed: AccessError {

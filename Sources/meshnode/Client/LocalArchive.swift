@@ -24,6 +24,7 @@ final class LocalArchive: Sendable {
 
     /// The local directory that the members' names are relative to.
     let directory: String
+    let isOfDirectory: Bool
     private let top: LocalDirectory
     private let members: [Member]
     private let position = Mutex(Position())
@@ -37,6 +38,7 @@ final class LocalArchive: Sendable {
         guard FileManager.default.fileExists(atPath: url.path, isDirectory: &isDirectory) else {
             throw CommandFailure("there is no file or directory \(given)", status: .usage)
         }
+        self.isOfDirectory = isDirectory
         self.directory = isDirectory ? url.path : URL(filePath: given).absoluteURL.deletingLastPathComponent().path
         self.top = try LocalDirectory(at: isDirectory ? url.path : url.deletingLastPathComponent().path)
         var members = [Member]()

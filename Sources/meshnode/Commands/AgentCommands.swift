@@ -24,6 +24,8 @@ struct AgentOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The end user that the run is for.", valueName: "NAME")) var user: String?
     @Option(help: ArgumentHelp("What to do if the session has an open run. Default queue.", valueName: "POLICY"))
     var onBusy: BusyPolicy?
+    @Option(help: ArgumentHelp("The base that a new workspace begins with, instead of 'default'.", valueName: "NAME"))
+    var base: String?
     @Option(help: ArgumentHelp("Post the run there when it ends or needs input.", valueName: "URL")) var webhook:
         String?
     @Option(help: ArgumentHelp("The secret that signs those posts, in base64.", valueName: "PATH"), completion: .file())
@@ -50,6 +52,7 @@ struct AgentOptions: ParsableArguments {
         let secret = try self.webhookSecretFile.map { try readText($0, limit: 4_096).filter { !$0.isWhitespace } }
         body["webhook_secret"] = secret.map(JSONValue.string)
         body["user"] = self.user.map(JSONValue.string)
+        body["base"] = self.base.map(JSONValue.string)
         body["on_busy"] = self.onBusy.map { .string($0.rawValue) }
         // A turn takes no message that has a context.
         if self.onBusy == .steer, variables.isEmpty { body["context"] = nil }
@@ -228,6 +231,8 @@ struct ChatCommand: DataDirectoryCommand {
         guard self.call.onBusy ?? .steer == .steer else { return nil }
         var call = self.call
         call.onBusy = .steer
+        // The running turn has named it.
+        call.base = nil
         return Steering(prompt: prompt) { [call] line in
             try await runs.start(call.agent, body: call.body(contract.input(from: line), session: session), key: nil)
                 .run.id

@@ -10,8 +10,8 @@ struct DiskCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "disk", abstract: "Show which agents and namespaces use the disk.",
         discussion: """
-            The sizes are estimates for one copy, before compression. A workspace counts with its current files. STATE \
-            is keys, artifacts and shared files.
+            The sizes are estimates for one copy, before compression. A workspace counts with its current files, apart \
+            from those of its base. STATE is keys, artifacts, shared files and bases.
             """)
 
     @OptionGroup var client: ClientOptions

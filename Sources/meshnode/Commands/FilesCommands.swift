@@ -11,10 +11,13 @@ internal import MeshWorkspaces
 struct FilesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "files", abstract: "Put, get, list and compare the files that an agent works on.",
-        subcommands: [FilesPutCommand.self, FilesGetCommand.self, FilesListCommand.self, FilesDiffCommand.self])
+        subcommands: [
+            FilesPutCommand.self, FilesGetCommand.self, FilesListCommand.self, FilesDiffCommand.self,
+            FilesBaseCommand.self,
+        ])
 }
 
-/// Names a workspace: that of a session, or that of a run.
+/// Names a workspace: that of a session or of a run, or a base.
 struct WorkspaceSelection: ParsableArguments {
     @Option(help: ArgumentHelp("The agent that the session belongs to.", valueName: "NAME"), completion: .agents)
     var agent: String?
@@ -22,12 +25,20 @@ struct WorkspaceSelection: ParsableArguments {
     var session: String?
     @Option(help: ArgumentHelp("The API key or JWT subject that owns the session.", valueName: "NAME"))
     var owner: String?
+    @Option(help: ArgumentHelp("The files of this base, instead of a session's.", valueName: "NAME")) var base: String?
     @Option(help: ArgumentHelp("The files of this run, instead of a session's.", valueName: "ID")) var run: String?
     @Option(help: ArgumentHelp("With --run: the files after the step with this key or name.", valueName: "KEY"))
     var step: String?
     @Option(help: ArgumentHelp("Only this file or directory of the workspace.", valueName: "PATH")) var path: String?
 
     func validate() throws {
+        if let base = self.base {
+            let others = [self.session, self.owner, self.run, self.step].compactMap(\.self)
+            guard !base.isEmpty, self.agent?.isEmpty == false, others.isEmpty else {
+                throw ValidationError("give --base with --agent, and without a session or a run")
+            }
+            return
+        }
         let isSession = self.agent?.isEmpty == false && self.session?.isEmpty == false && self.run ?? self.step == nil
         guard isSession || self.run?.isEmpty == false && self.agent ?? self.session ?? self.owner == nil else {
             throw ValidationError("give --agent and --session, or else --run, which may have a --step")
@@ -36,6 +47,7 @@ struct WorkspaceSelection: ParsableArguments {
 
     /// The route, up to its last segment.
     var root: String {
+        if let base = self.base { return BaseView.route(base, of: self.agent ?? "") + "/workspace" }
         let session = "/v1/agents/\(percentEncoded(self.agent ?? ""))/sessions/\(percentEncoded(self.session ?? ""))"
         return (self.run.map(NodeAPI.path) ?? session) + "/workspace"
     }
@@ -49,12 +61,14 @@ struct WorkspaceSelection: ParsableArguments {
 
 struct FilesPutCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
-        commandName: "put", abstract: "Copy a directory's content, or a file, into a session's workspace.",
+        commandName: "put", abstract: "Copy a directory's content, or a file, into a session's workspace or a base.",
         discussion: """
             It keeps modes, times and links, includes hidden files such as .git, and stores all of them or none. It \
             creates the session if there is none. The session must have no open run. It keeps a file that only the \
             workspace has changed since the last put or get with this directory. If both sides have changed a file, it \
             names that file and stores nothing.
+
+            With --base and no --session, a directory replaces what the base has at --path, and a file is added to it.
             """)
 
     @OptionGroup var client: ClientOptions
@@ -63,21 +77,31 @@ struct FilesPutCommand: DataDirectoryCommand {
     @Option(help: ArgumentHelp("The agent that the session belongs to.", valueName: "NAME"), completion: .agents)
     var agent: String
     @Option(help: ArgumentHelp("The name of the session.", valueName: "NAME"), completion: .sessions) var session:
-        String
+        String?
+    @Option(help: ArgumentHelp("The base to store. With --session, the base that it begins with.", valueName: "NAME"))
+    var base: String?
     @Option(help: ArgumentHelp("The API key or JWT subject that owns the session.", valueName: "NAME"))
     var owner: String?
     @Option(help: ArgumentHelp("Put it into this directory of the workspace.", valueName: "PATH")) var path: String?
     @Flag(help: "Remove what the workspace, or that directory, had before.") var replace = false
     @Flag(help: "Also replace files that the workspace has changed.") var force = false
 
+    func validate() throws {
+        guard self.session ?? self.base != nil, self.base != "" else {
+            throw ValidationError("give --session or --base")
+        }
+        guard self.session != nil || self.owner == nil else { throw ValidationError("--owner needs --session") }
+    }
+
     func run() async throws {
         let archive = try withLocalFiles { try LocalArchive(of: self.source) }
-        let root = "/v1/agents/\(percentEncoded(self.agent))/sessions/\(percentEncoded(self.session))/workspace"
+        guard let session = self.session else { return try await self.put(archive, asBase: self.base ?? "") }
+        let root = "/v1/agents/\(percentEncoded(self.agent))/sessions/\(percentEncoded(session))/workspace"
         func route(isDryRun: Bool, revision: String? = nil) -> String {
             root
                 + query([
                     "owner": self.owner, "path": self.path, "replace": self.replace ? "true" : nil,
-                    "dry_run": isDryRun ? "true" : nil, "if_revision": revision,
+                    "dry_run": isDryRun ? "true" : nil, "if_revision": revision, "base": self.base,
                 ])
         }
         let (put, plan) = try await self.withNode { node in
@@ -88,11 +112,9 @@ struct FilesPutCommand: DataDirectoryCommand {
                 root + "/versions" + query(["owner": self.owner, "path": self.path]), areNeeded: !replacesAll)
             let plan = try versions.map { try self.plan(for: archive, against: $0) }
             archive.omit(plan?.kept ?? [])
-            do {
-                let target = route(isDryRun: false, revision: replacesAll ? nil : versions?.revision)
-                let answer = try await node.upload("PUT", target, type: "application/x-tar", archive.next)
-                return (try node.decode(Workspaces.Put.self, from: answer.body), plan)
-            } catch { throw archive.failure.map { CommandFailure("\($0)", hint: "nothing was stored") } ?? error }
+            let target = route(isDryRun: false, revision: replacesAll ? nil : versions?.revision)
+            let put = try await node.put(archive, to: target, as: Workspaces.Put.self)
+            return (put, plan)
         }
         plan?.lastCopy.save()
         note(plan?.kept ?? [], "kept the workspace's changes to", hint: "--force replaces them")
@@ -102,7 +124,7 @@ struct FilesPutCommand: DataDirectoryCommand {
         try self.output.show(put) {
             printLine(
                 printable(
-                    "put \(counted(put.files, "file")) (\(Human.bytes(put.bytes))) into session \(self.session) of \(self.agent)"
+                    "put \(counted(put.files, "file")) (\(Human.bytes(put.bytes))) into session \(session) of \(self.agent)"
                 ))
         }
     }
@@ -284,6 +306,13 @@ struct FilesDiffCommand: DataDirectoryCommand {
 }
 
 extension NodeAPI {
+    func put<Value: Decodable>(_ archive: LocalArchive, to route: String, as type: Value.Type) async throws -> Value {
+        do {
+            let answer = try await self.upload("PUT", route, type: "application/x-tar", archive.next)
+            return try self.decode(type, from: answer.body)
+        } catch { throw archive.failure.map { CommandFailure("\($0)", hint: "nothing was stored") } ?? error }
+    }
+
     /// Nil if the node is too old to have the route. Call it only for a workspace that the caller may use.
     fileprivate func versions(_ route: String, areNeeded: Bool) async throws -> WorkspaceVersions? {
         do { return try await self.decoded(WorkspaceVersions.self, route, timeout: .seconds(120)).value } catch let

@@ -1,6 +1,7 @@
 """Durable agents and virtual actors on a meshnode mesh. Start with `Mesh`."""
 
 from ._client._artifacts import ArtifactInfo, Artifacts
+from ._client._bases import Base, BaseInfo
 from ._client._documents import Ingested
 from ._client._entries import KVEntry
 from ._client._kv import CASEntry, KVKeyExists, KVStore
@@ -65,6 +66,8 @@ __all__ = [
     "Answer",
     "ArtifactInfo",
     "Artifacts",
+    "Base",
+    "BaseInfo",
     "BlockingContext",
     "BlockingSteps",
     "BrowserToken",

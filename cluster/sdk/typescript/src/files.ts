@@ -2,8 +2,9 @@
 
 import { createReadStream } from "node:fs";
 import * as fs from "node:fs/promises";
+import { Base, type BasePutOptions } from "./client/base.ts";
 import { type Member, readArchive, writeArchive } from "./client/tar.ts";
-import type { PutResult } from "./client/types.ts";
+import type { BaseInfo, PutResult } from "./client/types.ts";
 import type { PathOptions, PutOptions, SessionWorkspace, Workspace } from "./client/workspace.ts";
 import { Comparison } from "./comparison.ts";
 import { MeshError } from "./errors.ts";
@@ -25,16 +26,24 @@ export interface KeepOptions {
  * @example
  * await putDirectory(mesh.session("coder", "s1").workspace(), "./repo");
  */
-export async function putDirectory(
+export function putDirectory(
   workspace: SessionWorkspace,
+  directory: string,
+  options?: PutOptions & KeepOptions,
+): Promise<PutResult>;
+/** Replaces a base with the content of a directory. */
+export function putDirectory(base: Base, directory: string, options?: BasePutOptions): Promise<BaseInfo>;
+export async function putDirectory(
+  workspace: SessionWorkspace | Base,
   directory: string,
   options: PutOptions & KeepOptions = {},
 ): Promise<PutResult> {
-  checkOptions(options, "signal timeoutMs path replace ifRevision keepChanges", "putDirectory");
+  checkOptions(options, "signal timeoutMs path replace ifRevision base keepChanges", "putDirectory");
   const { keepChanges, ...putOptions } = options;
   const members = membersIn(text(directory, "a directory"), "");
+  if (workspace instanceof Base) return await workspace.put(writeArchive(members), options);
   if (!keepChanges) return await workspace.put(writeArchive(members), putOptions);
-  const { replace, ifRevision, ...pathOptions } = putOptions;
+  const { replace, ifRevision, base: _, ...pathOptions } = putOptions;
   const versions = await workspace.versions(pathOptions);
   const comparison = await Comparison.of(directory, versions);
   const archive = writeArchive(await comparison.toPut(members, replace ?? false));

@@ -1,5 +1,6 @@
 // The client, for servers and browsers. Agents are defined with "meshnode/worker".
 
+export type { Base, BasePutOptions } from "./client/base.ts";
 export {
   type CallOptions,
   Client,

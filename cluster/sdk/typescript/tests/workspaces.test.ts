@@ -258,3 +258,21 @@ test("a diff tells what git ignores, and can include it", async () => {
   assert.deepEqual(await pathsOf(workspace.diff({ onIgnored, ignored: true })), ["build/out", "main"]);
   assert.deepEqual(told, [{ count: 1, paths: ["build/"] }]);
 });
+
+test("new workspaces begin with a base, which is put, taken, listed and deleted", async () => {
+  await fs.mkdir(`${scratch}/base`);
+  await fs.writeFile(`${scratch}/base/.env`, "A=1");
+  const base = mesh.base(coder, "shop");
+  assert.match((await putDirectory(base, `${scratch}/base`)).warnings?.[0] ?? "", /can read \.env/);
+  assert.equal((await base.put({ "a.txt": "one" })).files, 1);
+  replies.push(edit("a.txt", "one", "two"));
+  await mesh.call(coder, "Edit it.", { session: "based", base: "shop" });
+  await base.take("based");
+  assert.equal(await (await base.read("a.txt")).text(), "two");
+  const workspace = mesh.session(coder, "based-2").workspace();
+  await workspace.put({ "b.txt": "" }, { base: "shop" });
+  assert.equal((await mesh.bases(coder))[0]?.name, "shop");
+  await base.delete();
+  assert.deepEqual(await mesh.bases(coder), []);
+  assert.equal(await (await workspace.read("a.txt")).text(), "two");
+});

@@ -68,6 +68,7 @@ class Client(Schedules, Sessions, Documents):
         priority: int | None = None,
         user: str | None = None,
         on_busy: OnBusy | None = None,
+        base: str | None = None,
         delivery: Delivery = "durable",
         idempotency_key: str | None = None,
         returns: Any = None,
@@ -79,7 +80,7 @@ class Client(Schedules, Sessions, Documents):
         For a function of a `Mesh`, `returns` is by default its return annotation.
         A durable run continues if the caller times out or goes away. If it asks a person, this raises `InputRequired`.
         """
-        options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy)
+        options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy, base)
         path, body = await self._prepare(name, "call", payload, options, files)
         headers = self._run_headers(name, delivery, idempotency_key)
         try:
@@ -107,6 +108,7 @@ class Client(Schedules, Sessions, Documents):
         priority: int | None = None,
         user: str | None = None,
         on_busy: OnBusy | None = None,
+        base: str | None = None,
         delivery: Delivery = "durable",
         idempotency_key: str | None = None,
         on_reset: Callable[[], object] | None = None,
@@ -121,7 +123,7 @@ class Client(Schedules, Sessions, Documents):
         the run's chunks from the start; without that it raises `ChunkSequenceError`. `on_question` returns the answer
         to a question. Without it, the stream waits until someone else answers.
         """
-        options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy)
+        options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy, base)
         path, body = await self._prepare(name, "stream", payload, options, files)
         root: list[str] = []
         headers = self._run_headers(name, delivery, idempotency_key)
@@ -162,6 +164,7 @@ class Client(Schedules, Sessions, Documents):
         priority: int | None = None,
         user: str | None = None,
         on_busy: OnBusy | None = None,
+        base: str | None = None,
         delay: Seconds = 0,
         idempotency_key: str | None = None,
         timeout: float | None = 30,
@@ -172,7 +175,7 @@ class Client(Schedules, Sessions, Documents):
 
         The URL `webhook` gets the run when it ends or needs input.
         """
-        options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy)
+        options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy, base)
         if delay:
             options["delay_ms"] = milliseconds(delay)
         posting = {"webhook": webhook, "webhook_secret": webhook_secret}

@@ -14,6 +14,7 @@ from .._values import _json
 from .._values._durations import Seconds, milliseconds
 from .._values._targets import Target, agent_name
 from .._values._usage import Usage
+from ._bases import Base, BaseInfo
 from ._workspaces import Workspace
 
 _DELETE_SECONDS = 300
@@ -156,6 +157,17 @@ class Sessions:
     def get_workspace(self, agent: Target, session: str, *, owner: str | None = None) -> Workspace:
         """A handle to a session's files: `await mesh.get_workspace("coder", "s1").put("./repo")`."""
         return Workspace(self._transport, _path(agent, session), {"owner": owner})
+
+    def get_base(self, agent: Target, name: str = "default") -> Base:
+        """A handle to files that new workspaces begin with: `await mesh.get_base("coder").put("./repo")`."""
+        if not isinstance(name, str) or not name:
+            raise TypeError(f"a base's name is a string that is not empty, not {name!r:.80}")
+        return Base(self._transport, f"/v1/agents/{segment(agent_name(agent))}/bases/{segment(name)}")
+
+    async def bases(self, agent: Target) -> list[BaseInfo]:
+        """An agent's bases, in the order of their names."""
+        response = await self._transport.request("GET", f"/v1/agents/{segment(agent_name(agent))}/bases")
+        return [BaseInfo.model_validate(each) for each in response.json()["bases"]]
 
     async def delete_session(self, agent: Target, session: str, *, runs: bool = True, owner: str | None = None) -> None:
         """Deletes a conversation and its files. With `runs`, also its runs and the memories that they made."""

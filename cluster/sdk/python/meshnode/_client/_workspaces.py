@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import builtins
 import os
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from datetime import datetime
 from typing import Any, Literal
 
@@ -56,68 +56,11 @@ class Diff(list[FileChange]):
     """What it has left out, if anything."""
 
 
-class Workspace:
-    """The files of a session or a run. `path` limits a method to one file or directory of them.
-
-    await mesh.get_workspace("coder", "s1").put("./repo")
-    run = await mesh.start("coder", "Fix the test.", session="s1")
-    await run.result()
-    await run.workspace().get("./fixed")
-    """
+class StoredFiles:
+    """What a workspace and a base have in common."""
 
     def __init__(self, transport: Transport, parent: str, scope: Mapping[str, str | None]) -> None:
         self._transport, self._route, self._scope = transport, f"{parent}/workspace", scope
-
-    async def put(
-        self,
-        source: str | os.PathLike[str],
-        *,
-        path: str = "",
-        replace: bool = False,
-        keep_changes: bool = False,
-        timeout: float | None = 3600,
-    ) -> int:
-        """Copies a directory's content, or a file, into the directory `path` of a session. Returns how many files.
-
-        It stores all or none, with modes, times and links. `replace` removes what that directory had before.
-        Raises `Conflict` while the session has an open run.
-
-        With `keep_changes`, it keeps a file that only the workspace has changed since the last such put or get with
-        this directory. If both sides have changed one, it stores nothing and raises `Conflict` with `details["paths"]`.
-        """
-        if "step" in self._scope:
-            raise TypeError("a run's files cannot be changed; use mesh.get_workspace(agent, session)")
-        found = await asyncio.to_thread(_archives.members, source := os.fspath(source))
-        query = {**self._scope, "path": path or None, "replace": "true" if replace else None}
-        # A refusal in the middle of an upload may reach the client only as a closed connection.
-        await self._transport.request("PUT", self._route, query={**query, "dry_run": "true"})
-        comparison = None
-        if keep_changes:
-            versions = await self._versions(path, timeout)
-            directory = source if await asyncio.to_thread(os.path.isdir, source) else os.path.dirname(source)
-            comparison = await asyncio.to_thread(Comparison, directory, versions)
-            found = await asyncio.to_thread(comparison.to_put, found, replaces=replace)
-            query["if_revision"] = versions["revision"]
-        pieces = _archives.pack(found)
-        failures: list[OSError] = []
-
-        async def upload() -> AsyncIterator[bytes]:
-            try:
-                while piece := await asyncio.to_thread(next, pieces, b""):
-                    yield piece
-            except OSError as error:
-                failures.append(error)
-                raise
-
-        try:
-            async with self._transport.transfer(self._route, query, timeout, upload()) as response:
-                count = int((await response.json())["files"])
-        finally:
-            if failures:  # aiohttp reports it as a failure of the connection.
-                raise failures[0] from None
-        if comparison:
-            await asyncio.to_thread(comparison.last_copy.save)
-        return count
 
     async def get(
         self,
@@ -157,17 +100,27 @@ class Workspace:
         query = {**self._scope, "path": path}
         return (await self._transport.request("GET", f"{self._route}/file", query=query, timeout=timeout)).body
 
-    async def diff(self, path: str = "", *, ignored: bool = False) -> Diff:
-        """What the run or the step has changed, or in a session what has changed since the last `put`.
+    async def _check_put(self, query: Mapping[str, str | None]) -> None:
+        # A refusal in the middle of an upload may reach the client only as a closed connection.
+        await self._transport.request("PUT", self._route, query={**query, "dry_run": "true"})
 
-        It leaves out what git ignores, unless `ignored` is set or `path` names that.
-        """
-        diff = Diff()
-        async for page in self._pages("/diff", path, ignored="true" if ignored else None):
-            diff.extend(FileChange.model_validate(each) for each in page["changes"])
-            if "ignored" in page:
-                diff.ignored = IgnoredChanges.model_validate(page["ignored"])
-        return diff
+    async def _upload(self, pieces: Iterator[bytes], query: Mapping[str, str | None], timeout: float | None) -> Any:
+        failures: list[OSError] = []
+
+        async def upload() -> AsyncIterator[bytes]:
+            try:
+                while piece := await asyncio.to_thread(next, pieces, b""):
+                    yield piece
+            except OSError as error:
+                failures.append(error)
+                raise
+
+        try:
+            async with self._transport.transfer(self._route, query, timeout, upload()) as response:
+                return await response.json()
+        finally:
+            if failures:  # aiohttp reports it as a failure of the connection.
+                raise failures[0] from None
 
     async def _versions(self, path: str, timeout: float | None) -> dict[str, Any]:
         query = {**self._scope, "path": path or None}
@@ -182,6 +135,63 @@ class Workspace:
             if not page.get("next"):
                 return
             query["from"] = page["next"]
+
+
+class Workspace(StoredFiles):
+    """The files of a session or a run. `path` limits a method to one file or directory of them.
+
+    await mesh.get_workspace("coder", "s1").put("./repo")
+    run = await mesh.start("coder", "Fix the test.", session="s1")
+    await run.result()
+    await run.workspace().get("./fixed")
+    """
+
+    async def put(
+        self,
+        source: str | os.PathLike[str],
+        *,
+        path: str = "",
+        replace: bool = False,
+        keep_changes: bool = False,
+        base: str | None = None,
+        timeout: float | None = 3600,
+    ) -> int:
+        """Copies a directory's content, or a file, into the directory `path` of a session. Returns how many files.
+
+        It stores all or none, with modes, times and links. `replace` removes what that directory had before.
+        Raises `Conflict` while the session has an open run. A new session begins with `base`, or else with `default`.
+
+        With `keep_changes`, it keeps a file that only the workspace has changed since the last such put or get with
+        this directory. If both sides have changed one, it stores nothing and raises `Conflict` with `details["paths"]`.
+        """
+        if "step" in self._scope:
+            raise TypeError("a run's files cannot be changed; use mesh.get_workspace(agent, session)")
+        found = await asyncio.to_thread(_archives.members, source := os.fspath(source))
+        query = {**self._scope, "path": path or None, "replace": "true" if replace else None, "base": base}
+        await self._check_put(query)
+        comparison = None
+        if keep_changes:
+            versions = await self._versions(path, timeout)
+            directory = source if await asyncio.to_thread(os.path.isdir, source) else os.path.dirname(source)
+            comparison = await asyncio.to_thread(Comparison, directory, versions)
+            found = await asyncio.to_thread(comparison.to_put, found, replaces=replace)
+            query["if_revision"] = versions["revision"]
+        count = int((await self._upload(_archives.pack(found), query, timeout))["files"])
+        if comparison:
+            await asyncio.to_thread(comparison.last_copy.save)
+        return count
+
+    async def diff(self, path: str = "", *, ignored: bool = False) -> Diff:
+        """What the run or the step has changed, or in a session what has changed since the last `put`.
+
+        It leaves out what git ignores, unless `ignored` is set or `path` names that.
+        """
+        diff = Diff()
+        async for page in self._pages("/diff", path, ignored="true" if ignored else None):
+            diff.extend(FileChange.model_validate(each) for each in page["changes"])
+            if "ignored" in page:
+                diff.ignored = IgnoredChanges.model_validate(page["ignored"])
+        return diff
 
 
 def _unpack_keeping_changes(read: Callable[[int], bytes], directory: str, versions: dict[str, Any]) -> int:

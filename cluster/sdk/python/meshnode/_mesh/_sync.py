@@ -11,6 +11,7 @@ import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any, TypeVar
 
+from .._client._bases import BaseInfo
 from .._client._documents import Ingested
 from .._client._operations import AgentVersion, BulkResult
 from .._client._runs import Question, Run, RunEvent, RunInfo
@@ -99,6 +100,13 @@ class SyncClient:
     def get_workspace(self, agent: Target, session: str, **options: Any) -> Any:
         """The methods of `Workspace`."""
         return _Blocking(self, self._mesh.get_workspace(agent, session, **options))
+
+    def get_base(self, agent: Target, name: str = "default") -> Any:
+        """The methods of `Base`."""
+        return _Blocking(self, self._mesh.get_base(agent, name))
+
+    def bases(self, agent: Target) -> list[BaseInfo]:
+        return self._block(lambda: self._mesh.bases(agent))
 
     def delete_session(self, agent: Target, session: str, **options: Any) -> None:
         self._block(lambda: self._mesh.delete_session(agent, session, **options))

@@ -92,10 +92,15 @@ def run_options(session: str | None, context: dict[str, Any] | None, budget: Bud
 
 
 def start_options(
-    labels: Mapping[str, str] | None, priority: int | None, user: str | None, on_busy: OnBusy | None = None
+    labels: Mapping[str, str] | None,
+    priority: int | None,
+    user: str | None,
+    on_busy: OnBusy | None = None,
+    base: str | None = None,
 ) -> dict[str, Any]:
-    """The fields that only a client gives. A child inherits them."""
+    """The fields that only a client gives. A child inherits the first three."""
     if labels is not None and not isinstance(labels, Mapping):
         raise TypeError(f"labels are a dict of strings, not {type(labels).__name__}")
     options = {"labels": dict(labels) if labels else None, "priority": priority, "user": user, "on_busy": on_busy}
+    options["base"] = base
     return {name: value for name, value in options.items() if value is not None}

@@ -97,6 +97,8 @@ class _API:
             body = {**await request.json(), "ephemeral": request.headers.get("Meshnode-Delivery") == "ephemeral"}
             if body.get("on_busy", "queue") != "queue":
                 raise lacking("on_busy")
+            if body.get("base") is not None:
+                raise lacking("base")
             if body.get("webhook") is not None:
                 raise lacking("webhook")
             run = FakeRun(self._node, name, body)

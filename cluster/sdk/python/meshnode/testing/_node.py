@@ -55,7 +55,7 @@ class FakeNode:
     rates, or fire cron timers, and a run whose code has diverged fails instead of stalling. It checks only answers
     against their JSON Schemas, and only for types, choices and required fields. Its sessions keep only the runs that
     completed, and it never shortens a conversation. It refuses what operates runs: retries, bulk changes, versions,
-    schedules, `on_busy`, `worker --check` and the methods for sessions.
+    schedules, bases, `on_busy`, `worker --check` and the methods for sessions.
     """
 
     def __init__(

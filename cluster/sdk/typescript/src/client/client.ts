@@ -3,6 +3,7 @@ import { MeshError } from "../errors.ts";
 import type { NodeOptions } from "../nodes.ts";
 import { encode } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
+import { Base, pathOfBases } from "./base.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
 import { idempotencyKey } from "./keys.ts";
 import { KVStore } from "./kv.ts";
@@ -12,7 +13,7 @@ import { Store } from "./store.ts";
 import { type PublishOptions, publish, type SubscribeOptions, subscribe } from "./subjects.ts";
 import { RenewedToken, type TokenSource } from "./token.ts";
 import { type Request, segment, Transport, withQuery } from "./transport.ts";
-import type { AgentInfo, BrowserToken, RunInfo, RunStatus, SessionEntry } from "./types.ts";
+import type { AgentInfo, BaseInfo, BrowserToken, RunInfo, RunStatus, SessionEntry } from "./types.ts";
 
 export interface ClientOptions extends Omit<NodeOptions, "token"> {
   /**
@@ -34,6 +35,8 @@ export interface CallOptions extends WaitOptions {
   session?: string;
   /** What a run does if its session is busy. With "steer", the running turn may take its message. */
   onBusy?: "queue" | "interrupt" | "reject" | "steer";
+  /** The base that a new workspace begins with, instead of "default". */
+  base?: string;
   context?: Record<string, unknown>;
   /** A limit for the run and all its children. */
   budget?: { tokens?: number; cost?: number; steps?: number; descendants?: number };
@@ -88,7 +91,7 @@ export interface SessionFilter {
 export type Target<Input, Output, Chunk> = string | Agent<Input, Output, Chunk>;
 
 const WAITING = "signal timeoutMs";
-const FIELDS = "session onBusy context budget labels priority user";
+const FIELDS = "session onBusy base context budget labels priority user";
 const START_FIELDS = "delayMs webhook webhookSecret";
 const CALLING = `${WAITING} ${FIELDS} files idempotencyKey`;
 const IN_BODY = new Set(`${FIELDS} ${START_FIELDS}`.split(" "));
@@ -210,6 +213,18 @@ export class Client {
   session(agent: Named, name: string, options: { owner?: string } = {}): Session {
     checkOptions(options, "owner", "session");
     return new Session(this.#transport, nameOf(agent), name, options.owner);
+  }
+
+  /** A handle to files that the agent's new workspaces begin with. It makes no request. */
+  base(agent: Named, name = "default"): Base {
+    return new Base(this.#transport, nameOf(agent), name);
+  }
+
+  /** An agent's bases, in the order of their names. */
+  async bases(agent: Named, options: WaitOptions = {}): Promise<BaseInfo[]> {
+    checkOptions(options, WAITING, "bases");
+    const deadline = new Deadline("the list of bases", options);
+    return (await this.#transport.json<{ bases: BaseInfo[] }>({ path: pathOfBases(nameOf(agent)) }, deadline)).bases;
   }
 
   /**

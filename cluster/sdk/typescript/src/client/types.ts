@@ -193,6 +193,14 @@ export interface PutResult {
   bytes: number;
 }
 
+/** A base of an agent. */
+export interface BaseInfo extends PutResult {
+  name: string;
+  modified: string;
+  /** After `put` and `take`, the files that may hold credentials. */
+  warnings?: string[];
+}
+
 /** An agent's contract. */
 export interface AgentInfo {
   name: string;

@@ -25,6 +25,8 @@ export interface PutOptions extends WaitOptions {
   replace?: boolean;
   /** Refuses the put unless the session's files still have this `revision` of `versions()`. */
   ifRevision?: string | undefined;
+  /** The base that a new session begins with, instead of "default". */
+  base?: string;
 }
 
 /** The version that was last put at a path. `modified` is the file's own time, in milliseconds since 1970. */
@@ -41,11 +43,16 @@ export interface Versions {
   files: { path: string; version?: string; put?: PutVersion; changed: boolean }[];
 }
 
+export type PutFiles =
+  | Record<string, string | Uint8Array | Blob>
+  | ReadableStream<Uint8Array>
+  | AsyncIterable<Uint8Array>;
+
 type Query = Record<string, string | undefined>;
 
 const READ_MS = 300_000;
 /** The node's own limit. */
-const PUT_MS = 30 * 60_000;
+export const PUT_MS = 30 * 60_000;
 
 /**
  * The files that the tools of a run or a session work on, from `run.workspace()` or `session.workspace()`.
@@ -120,13 +127,15 @@ export class Workspace {
 /** The workspace of a session, which also takes files. */
 export class SessionWorkspace extends Workspace {
   readonly #transport: Transport;
-  readonly #route: (query: Query) => string;
+  readonly #path: string;
+  readonly #scope: Query;
 
   /** @internal */
   constructor(transport: Transport, session: string, scope: Query) {
     super(transport, session, scope);
     this.#transport = transport;
-    this.#route = (query) => withQuery(`${session}/workspace`, { ...query, ...scope });
+    this.#path = `${session}/workspace`;
+    this.#scope = scope;
   }
 
   /**
@@ -136,33 +145,43 @@ export class SessionWorkspace extends Workspace {
    * @example
    * await mesh.session("coder", "s1").workspace().put({ "AGENTS.md": "Run make test.", "data/sales.csv": file });
    */
-  async put(
-    files: Record<string, string | Uint8Array | Blob> | ReadableStream<Uint8Array> | AsyncIterable<Uint8Array>,
-    options: PutOptions = {},
-  ): Promise<PutResult> {
-    const deadline = deadlineOf(options, " path replace ifRevision", PUT_MS);
-    const archive = isStream(files) ? files : writeArchive(membersOf(files));
+  async put(files: PutFiles, options: PutOptions = {}): Promise<PutResult> {
+    const deadline = deadlineOf(options, " path replace ifRevision base", PUT_MS);
     const query = {
       path: options.path,
       replace: options.replace ? "true" : undefined,
       if_revision: options.ifRevision,
+      base: options.base,
+      ...this.#scope,
     };
-    // A refusal in the middle of an upload may arrive only as a closed connection.
-    await this.#transport.json({ method: "PUT", path: this.#route({ ...query, dry_run: "true" }) }, deadline);
-    let failure: unknown;
-    async function* body() {
-      try {
-        yield* archive;
-      } catch (error) {
-        failure = error;
-        throw error;
-      }
-    }
-    const request = { method: "PUT", path: this.#route(query), body: body(), once: true } as const;
-    return this.#transport.json<PutResult>(request, deadline).catch((error) => {
-      throw error?.code === "connection_failed" ? (failure ?? error) : error;
-    });
+    return upload(this.#transport, this.#path, query, files, deadline);
   }
+}
+
+/** @internal */
+export async function upload<Result>(
+  transport: Transport,
+  path: string,
+  query: Query,
+  files: PutFiles,
+  deadline: Deadline,
+): Promise<Result> {
+  const archive = isStream(files) ? files : writeArchive(membersOf(files));
+  // A refusal in the middle of an upload may arrive only as a closed connection.
+  await transport.json({ method: "PUT", path: withQuery(path, { ...query, dry_run: "true" }) }, deadline);
+  let failure: unknown;
+  async function* body() {
+    try {
+      yield* archive;
+    } catch (error) {
+      failure = error;
+      throw error;
+    }
+  }
+  const request = { method: "PUT", path: withQuery(path, query), body: body(), once: true } as const;
+  return transport.json<Result>(request, deadline).catch((error) => {
+    throw error?.code === "connection_failed" ? (failure ?? error) : error;
+  });
 }
 
 function membersOf(files: unknown): Member[] {
@@ -179,7 +198,8 @@ function membersOf(files: unknown): Member[] {
   });
 }
 
-function deadlineOf(options: WaitOptions, others: string, defaultMs: number): Deadline {
+/** @internal */
+export function deadlineOf(options: WaitOptions, others: string, defaultMs?: number): Deadline {
   checkOptions(options, `signal timeoutMs${others}`, "this method of a workspace");
   return new Deadline("the request about a workspace", options, defaultMs);
 }
