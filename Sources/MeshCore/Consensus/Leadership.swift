@@ -222,7 +222,9 @@ extension Raft {
         guard let progress = self.leadership?.followers[place], progress.asleepSince == nil else { return }
         if self.owesCommit(to: progress) { return self.confirm(place, at: now, into: &effects) }
         // Repeating what only waits in a queue would make that queue longer.
-        let wait = min(progress.roundTrip * 2, self.settings.resendAfterMax)
+        // The last round trip was perhaps that of a small message, so each 512 KiB under way get another second.
+        let transfer = Duration.seconds(progress.inFlightBytes >> 19)
+        let wait = min(progress.roundTrip * 2 + transfer, self.settings.resendAfterMax)
         let resendAfter = max(self.settings.resendAfter * self.slowness, wait)
         if case .replicate = progress.mode, progress.inFlight.isEmpty,
             progress.applied < self.log.last.index || progress.isShort || progress.isDoubted,

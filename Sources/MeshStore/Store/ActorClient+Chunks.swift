@@ -5,7 +5,7 @@ internal import MeshCore
 extension ActorClient {
     /// Chunks share their links and logs with all other messages. With few of them under way from each node, the wait of
     /// such a message does not grow with the number of transfers.
-    private static let transfers = Permits(1)
+    private static let turns = (reads: Permits(1), puts: Permits(1))
     /// After this time a chunk goes without its turn.
     private static let transferWaitMax = Duration.seconds(60)
     /// A blob of this size, such as a value of a run, takes no turns.
@@ -21,7 +21,7 @@ extension ActorClient {
         if let bytes = await self.localChunk(index, of: blob) { return bytes }
         return try await self.transfer(
             ChunkActor.Verb.read.message(), to: blob.chunk(index), as: .durable,
-            inTurn: blob.chunkCount > Self.smallChunksMax)
+            taking: blob.chunkCount > Self.smallChunksMax ? Self.turns.reads : nil)
     }
 
     func put(_ bytes: ArraySlice<UInt8>, at index: Int, of blob: Blob) async throws {
@@ -31,14 +31,16 @@ extension ActorClient {
         // waits for the commit of that state. A leader of 0.4.0 would take it even on a full disk.
         _ = try await self.transfer(
             message, to: blob.chunk(index), as: self.mesh.usesFifthRunFormat ? .ephemeral : .durable,
-            inTurn: blob.chunkCount > Self.smallChunksMax && bytes.count == Blob.chunkBytes)
+            taking: blob.chunkCount > Self.smallChunksMax && bytes.count == Blob.chunkBytes ? Self.turns.puts : nil)
     }
 
-    private func transfer(_ body: [UInt8], to path: ActorPath, as delivery: MeshAPI.Delivery, inTurn: Bool) async throws
+    private func transfer(_ body: [UInt8], to path: ActorPath, as delivery: MeshAPI.Delivery, taking turns: Permits?)
+        async throws
         -> [UInt8]
     {
-        let waits = inTurn && self.mesh is any LocalReplicas
-        let permit = waits ? await Self.transfers.wait(in: "", timeout: Self.transferWaitMax) : nil
+        // A mesh in memory has no links.
+        let waits = self.mesh is any LocalReplicas
+        let permit = waits ? await turns?.wait(in: "", timeout: Self.transferWaitMax) : nil
         defer { permit?.release() }
         // A partition without a leader must not stop the transfers to the others.
         return try await self.send(body, to: path, as: delivery, failed: { _ in permit?.release() })
