@@ -24,7 +24,8 @@ class BaseCase(WithBases, WorkspaceCase):
 class Beginnings(BaseCase):
     def test_new_workspaces_begin_with_the_default_base_and_keep_it(self):
         agent = self.coder()
-        self.ask(agent, rounds(), session="older")
+        self.ask(agent, rounds(write("own", "1")), session="older")
+        self.ask(agent, rounds(), session="later")
         self.put_base(agent, {"a": "one", "lib/b": "b"})
         self.ask(agent, rounds(edit("a", "one", "two")), session="s")
         self.put(agent, {"c": "c"}, "put")
@@ -32,7 +33,7 @@ class Beginnings(BaseCase):
         for session in "older", "s", "later":
             self.ask(agent, rounds(), session=session)
         self.request("DELETE", of_base(agent), status=204)
-        self.assertEqual(self.files(of_session(agent, "older")), {})
+        self.assertEqual(self.files(of_session(agent, "older")), {"own": "1"})
         self.assertEqual(self.files(of_session(agent)), {"a": "two", "lib/b": "b"})
         self.assertEqual(self.changes(of_session(agent)), {"a": "modified"})
         self.assertEqual(self.files(of_session(agent, "put")), {"a": "one", "lib/b": "b", "c": "c"})

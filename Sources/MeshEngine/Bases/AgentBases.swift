@@ -54,10 +54,8 @@ package struct AgentBases: Sendable {
     }
 
     /// The base with which a session's workspace must begin now. Nil if it has begun, or if it begins empty.
-    ///
-    /// - Parameter hasMessages: such a session is older than the default base, or it would have begun with that.
-    package func base(named name: String?, forSessionAt gate: ActorPath, hasMessages: Bool) async throws -> Base? {
-        guard name != nil || !hasMessages && Self.isMarked(self.agent, in: self.actors.mesh) else { return nil }
+    package func base(named name: String?, forSessionAt gate: ActorPath) async throws -> Base? {
+        guard name != nil || Self.isMarked(self.agent, in: self.actors.mesh) else { return nil }
         let table = try await FileTable.read(at: gate, using: self.actors)
         if table.isEmpty { return try await self.baseOfNewWorkspace(named: name) }
         guard let name, name != table.base else { return nil }

@@ -29,9 +29,7 @@ struct BaseStart {
             try await self.attempt.commit(.beginWorkspace(attempt: self.attempt.number, SnapshotHold(files)))
             return try await self.attempt.refreshOrAbandon()
         }
-        let hasMessages = record.open?.gates.history ?? 0 > 0
-        guard let base = try await bases.base(named: record.tags?.base, forSessionAt: gate, hasMessages: hasMessages)
-        else { return }
+        guard let base = try await bases.base(named: record.tags?.base, forSessionAt: gate) else { return }
         var files = SnapshotHold(try await bases.files(of: base, in: FileTable.store(ofSession: gate)))
         files.base = base.name
         let command = GateActor.Command.beginFiles(run: self.attempt.id, files, callers: record.tags?.callers)
@@ -72,7 +70,7 @@ extension AgentService {
         try self.permissions.checkMayUse(request.agent)
         let bases = try AgentBases(of: request.agent, using: self.actors)
         if request.session != nil, let gate = request.gates.first?.actor {
-            _ = try await bases.base(named: name, forSessionAt: gate, hasMessages: false)
+            _ = try await bases.base(named: name, forSessionAt: gate)
         } else {
             _ = try await bases.base(named: name)
         }

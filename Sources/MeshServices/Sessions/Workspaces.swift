@@ -73,7 +73,7 @@ package struct Workspaces: CallerService {
         if let run = gate.running.first { throw MeshError.sessionHasOpenRun(run) }
         if baseName != nil { try self.engine.mesh.require(.bases) }
         let bases = try AgentBases(of: agent, using: self.actors)
-        let base = try await bases.base(named: baseName, forSessionAt: path, hasMessages: gate.conversation.count > 0)
+        let base = try await bases.base(named: baseName, forSessionAt: path)
         guard let upload else { return Put() }
         let (draft, table) = try await SnapshotDraft.ofSession(at: path, using: self.actors)
         guard revision == nil || revision == Self.revision(of: table, at: gate), base == nil || table.isEmpty else {
