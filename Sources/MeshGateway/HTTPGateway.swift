@@ -162,7 +162,7 @@ public struct HTTPGateway: Sendable {
             policy: self.access, token: listener.token.map(BearerToken.init), hasTLS: listener.tls != nil)
         let router = GatewayRouter(
             self.routes, authenticator: authenticator, limits: self.limits, metrics: self.metrics)
-        let service = RequestService(router: router, limits: self.limits, logger: self.logger)
+        let service = RequestService(router: router, limits: self.limits, metrics: self.metrics, logger: self.logger)
         return BoundServer(
             listener: listener, service: service, limits: self.limits, group: MultiThreadedEventLoopGroup.singleton,
             logger: self.logger, onBound: onBound)

@@ -40,6 +40,16 @@ class Connections(MeshCase):
         for path in ("/healthz", "/readyz"):
             self.assertEqual(node.request("GET", path).status, 200, path)
 
+    def test_health_checks_keep_their_place_among_the_requests_of_a_connection(self):
+        node = self.start()
+        check, other = (b"GET %s HTTP/1.1\r\nHost: x\r\n\r\n" % path for path in (b"/healthz", b"/readyz"))
+        last = b"GET /healthz HTTP/1.0\r\n\r\n"
+        for requests in [last], [check, check, last], [check, other, check, other, last]:
+            with self.connect(node, b"".join(requests)).makefile("rb") as responses:
+                bodies = [line for line in responses if not line.endswith(b"\r\n")]
+            self.assertEqual(bodies, [b"ready\n" if each == other else b"ok\n" for each in requests])
+        self.assertEqual(node.request("GET", "/healthz", headers={"Origin": "http://other.example"}).status, 403)
+
     def test_health_checks_answer_while_hundreds_of_calls_and_streams_wait(self):
         node = self.start()
         calls = [self.connect(node, CALL) for _ in range(300)]

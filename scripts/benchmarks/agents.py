@@ -6,6 +6,7 @@ Each measurement gets a new mesh. The client and the model share this process, a
 import argparse
 import asyncio
 import contextlib
+import http.client
 import json
 import random
 import resource
@@ -197,6 +198,33 @@ async def memory(options: argparse.Namespace) -> list[Figure]:
     ]
 
 
+async def health(options: argparse.Namespace) -> list[Figure]:
+    """Asks for /healthz on new connections, while half as many runs as in `memory` begin to stream at that node."""
+    done, streaming, count = asyncio.Event(), set[int](), max(1, options.runs // 2)
+    async with bench_with(repeat_until(done, 5)) as bench:
+
+        async def read(number: int) -> None:
+            async for _ in bench.tokens(0):
+                streaming.add(number)
+
+        def check() -> float:
+            began = time.monotonic()
+            with contextlib.closing(http.client.HTTPConnection(bench.access[0][0], timeout=60)) as connection:
+                connection.request("GET", "/healthz")
+                if (status := connection.getresponse().status) != 200:
+                    raise Failure(f"/healthz answered with {status}")
+            return 1000 * (time.monotonic() - began)
+
+        bench.readers = [asyncio.create_task(read(number)) for number in range(count)]
+        beginning, times = asyncio.create_task(bench.until(lambda: len(streaming) == count)), []
+        while not beginning.done():
+            times.append(await asyncio.to_thread(check))
+            await asyncio.sleep(0.05)
+        await beginning
+    name = f"/healthz while {count:,} streams begin"
+    return [Figure(f"{name}, p50", statistics.median(times), "ms"), Figure(f"{name}, longest", max(times), "ms", 1000)]
+
+
 async def failover(_: argparse.Namespace) -> list[Figure]:
     """Sixty runs start at all three nodes and stream to readers at two of them, and the third node is killed."""
     done, count = asyncio.Event(), 60
@@ -274,7 +302,7 @@ async def replication(_: argparse.Namespace) -> list[Figure]:
     return [Figure("first start to three full replicas, median of 3", statistics.median(times), "s", 3)]
 
 
-MEASUREMENTS = {each.__name__: each for each in (latency, memory, failover, storage, replication)}
+MEASUREMENTS = {each.__name__: each for each in (latency, memory, health, failover, storage, replication)}
 
 
 def main() -> None:

@@ -5,13 +5,15 @@ internal import MeshCore
 
 /// Health checks and metrics.
 struct HealthRoutes: RouteGroup {
+    static let healthy = "ok\n"
+
     let control: any NodeControl
     let metrics: PrometheusRegistry
 
     var servesWhileJoining: Bool { true }
 
     func register(in routes: inout Routes) {
-        routes.add(.get, "/healthz", label: "healthz", access: .anyone) { _ in .text("ok\n") }
+        routes.add(.get, "/healthz", label: "healthz", access: .anyone) { _ in .text(Self.healthy) }
         routes.add(.get, "/readyz", label: "readyz", access: .anyone, query: ["replicated", "connected"]) {
             try await self.ready(replicated: $0.flag("replicated"), connected: $0.flag("connected"))
         }

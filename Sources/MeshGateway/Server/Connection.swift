@@ -96,6 +96,8 @@ final class Connections: Sendable {
 
     init(slots: Int) { self.freeSlots = Mutex(slots) }
 
+    var isFull: Bool { self.freeSlots.withLock { $0 == 0 } }
+
     func closeAll() {
         for channel in self.open.withLock({ Array($0.values) }) { channel.close(promise: nil) }
     }

@@ -22,6 +22,7 @@ struct GatewayChannel: ServerChildChannel {
         return HTTP1Channel(responder: { _, _, _ in }, configuration: configuration)
             .setup(channel: channel, logger: logger).flatMapThrowing { value in
                 try ClosingRequests.add(to: channel)
+                try HealthCheckHandler(connections: self.connections, metrics: self.service.metrics).add(to: channel)
                 try self.tls?.secure(channel)
                 return value
             }

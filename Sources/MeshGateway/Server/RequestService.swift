@@ -9,6 +9,7 @@ internal import NIOCore
 struct RequestService: Sendable {
     let router: GatewayRouter
     let limits: HTTPGateway.Limits
+    let metrics: PrometheusRegistry
     let logger: Logger
 
     /// What the peer is still sending when its answer is already gone; after that the connection is cut.
