@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import copy
 import functools
 import inspect
 import re
 from collections.abc import Callable
-from typing import Annotated, Any
+from typing import Annotated, Any, NamedTuple
 
 from pydantic import ConfigDict, Field, PydanticUserError, TypeAdapter, create_model
 from pydantic_core import PydanticSerializationError, to_json
@@ -20,6 +21,7 @@ from ._methods import Methods
 
 _NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
 _EMPTY = inspect.Parameter.empty
+_PLAIN_DEFAULTS = (type(...), type(None), bool, int, float, str)
 
 
 class Tool:
@@ -43,8 +45,7 @@ class Tool:
             if each.name not in bound and each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)
         ]
         try:
-            self._arguments = self._read_parameters()
-            schema = self._arguments.json_schema()
+            self._arguments, schema = _arguments_of(self.name, self._read_parameters())
         except (PydanticUserError, NameError) as error:
             reason = str(error).splitlines()[0]
             raise TypeError(
@@ -71,16 +72,49 @@ class Tool:
                 f"the tool '{self.name}' has run, but its result is neither text nor JSON: {error}"
             ) from None
 
-    def _read_parameters(self) -> TypeAdapter[Any]:
-        fields: dict[str, Any] = {}
+    def _read_parameters(self) -> tuple[_Argument, ...]:
+        arguments = []
         for index, parameter in enumerate(self._parameters):
             written = parameter.annotation
             annotation = Any if written is _EMPTY else _json.resolve(written, self._function)
             if not _is_context(annotation) and not (written is _EMPTY and parameter.name == "ctx"):
-                # With an alias, a parameter may have a name that pydantic reserves.
                 default = ... if parameter.default is _EMPTY else parameter.default
-                fields[f"field{index}"] = (Annotated[annotation, Field(alias=parameter.name)], default)
-        return TypeAdapter(create_model(self.name, __config__=ConfigDict(extra="forbid"), **fields))
+                arguments.append(_Argument(f"field{index}", parameter.name, annotation, default))
+        return tuple(arguments)
+
+
+class _Argument(NamedTuple):
+    field: str
+    name: str
+    annotation: Any
+    default: Any
+
+
+def _arguments_of(tool: str, arguments: tuple[_Argument, ...]) -> tuple[TypeAdapter[Any], dict[str, Any]]:
+    """Their validator and their schema. Building those would take a millisecond for each tool of each chat."""
+    if any(type(each.default) not in _PLAIN_DEFAULTS for each in arguments):
+        return _build(tool, arguments)
+    try:
+        hash(arguments)
+    except TypeError:
+        return _build(tool, arguments)
+    adapter, schema = _build_once(tool, arguments, repr(arguments))
+    return adapter, copy.deepcopy(schema)
+
+
+@functools.lru_cache(maxsize=256)
+def _build_once(tool: str, arguments: tuple[_Argument, ...], _text: str) -> tuple[TypeAdapter[Any], dict[str, Any]]:
+    """The text tells apart what compares as equal, such as the defaults 1 and True."""
+    return _build(tool, arguments)
+
+
+def _build(tool: str, arguments: tuple[_Argument, ...]) -> tuple[TypeAdapter[Any], dict[str, Any]]:
+    # With an alias, a parameter may have a name that pydantic reserves.
+    fields: dict[str, Any] = {
+        field: (Annotated[annotation, Field(alias=name)], default) for field, name, annotation, default in arguments
+    }
+    adapter: TypeAdapter[Any] = TypeAdapter(create_model(tool, __config__=ConfigDict(extra="forbid"), **fields))
+    return adapter, adapter.json_schema()
 
 
 def _text_of(value: object) -> str:
