@@ -3,6 +3,7 @@
 usage: chaos_cable.py DEVICE DEVICE SEED [SECONDS]
 
 Carries frames both ways until its standard input ends. With SECONDS it only delays them, each by that time.
+A line of input sets another such time.
 """
 import contextlib
 import heapq
@@ -42,7 +43,10 @@ def carry(ends, next_delays):
         wait = max(0, under_way[0][0] - time.monotonic()) if under_way else None
         for end in select.select([sys.stdin, *ends], [], [], wait)[0]:
             if end is sys.stdin:
-                return
+                if not (line := sys.stdin.buffer.raw.readline()):
+                    return
+                next_delays = [float(line)].copy
+                continue
             frame = end.recv(1 << 17)
             if len(under_way) >= FRAMES_MAX:
                 continue
