@@ -18,11 +18,19 @@ package struct StoredAgent: Codable, Hashable, Sendable {
 public final class AgentCatalog: Sendable {
     public typealias Loader = @Sendable (_ spec: [UInt8]) throws -> Agent
 
+    private struct Applied {
+        var spec: [UInt8]
+        var stored: StoredAgent
+        var agent: Agent
+    }
+
     private static let cachedMax = 1_024
 
     private let loaders: [String: Loader]
     private let readSecret: @Sendable (_ path: String) -> String?
     private let cache = Mutex<[StoredAgent: Agent]>([:])
+    /// By name. Each run looks its agent up several times, and `cache` would copy and hash the whole definition.
+    private let applied = Mutex<[String: Applied]>([:])
 
     /// - Parameter loaders: by the `kind` of the definition.
     public init(_ loaders: [String: Loader], readSecret: @escaping @Sendable (_ path: String) -> String? = { _ in nil })
@@ -41,14 +49,31 @@ public final class AgentCatalog: Sendable {
             agent: Agent, stored: StoredAgent
         )
     {
-        guard let stored = mesh.definition(named: Self.key(of: name)).flatMap(StoredAgent.init) else {
+        guard let found = try self.current(name, in: mesh) else {
             let guess = nearest(to: name, among: self.agents(in: mesh).map(\.contract.name).filter(isShown))
             throw MeshError(
                 .notFound, "there is no agent '\(name.prefix(64))'",
                 hint: guess.map { "did you mean '\($0)'?" }
                     ?? "'meshnode agents' lists them, and 'meshnode apply -f FILE' or a worker adds one")
         }
-        return (try self.load(stored), stored)
+        return found
+    }
+
+    /// Nil if no definition has this name.
+    func current(_ name: String, in mesh: any MeshClient) throws -> (agent: Agent, stored: StoredAgent)? {
+        guard let definition = mesh.definition(named: Self.key(of: name)),
+            case .named(let kind, let spec) = definition.handler
+        else { return nil }
+        if let known = self.applied.withLock({ $0[name] }), known.spec == spec, known.stored.kind == kind {
+            return (known.agent, known.stored)
+        }
+        guard let stored = StoredAgent(definition) else { return nil }
+        let agent = try self.load(stored)
+        self.applied.withLock { applied in
+            if applied.count >= Self.cachedMax { applied.removeAll() }
+            applied[name] = Applied(spec: spec, stored: stored, agent: agent)
+        }
+        return (agent, stored)
     }
 
     package func load(_ stored: StoredAgent) throws -> Agent {

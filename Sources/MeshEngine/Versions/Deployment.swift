@@ -20,10 +20,7 @@ package struct Deployment: Sendable {
 }
 
 extension Engine {
-    func agent(_ name: String) -> Agent? {
-        self.mesh.definition(named: AgentCatalog.key(of: name)).flatMap(StoredAgent.init)
-            .flatMap { try? self.catalog.load($0) }
-    }
+    func agent(_ name: String) -> Agent? { try? self.catalog.current(name, in: self.mesh)?.agent }
 
     package func deployment(of agent: String) -> Deployment? { self.agent(agent)?.deployment }
 
