@@ -78,17 +78,22 @@ public struct AgentService: Sendable {
         let agent = start.draft.map { start.agent + "/" + $0.fingerprint } ?? start.agent
         if let id = start.id { return id }
         guard let key = start.idempotencyKey else { return self.nearbyID(for: start) }
-        return KeyPrefix.place(
-            scoped(digest(agent, key), to: self.caller.id), ofKey: key, in: self.engine.mesh.placement)
+        let id = scoped(digest(agent, key), to: self.caller.id)
+        if start.session != nil, key.contains(KeyPrefix.sessionMark), let session = self.sessionPath(of: start) {
+            return self.engine.mesh.placement.id(like: id, beside: session)
+        }
+        return KeyPrefix.place(id, ofKey: key, in: self.engine.mesh.placement)
+    }
+
+    private func sessionPath(of start: RunStart) -> ActorPath? {
+        start.session.flatMap { try? self.path(ofSession: $0, agent: start.agent) }
     }
 
     /// A random id that saves messages: in the partition of the run's session, or else in one that this node leads.
     private func nearbyID(for start: RunStart) -> String {
         let mesh = self.engine.mesh
         let id = randomID()
-        if let session = start.session.flatMap({ try? self.path(ofSession: $0, agent: start.agent) }) {
-            return mesh.placement.id(like: id, beside: session)
-        }
+        if let session = self.sessionPath(of: start) { return mesh.placement.id(like: id, beside: session) }
         let stem = String(id.dropLast())
         return Chance.shuffled("0123456789abcdef").prefix(Self.idDrawsMax).lazy.map { stem + String($0) }
             .first { mesh.leads(actor: SystemPath.run($0)) } ?? id
@@ -128,15 +133,18 @@ public struct AgentService: Sendable {
         defer { if let marker = request.keyMarker { keys.release(marker, after: id, of: self) } }
         // A delayed run enters its session when it is due.
         let session = start.session == nil || request.delay != nil ? nil : request.gates.first?.actor
+        var isStored = false
         if let session {
             // These reads may wait for another partition.
             permit.release()
-            try await self.sessionQueue.checkSessionTakes(start, as: id, at: session)
+            let outcome = try await self.sessionQueue.startOrCheck(start, request, as: id, at: session)
+            guard outcome != .started else { return (id, true) }
+            isStored = outcome == .unknown
         }
         // A node that is behind only stores the run.
-        let slot = free == nil ? nil : self.engine.executor.reserve(id, for: request)
+        let onlyStores = free == nil || self.engine.executor.prefersLeader(for: id, request)
+        let slot = onlyStores ? nil : self.engine.executor.reserve(id, for: request)
         request.claim = slot?.claim
-        var isStored = false
         isSent = true
         do {
             let (admission, snapshot): (RunActor.Admission, _) = try await self.actors.call(
@@ -163,10 +171,8 @@ public struct AgentService: Sendable {
             // A leader that is low on disk refuses every start, also of a run that it has.
             guard try await self.record(of: id)?.isRepeated(by: request) == true else { throw error }
             return (id, false)
-        } catch var error as MeshError where error.code != .conflict && (isStored || error.accepted != .no) {
-            error.message += "; the run may have started, as \(id)"
-            error.accepted = .unknown
-            throw error
+        } catch let error as MeshError where error.code != .conflict && (isStored || error.accepted != .no) {
+            throw error.afterPossibleStart(of: id)
         }
     }
 
@@ -356,6 +362,13 @@ public struct AgentService: Sendable {
 }
 
 extension MeshError {
+    func afterPossibleStart(of run: String) -> MeshError {
+        var error = self
+        error.message += "; the run may have started, as \(run)"
+        error.accepted = .unknown
+        return error
+    }
+
     package static func backlogIsFull(_ agent: String, _ settings: AgentSettings) -> MeshError {
         MeshError(
             .overloaded, "about \(settings.backlogMax) runs of \(agent) already wait",

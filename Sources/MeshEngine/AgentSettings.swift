@@ -1,3 +1,4 @@
+package import MeshCore
 package import MeshRuns
 internal import MeshStore
 
@@ -48,6 +49,8 @@ public struct AgentSettings: Sendable {
     package var retryChild: @Sendable (StepStart, RunRequest, Attempt) async throws -> ChildRetry = { _, _, _ in
         .expired
     }
+    /// The member that leads an actor's partition, as far as this node knows.
+    package var leader: @Sendable (ActorPath) -> NodeID? = { _ in nil }
     package var pipelines: (any PipelineSearch)?
     /// Workers are asked for the arguments of every step that they execute.
     public var recordsArguments = false

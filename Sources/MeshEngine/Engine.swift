@@ -20,6 +20,7 @@ public final class Engine: Sendable {
     let providerKeys = ProviderKeys()
     let providers = Mutex(MeshCapacity.State())
     let leases = Leases()
+    let recentRecords = RecentRecords()
     let suppliedCuts = SuppliedCuts()
     package let holds = RunHolds()
     let tasks = TaskSet()
@@ -93,7 +94,7 @@ public final class Engine: Sendable {
             QueryService<RunChanges>(mesh: self.mesh),
             QueryService<OpenRuns>(mesh: self.mesh), self.holds, QueryService<UserTraces>(mesh: self.mesh),
             QueryService<SessionIndex>(mesh: self.mesh), MeshCapacity(engine: self),
-            QueryService<RunRows>(mesh: self.mesh),
+            QueryService<RunRows>(mesh: self.mesh), IdleSessionStart(engine: self),
             QueryService<DiskScan>(mesh: self.mesh),
         ]
         if let telemetry = self.telemetry { services.append(telemetry.service) }

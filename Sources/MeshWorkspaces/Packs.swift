@@ -70,10 +70,17 @@ final class PackWriter {
     private var written: [String] = []
     /// See `Piece.lender(ofPack:)`.
     private let suffix: String
+    /// Packs of one chunk lie in this actor's partition.
+    var neighbor: ActorPath?
 
     init(_ actors: ActorClient, lender: String? = nil) {
         self.actors = actors
         self.suffix = lender.map { "." + $0 } ?? ""
+    }
+
+    private func newID(chunks: Int) -> String {
+        guard self.suffix.isEmpty else { return "\(randomID().prefix(24))\(self.suffix)-\(chunks)" }
+        return self.actors.packID(chunks: chunks, beside: self.neighbor)
     }
 
     func add(_ bytes: [UInt8], digest: String = "") async throws -> Piece {
@@ -87,7 +94,7 @@ final class PackWriter {
         chunks = max(chunks, (bytes.count + Blob.chunkBytes - 1) / Blob.chunkBytes)
         var pack =
             self.open.removeValue(forKey: isSmall)
-            ?? Open(id: "\(randomID().prefix(24))\(self.suffix)-\(chunks)", capacity: chunks * Blob.chunkBytes)
+            ?? Open(id: self.newID(chunks: chunks), capacity: chunks * Blob.chunkBytes)
         let piece = Piece(pack: pack.id, offset: pack.bytes.count, size: bytes.count, digest: digest)
         pack.bytes += bytes
         self.open[isSmall] = pack

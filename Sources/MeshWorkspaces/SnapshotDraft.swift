@@ -146,6 +146,9 @@ package final class SnapshotDraft {
         self.base = Manifest(snapshot, buckets: self.base.buckets)
     }
 
+    /// Puts its further small packs into the actor's partition, whose leader then needs no other node to read them.
+    package func keepSmallPacks(beside actor: ActorPath) { self.writer.neighbor = actor }
+
     /// Frees all that it has stored. None of its snapshots may be used afterwards.
     package func discard() { self.writer.discard() }
 

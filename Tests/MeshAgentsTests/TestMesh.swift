@@ -155,9 +155,16 @@ final class TestMesh: PartitionedMesh {
         var (message, lines) = (message, Lines.split(message.body))
         var command = try JSON.decode(RunActor.Command.self, from: lines.removeFirst())
         if let tamper = self.faults.tamper {
-            tamper(&command, &lines)
+            if case .joined(var end, var next) = command {
+                tamper(&end, &lines)
+                tamper(&next, &lines)
+                command = .joined(end: end, next: next)
+            } else {
+                tamper(&command, &lines)
+            }
             message.body = Lines.join(command, lines)
         }
+        if case .joined(let end, _) = command { command = end }
         switch command {
         case .start(let request) where request.claim != nil:
             // The caller's node survives, and only the attempt is lost.

@@ -8,7 +8,7 @@ import unittest
 import uuid
 from unittest import mock
 
-from agent_support import AgentCase, agent_tool
+from agent_support import AgentCase, agent_tool, webhook_tool
 from scripted import Call
 from sdk_support import start_worker
 from support import PATIENCE
@@ -207,13 +207,66 @@ class RunCosts(AgentCase):
                 await self.assert_round_trips(far, "alpha.distant", 6 + 4 * PARTS, beta)
                 # Neither the parent's node nor the child's leads them, so both forward their command.
                 await self.assert_round_trips(far, "alpha.distant", 7 + 5 * PARTS, gamma)
-                # Each of the model's two answers is a step with two turns, and the ledger takes one for their usage.
+                # Each of the model's two answers takes a turn for its start, and the ledger takes one for their usage.
                 model = self.model(lambda request: request.contents("tool") or [Call("delegate", {"order": 7})])
                 tool = {**agent_tool("beta.tool"), "parameters": {"type": "object"}}
                 agent = await asyncio.to_thread(self.agent, model, tools=[tool])
-                await self.assert_round_trips(near, agent, 2 + 2 * 2 + 1 + 4, alpha, value="hello", output="shipped")
+                await self.assert_round_trips(near, agent, 2 + 2 + 1 + 4, alpha, value="hello", output="shipped")
 
         asyncio.run(check())
+
+    def calling_agent(self, tool: dict, call) -> str:
+        """Its model makes `call(number)` as often as the first message says."""
+
+        def reply(request):
+            made = len(request.contents("tool"))
+            return [call(made)] if made < int(request.contents("user")[0]) else ["done"]
+
+        return self.agent(self.model(reply), tools=[tool])
+
+    def assert_least(self, limit: int, counter, run) -> None:
+        """Other work and a busy machine only add to a counter, so one try within the limit shows what the run needs."""
+        deadline, counts = time.monotonic() + PATIENCE, []
+        while time.monotonic() < deadline and min(counts, default=limit + 1) > limit:
+            before = counter()
+            run()
+            counts.append(counter() - before)
+        self.assertLessEqual(min(counts), limit, counts)
+
+    def test_a_yaml_round_takes_two_round_trips_on_the_leader_of_its_run(self) -> None:
+        agent = self.calling_agent(
+            webhook_tool(self.webhook("shipped")), lambda number: Call("lookup", {"order": number})
+        )
+        # Besides the rounds: the start, the first step's start, the finish and the ledger.
+        self.assert_least(4 + 2 * PARTS, lambda: round_trips(self.nodes), lambda: self.ask(agent, str(PARTS)))
+        for leader in self.nodes:
+
+            def executes_there(leader=leader) -> bool:
+                headers = {"Idempotency-Key": self.prefix(leader) + uuid.uuid4().hex}
+                return self.post_run(agent, {"input": "1"}, headers=headers)["steps"][0]["node"] == leader.name
+
+            self.node.wait_until(f"a run that {leader.name} leads executes there", executes_there)
+
+    def test_writing_files_and_taking_turns_ask_no_other_leader(self) -> None:
+        tool = {"name": "workspace", "type": "builtin"}
+        agent = self.calling_agent(tool, lambda number: Call("write", {"path": "notes", "content": str(number)}))
+        forwarded = functools.partial(metric_sum, self.nodes, FORWARDED)
+        # A run asks once whether its store has room.
+        self.assert_least(1, forwarded, lambda: self.ask(agent, "9"))
+        for node in self.nodes:
+            path = f"/v1/agents/{agent}"
+            prefix = node.wait_until(
+                "a prefix", lambda node=node, path=path: node.request("GET", path).headers.get(HEADER)
+            )
+
+            def turn(key=None, node=node, prefix=prefix) -> str:
+                headers = {"Idempotency-Key": key or prefix + uuid.uuid4().hex}
+                return self.post_run(agent, {"input": "0", "session": "s"}, headers=headers, node=node)["id"]
+
+            self.assert_least(0, forwarded, turn)
+            key, before = prefix + uuid.uuid4().hex, len(self.conversation(agent, "s"))
+            self.assertEqual(len({turn(key, each) for each in self.nodes}), 1)
+            self.assertEqual(len(self.conversation(agent, "s")), before + 2)
 
     def test_children_on_other_nodes_keep_their_order_and_every_kind_of_end(self) -> None:
         parent, far = AgentMesh(data=self.nodes[0].data), AgentMesh(data=self.nodes[1].data)

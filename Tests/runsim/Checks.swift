@@ -28,9 +28,10 @@ enum Promise: String, CaseIterable {
     case approvals = "a call executes only as approved"
     case accounts = "a failed child lists its effects"
     case rewinds = "a rewind keeps a note of every effect"
+    case recordedFirst = "a tool executes only after its start and the model's reply are recorded"
 
     static let ofConversations = [
-        Promise.validRequests, .messages, .ownResults, .knownEffects, .approvals, .accounts, .rewinds,
+        Promise.validRequests, .messages, .ownResults, .knownEffects, .approvals, .accounts, .rewinds, .recordedFirst,
     ]
 }
 

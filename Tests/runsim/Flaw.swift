@@ -30,6 +30,8 @@ enum Flaw: String, CaseIterable, ExpressibleByArgument {
 
     /// A step is linked to the call beside its own.
     case wrongCall
+    /// A command commits without the end that it carries.
+    case lostJoinedEnd
     case childWithoutAccount
     /// A child's account is empty.
     case childDeniesEffects
@@ -69,6 +71,7 @@ enum Flaw: String, CaseIterable, ExpressibleByArgument {
         case .forgottenOnce: .once
         case .forgottenFirstTry: .idempotencyKeys
         case .wrongCall: .ownResults
+        case .lostJoinedEnd: .recordedFirst
         case .childWithoutAccount: .accounts
         case .childDeniesEffects, .failureAddsNothing: .knownEffects
         case .rejectionApproves: .approvals

@@ -63,6 +63,7 @@ final class World: @unchecked Sendable {
         self.settings.parkAfter = .milliseconds(scheduler.pick([200, 2_000]))
         // Replays then read every value again, and children wait for their turns.
         if self.settings.commandsMax == 2 { (self.settings.keptValueBytes, self.settings.childStartsMax) = (0, 1) }
+        self.settings.leader = { [weak self] in self?.partitions.leader(of: $0).localNode }
         self.settings.retryChild = { try await $2.service.retries.retry(childAt: $0, $1, of: $2.record) }
         self.nodes = (0..<3).map(self.start)
         for partition in self.partitions.all { self.partitions.elect(scheduler.pick(self.nodes), in: partition) }

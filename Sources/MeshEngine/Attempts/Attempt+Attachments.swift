@@ -55,9 +55,10 @@ extension Attempt {
             return (known + children.compactMap(self.inbox.end), !state.findings.isEmpty)
         }
         // Only the journal has the order of the steps. Most runs have found nothing, and save this read.
-        guard
-            hasFound || end.workspace != nil || ends.contains(where: { $0.isTruncated == true || $0.findings != nil }),
-            let history = try await self.actors.history(of: self.id, detail: .none, within: self.room)
+        guard hasFound || end.workspace != nil || ends.contains(where: { $0.isTruncated == true || $0.findings != nil })
+        else { return nil }
+        await self.commits.flush()
+        guard let history = try await self.actors.history(of: self.id, detail: .none, within: self.room)
         else { return nil }
         let sources = Array(history.sources.prefix(Self.inheritedSourcesMax))
         var findings = try await RecordedFiles(of: history).forParent(in: self.service.engine, after: end.workspace)

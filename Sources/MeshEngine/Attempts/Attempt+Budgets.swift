@@ -82,6 +82,7 @@ extension Attempt {
     }
 
     private func stop(for error: AccessError) async throws {
+        await self.commits.flush()
         let stop = RunActor.Command.fail(AgentError(error.code.rawValue, error.message, hint: error.hint))
         _ = try await self.actors.call(SystemPath.run(self.id), stop, as: Ignored.self)
     }

@@ -39,6 +39,7 @@ extension Attempt: NodeRun {
     }
 
     package func usage(withSession: Bool) async throws -> (run: Usage, session: Usage) {
+        await self.commits.flush()
         let run = try await self.service.record(of: self.id)?.open?.costs.usage ?? Usage()
         guard withSession, let path = self.sessionPath else { return (run, Usage()) }
         let gate = try await self.actors.call(path, GateActor.Command.read(from: nil), as: GateActor.Record.self)

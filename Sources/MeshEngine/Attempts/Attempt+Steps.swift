@@ -60,6 +60,7 @@ extension Attempt {
                 try await self.holdLease()
                 return try await self.executeLazily(start, body)
             }
+            if self.commits.overlapsStart(of: start) { return try await self.executeWhileBeginning(start, body) }
             let step = try await self.withLiveStep(start) { live in
                 try await self.begin(start, nil)
                 guard mode != .once || known == nil && !wasRetried else {
@@ -67,15 +68,39 @@ extension Attempt {
                         StepEnd(key: start.key, error: self.outcomeUnknown(start, wasRetried: wasRetried))
                     }
                 }
-                try await self.holdLease()
-                let step = RunStep(key: start.key, idempotencyKey: self.idempotencyKey(of: start), live: live)
-                return await self.observer.observe(start, of: self) {
-                    await self.end(of: step, kind: start.kind, live, body)
-                }
+                return try await self.executeUnderLease(start, live, body)
             }
-            try await self.commit(.end(attempt: self.number, step: step.end), reporting: step)
+            try await self.commits.end(step, with: .end(attempt: self.number, step: step.end))
             return self.noted(step.end)
         }
+    }
+
+    /// Does not wait for the commit of the step's start, so the end brings that along in case it arrives first.
+    private func executeWhileBeginning(_ start: StepStart, _ body: (RunStep) async throws -> StepResult<JSONValue>)
+        async throws -> StepEnd
+    {
+        let ordinal = self.nextOrdinal()
+        let step = try await self.withLiveStep(start) { live in
+            let beginning = Task.immediate {
+                try await self.commit(.begin(attempt: self.number, ordinal: ordinal, step: start, wait: nil))
+            }
+            defer { beginning.cancel() }
+            return try await self.executeUnderLease(start, live, body)
+        }
+        let end = self.noted(step.end)
+        let lasted = step.ended - min(step.began, step.ended)
+        try await self.commits.end(
+            step, with: .record(attempt: self.number, ordinal: ordinal, start: start, end: end, milliseconds: lasted))
+        if start.guardrails != nil { self.observer.keep(guardrails: nil) }
+        return end
+    }
+
+    private func executeUnderLease(
+        _ start: StepStart, _ live: LiveStep, _ body: (RunStep) async throws -> StepResult<JSONValue>
+    ) async throws -> Telemetry.Step {
+        try await self.holdLease()
+        let step = RunStep(key: start.key, idempotencyKey: self.idempotencyKey(of: start), live: live)
+        return await self.observer.observe(start, of: self) { await self.end(of: step, kind: start.kind, live, body) }
     }
 
     /// The end of a step that the node takes beside a model's step. No function asks for it, so no replay waits for it.

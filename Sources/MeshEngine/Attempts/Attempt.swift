@@ -137,6 +137,7 @@ package final class Attempt: Sendable {
     }
 
     var values: RecordedValues { RecordedValues(attempt: self) }
+    var commits: JoinedCommits { JoinedCommits(attempt: self) }
     package var history: RunHistory { self.state.withLock { $0.history } }
     package var record: RunRecord { self.state.withLock { $0.history.record } }
     package var isStopping: Bool { self.state.withLock { $0.history.record.open?.stop != nil } }
@@ -186,7 +187,9 @@ package final class Attempt: Sendable {
             case .leave(.some) where self.hasTerm, .park where self.hasTerm, .finish where self.hasTerm:
                 Alarm.set(within: Self.termCheckPause) { self.inbox.signal.fire() }
                 try await self.inbox.signal.wait(after: version)
-            case .leave(let reason): return reason
+            case .leave(let reason):
+                if reason != nil { await self.commits.flush() }
+                return reason
             case .reportDrain(let token):
                 self.state.withLock { $0.drain.isReported = true }
                 _ = try? await self.service.actors.call(
@@ -275,13 +278,7 @@ package final class Attempt: Sendable {
     }
 
     func send(_ command: RunActor.Command, entries: [[UInt8]] = []) async throws -> RunActor.Verdict {
-        try await self.charging(command) {
-            try await self.actors.call(
-                run: self.id, command, entries: entries,
-                hasParent: self.state.withLock { $0.history.record.parent != nil },
-                holding: self.service.engine.commands.force()
-            ).answer
-        }
+        try await self.charging(command) { try await self.commits.send(command, entries: entries) }
     }
 
     private func outcome(of function: (RunContext) async throws -> JSONValue) async -> Result<JSONValue, AgentError> {
@@ -312,6 +309,7 @@ package final class Attempt: Sendable {
     @discardableResult
     package func refresh() async -> Bool {
         guard !self.isDryRun else { return false }
+        await self.commits.flush()
         let count = self.state.withLock { $0.history.count }
         do {
             let page = try await self.service.actors.journal(of: self.id, from: count, within: self.room) { key in

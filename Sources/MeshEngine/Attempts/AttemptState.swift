@@ -95,6 +95,8 @@ struct AttemptState {
     /// The findings of the steps that this attempt has executed, by their keys.
     var findings: [String: Findings] = [:]
     var calls = CallLinks()
+    /// The function has gone past this end, which may not have committed yet.
+    var heldEnd: JoinedCommits.HeldEnd?
     /// It has taken a step that may count in the account for its parent.
     var mayHaveEffects = false
     /// The latest step that had text, and the latest one that was canceled with text.

@@ -54,6 +54,7 @@ package enum MeshFeature: String {
     case callRecords
     case skillCategories = "skills in directories of categories"
     case repairs
+    case joinedCommits
     case uninvitedNames
     case clientConversations
     case lentWorkspaces, sessionTraces, appliedWrites
@@ -61,13 +62,14 @@ package enum MeshFeature: String {
     case slackOptions = "Slack channels with app_token, replies or senders"
 
     fileprivate var needsThirdRunFormat: Bool {
-        [
-            .payers, .namespaceBudgets, .backupTimes,
+        switch self {
+        case .payers, .namespaceBudgets, .backupTimes,
             .checkedNames, .guardedRuns, .keyPrefixes, .distantChildren,
             .positions, .runWarnings, .toolCalls, .unknownPrices, .inheritedVersions, .flowControl, .undoOnFailure,
-            .newerFields, .largeRuns, .batches, .providerWaits, .triggers, .secrets,
-        ]
-        .contains(self)
+            .newerFields, .largeRuns, .batches, .providerWaits, .triggers, .secrets:
+            true
+        default: false
+        }
     }
 }
 
@@ -78,7 +80,7 @@ extension MeshClient {
         case .uninvitedNames, .scratchSpace: self.usesFifthRunFormat
         case .bases: self.usesFifthRunFormat
         case .clientConversations: self.usesFifthRunFormat
-        case .callRecords, .repairs, .rewoundPuts: self.usesFifthRunFormat
+        case .callRecords, .repairs, .rewoundPuts, .joinedCommits: self.usesFifthRunFormat
         case .lentWorkspaces, .sessionTraces, .appliedWrites: self.usesFifthRunFormat
         case .slackConversations, .slackOptions: self.usesFifthRunFormat
         case .conversations, .workspaces, .patientWebhooks, .browsers, .keyUpdates, .summaries, .currentLimits,

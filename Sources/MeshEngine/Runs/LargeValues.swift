@@ -127,6 +127,8 @@ extension ActorClient {
         case .record(let attempt, let ordinal, let start, let end, let milliseconds):
             let end = try await self.storing(end)
             return .record(attempt: attempt, ordinal: ordinal, start: start, end: end, milliseconds: milliseconds)
+        case .joined(let end, let next):
+            return .joined(end: end, next: try await self.storingLargeValues(of: next, hasParent: hasParent))
         case .finish(let attempt, let end, let next?):
             return .finish(attempt: attempt, end: end, next: try await self.storing(next))
         case .finish(let attempt, var end, nil):

@@ -56,6 +56,8 @@ package struct RunActor: CommandActor {
         case record(attempt: Int, ordinal: Int, start: StepStart, end: StepEnd, milliseconds: UInt64)
         /// Gives a run without a session the files of its base. It needs `MeshFeature.bases`.
         case beginWorkspace(attempt: Int, SnapshotHold)
+        /// An `end` or a `record`, and the next command, whose verdict it answers. It needs `MeshFeature.joinedCommits`.
+        case joined(end: Command, next: Command)
         case cancelWait(attempt: Int, key: String)
         /// Nil ends the step's wait.
         case awaitProvider(attempt: Int, key: String, ProviderWaits.Call?)
@@ -177,7 +179,8 @@ package struct RunActor: CommandActor {
             turn.tell(SystemPath.run(run), Command.leftOut(gate: gate, history: history))
             return turn.reply(true)
         }
-        if let record = try turn.load(Self.recordKey, as: RunRecord.self) {
+        let recent = self.engine.recentRecords.take(of: turn.runID, storedAs: turn.state[Self.recordKey])
+        if let record = try recent == nil ? turn.load(Self.recordKey, as: RunRecord.self) : recent {
             var run = RunMachine(record, turn, self.engine)
             try run.handle(command)
             turn = run.commit()
@@ -186,7 +189,7 @@ package struct RunActor: CommandActor {
         switch command {
         case .start(let request): turn = try RunMachine.start(request, turn, self.engine)
         case .claim, .renew, .release, .begin, .end, .record, .cancelWait, .awaitProvider, .returnSignal, .park,
-            .finish, .claimClosing, .beginWorkspace:
+            .finish, .claimClosing, .beginWorkspace, .joined:
             turn.reply(Verdict.stale)
         case .admitted(let gate, _, _), .leftOut(let gate, _): turn.leave(Gate(path: gate, capacity: 1))
         case .indexed(let slot): turn.updateIndex(slot, nil)

@@ -180,6 +180,10 @@ package struct RunMachine {
             .beginWorkspace:
             let verdict = self.handleAttempt(command)
             self.turn.reply(verdict)
+        case .joined(let end, let next):
+            _ = self.handleAttempt(end)
+            let verdict = self.handleAttempt(next)
+            self.turn.reply(verdict)
         case .admitted(let gate, _, _) where gate.hasSuffix(ProviderWaits.gateSuffix):
             if self.record.open?.providers?.admit(by: gate) == true { self.wake() }
         case .admitted(let gate, let history, let user):
@@ -255,6 +259,7 @@ package struct RunMachine {
         self.updateClock()
         let stored = JSON.encode(self.record)
         if self.turn.state[RunActor.recordKey] != stored { self.turn.state[RunActor.recordKey] = stored }
+        if !self.isForeseen { self.engine.recentRecords.keep(self.record, of: self.turn.runID, storedAs: stored) }
         if self.repliesWithSnapshot {
             self.turn.answer.reply = Lines.join(line: self.turn.answer.reply, Self.launchSnapshot(of: self.turn))
         }

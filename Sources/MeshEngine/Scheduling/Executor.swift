@@ -121,6 +121,16 @@ struct Executor: MeshService {
         return nodes.sorted { served[$0] ?? 0 > served[$1] ?? 0 }
     }
 
+    /// Whether a new run should be left to the node that leads it, whose dispatcher puts itself first. That costs a
+    /// commit for the claim, and halves the round trips of each step, so it pays for an agent with tools.
+    func prefersLeader(for run: String, _ request: RunRequest) -> Bool {
+        guard !request.needsWorker, let leader = self.engine.settings.leader(SystemPath.run(run)),
+            leader != self.mesh.localNode, !self.engine.settings.isEphemeral,
+            self.engine.agent(request.agent)?.tools != nil, self.placement(of: request.agent).prefers.isEmpty
+        else { return false }
+        return self.hosts(for: run, of: request.agent, route: nil).contains(leader)
+    }
+
     /// Whether a run of the agent that starts here would also execute here, given room.
     func isHome(of agent: String) -> Bool {
         guard self.engine.deployment(of: agent) != nil, let hub = self.engine.workers else {

@@ -6,8 +6,27 @@ internal import MeshStore
 package struct SessionQueue: CallerService {
     package let service: AgentService
 
+    /// Starts the run if its session is idle. Otherwise it throws unless the session takes the message.
+    func startOrCheck(_ start: RunStart, _ request: RunRequest, as id: String, at path: ActorPath) async throws
+        -> IdleSessionStart.Outcome
+    {
+        var outcome = IdleSessionStart.Outcome.declined
+        if start.onBusy == .queue || start.onBusy == .steer {
+            outcome = await IdleSessionStart(engine: self.engine).start(
+                request, as: id, in: path, for: self.service.endUser(start.user),
+                mayRepeat: start.id != nil || start.idempotencyKey != nil)
+        }
+        guard outcome != .started else { return outcome }
+        do { try await self.checkSessionTakes(start, as: id, at: path) } catch let error as MeshError
+            where outcome == .unknown && error.code != .conflict
+        {
+            throw error.afterPossibleStart(of: id)
+        }
+        return outcome
+    }
+
     /// A session takes no message of another user, and none while its run needs input or its queue is full.
-    func checkSessionTakes(_ start: RunStart, as id: String, at path: ActorPath) async throws {
+    private func checkSessionTakes(_ start: RunStart, as id: String, at path: ActorPath) async throws {
         let gate = try await self.gate(at: path)
         let onBusy = start.onBusy
         if let user = gate.user?.name {

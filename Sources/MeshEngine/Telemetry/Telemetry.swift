@@ -75,13 +75,21 @@ public final class Telemetry: Sendable {
     }
 
     func report(_ step: Step, of attempt: Attempt) {
+        self.count(step, of: attempt.agent)
+        self.export(step, of: attempt)
+    }
+
+    func count(_ step: Step, of agent: String) {
+        self.metrics.countStep(
+            of: agent, kind: step.start.kind, step.end, milliseconds: step.ended - min(step.began, step.ended))
+    }
+
+    func export(_ step: Step, of attempt: Attempt) {
+        guard let exporter = self.exporter else { return }
         let record = attempt.record
         let start = step.start
-        self.metrics.countStep(
-            of: record.agent, kind: start.kind, step.end, milliseconds: step.ended - min(step.began, step.ended))
         let name = start.name.map { "\(start.kind) \($0)" } ?? start.kind.rawValue
-        guard let exporter = self.exporter,
-            var span = Span(run: attempt.id, record, step: start.key, name: name, start: step.began, end: step.ended)
+        guard var span = Span(run: attempt.id, record, step: start.key, name: name, start: step.began, end: step.ended)
         else { return }
         span.attributes["meshnode.run.attempt"] = .integer(attempt.number)
         span.describeStep(start, step.end, step.notes, withContent: self.capturesContent)

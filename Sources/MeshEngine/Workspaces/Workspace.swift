@@ -160,6 +160,7 @@ package struct Workspace: Sendable {
         let state = self.shared.state.withLock { $0 }
         let actors = self.attempt.actors
         let (draft, start) = try await state.draft(using: actors)
+        draft.keepSmallPacks(beside: SystemPath.run(self.attempt.id))
         var changes = FileChanges()
         let before = draft.base
         defer { if changes.findings?.workspace == nil { draft.discard() } }

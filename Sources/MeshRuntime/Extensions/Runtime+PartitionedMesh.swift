@@ -28,6 +28,9 @@ extension Runtime: PartitionedMesh {
         return self.partitions.surroundings.lane(of: partition)?.service.leads(partition) == true
     }
 
+    /// The member that this node takes for the leader of the actor's partition.
+    public func leader(ofActor path: ActorPath) -> NodeID? { self.partitions.leader(of: path) }
+
     public func entries(
         prefix: String, from start: String, limit: Int, in partition: Partition
     ) async throws -> [StorageEntry] {

@@ -1,5 +1,7 @@
 import MeshAPI
+import MeshCore
 import MeshRuns
+import MeshStore
 
 @testable import MeshEngine
 
@@ -29,6 +31,25 @@ final class ConversationChecks: @unchecked Sendable {
         // A crash may repeat an approved call within its run.
         let isInOneRun = call.executions.first == call.executions.last
         self.require(isInOneRun || !call.needsApproval, .approvals, "a retry has repeated \(about)")
+    }
+
+    /// Called within the step of a tool that the node executes.
+    func toolBegins() {
+        guard let step = WaitingStep.current, Turn(step.attempt).notes.style == .rounds,
+            let state = self.scenario.world.partitions.actors[SystemPath.run(step.attempt.id)]
+        else { return }
+        var hasStart = false
+        var hasReply = false
+        var index = 0
+        while let line = state[SegmentedLog.key(index)] {
+            index += 1
+            switch try? JSON.decode(JournalEntry.self, from: line) {
+            case .began(let start) where start.key == step.key: hasStart = true
+            case .ended(let end) where step.key.hasPrefix(end.key + "/"): hasReply = true
+            default: break
+            }
+        }
+        self.require(hasStart && hasReply, .recordedFirst, "\(step.key) of \(step.attempt.id)")
     }
 
     func heard(_ markers: [String]) {

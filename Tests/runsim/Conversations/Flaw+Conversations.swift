@@ -21,6 +21,11 @@ extension Flaw {
     /// Returns whether the bug applies to the command.
     private func change(_ command: inout RunActor.Command, _ entries: inout [[UInt8]]) -> Bool {
         switch (self, command) {
+        case (.lostJoinedEnd, .joined(_, let next)): command = next
+        case (_, .joined(var end, var next)):
+            let changes = [self.change(&end, &entries), self.change(&next, &entries)]
+            command = .joined(end: end, next: next)
+            return changes.contains(true)
         case (.wrongCall, .begin(let attempt, let ordinal, var start, let wait)):
             start.call?.index ^= 1
             command = .begin(attempt: attempt, ordinal: ordinal, step: start, wait: wait)

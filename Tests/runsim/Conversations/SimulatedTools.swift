@@ -64,6 +64,7 @@ final class SimulatedTools: ExternalTool, @unchecked Sendable {
         let scenario = self.scenario
         try scenario.checkIsAlive()
         guard let call = self.call(in: arguments.json) else { preconditionFailure("no model has made \(arguments)") }
+        scenario.checks.toolBegins()
         self.execute(call)
         if call.tool == .wire { scenario.count(.timeouts) }
         return try await ToolLimits.run(call.tool.rawValue, within: timeout) {
