@@ -40,8 +40,13 @@ class Connections(MeshCase):
         for path in ("/healthz", "/readyz"):
             self.assertEqual(node.request("GET", path).status, 200, path)
 
-    def test_health_checks_keep_their_place_among_the_requests_of_a_connection(self):
+    def test_health_checks_skip_the_router_and_keep_their_place_in_a_connection(self):
         node = self.start()
+        # The router, where a check would wait behind other requests, times what it answers.
+        self.assert_healthy(node)
+        metrics = node.request("GET", "/metrics").body.decode()
+        self.assertIn('meshnode_http_request_seconds_count{route="readyz"}', metrics)
+        self.assertNotIn('meshnode_http_request_seconds_count{route="healthz"}', metrics)
         check, other = (b"GET %s HTTP/1.1\r\nHost: x\r\n\r\n" % path for path in (b"/healthz", b"/readyz"))
         last = b"GET /healthz HTTP/1.0\r\n\r\n"
         for requests in [last], [check, check, last], [check, other, check, other, last]:

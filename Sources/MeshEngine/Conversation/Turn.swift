@@ -214,6 +214,8 @@ package struct Turn: Sendable {
         var change = EntryChange(body: body)
         change.releases = exchange.body.map { [$0.id] }
         change.opening = exchange.opening
+        // A replay will find the exchange checked, and will not take the filter's steps again.
+        await self.attempt.commits.flush()
         let command = GateActor.Command.replace(run: self.attempt.id, position: entry.position, change)
         _ = try await self.attempt.actors.call(path, command, entries: [bytes], as: Ignored.self)
         return exchange

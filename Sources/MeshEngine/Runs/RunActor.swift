@@ -163,6 +163,7 @@ package struct RunActor: CommandActor {
         switch command {
         case .watch, .cancel, .interrupt, .skipUndo, .delete, .webhooks(nil, _): .nothing
         case .claimClosing: .nothing
+        case .joined(_, let next): self.demand(of: next)
         case .finish(_, let end, _) where end.error == .canceled: .nothing
         case .start, .signal, .copy, .webhooks: .newWork
         default: .progress
