@@ -9,6 +9,8 @@
 # scripts/testbed builds them too. docs/internals/testbed.md tells how to build where there is no registry.
 ARG BUILD_IMAGE=swift:6.3-bookworm
 ARG RUN_IMAGE=debian:bookworm-slim
+# Its /usr/local has Node and npm, for TypeScript workers. The value of RUN_IMAGE leaves them out.
+ARG NODE_IMAGE=node:24-bookworm-slim
 # `build` or `host`; BuildKit leaves the other stage out.
 ARG BINARY=build
 
@@ -26,6 +28,8 @@ COPY cluster/.image/ /image/
 
 FROM ${BINARY} AS binary
 
+FROM ${NODE_IMAGE} AS node
+
 FROM ${RUN_IMAGE} AS base
 # What the daemon is linked against, certificates for model providers, time zones for schedules, the interpreter of the
 # example actors, the readers of PDF and DOCX, and the sandbox. An image that has all of it needs no package archive.
@@ -40,13 +44,18 @@ ARG ANYDOC=firecrawl-anydoc==0.2.5
 RUN [ -z "${ANYDOC}" ] || [ -d /usr/local/lib/meshnode/anydoc ] || { python3 -m venv /tmp/pip \
     && /tmp/pip/bin/pip install --no-cache-dir --only-binary :all: --target /usr/local/lib/meshnode "${ANYDOC}" \
     && rm -rf /tmp/pip; }
+COPY --from=node /usr/local/ /opt/node/
+ENV PATH=$PATH:/opt/node/bin
 COPY --from=binary /image/ /opt/meshnode/
+# A node installs the SDKs from here for deployed projects.
+COPY cluster/sdk/ /opt/meshnode/sdk/
 # A new volume takes the mode of the directory that it is mounted over, and any user id must be able to write there.
 # What the daemon creates inside is closed to other users.
 RUN ln -s /opt/meshnode/meshnode /usr/local/bin/meshnode \
     && install -d -m 1777 -o 7946 -g 7946 /data /mesh /home/meshnode \
     && echo 'meshnode:x:7946:7946::/home/meshnode:/usr/sbin/nologin' >>/etc/passwd \
     && echo 'meshnode:x:7946:' >>/etc/group \
+    && chmod -R a+rX /opt/meshnode/sdk \
     && meshnode version
 # For a user id that /etc/passwd does not have. PyTorch needs a user name, and many libraries a home for their caches.
 ENV USER=meshnode HOME=/home/meshnode

@@ -64,7 +64,7 @@ def python_root():
     return cached("debian-12-python", install)
 
 
-class Packages(unittest.TestCase):
+class PackageCase(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         require_sandbox(debootstrap="debootstrap")
@@ -103,6 +103,8 @@ class Packages(unittest.TestCase):
         agent = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": "support"}, "spec": spec}
         (self.root / path).write_text(json.dumps(agent))
 
+
+class Packages(PackageCase):
     def test_checksums_and_licences_cover_everything(self):
         checked = run("sha256sum", "--check", "--strict", "SHA256SUMS", cwd=self.packages).stdout
         names = {line.removesuffix(": OK") for line in checked.splitlines()}

@@ -76,12 +76,8 @@ class UnitCase(HostCase):
 
     @classmethod
     def start_node(cls):
-        own = next((path for _, kind, _, path in own_cgroups() if kind == "cgroup2"), None)
-        if own is None or not os.access(own, os.W_OK):
-            raise unittest.SkipTest("NOT TESTED HERE: systemd needs a cgroup of version 2")
-        folder, group = cls.mesh.folder, own / cls.mesh.folder.name
-        group.mkdir()
-        cls.addClassCleanup(cls.remove, group)
+        folder = cls.mesh.folder
+        command = cls.container(folder.name, cls.addClassCleanup)
         for name in "units/meshnode.service.d", "lib":
             (folder / name).mkdir(parents=True)
         shutil.copy(ROOT / "cluster/systemd/meshnode.service", folder / "units")
@@ -91,8 +87,6 @@ class UnitCase(HostCase):
             shutil.copy(ROOT / "cluster/systemd" / name, folder / "units/meshnode.service.d")
         (folder / "passwd").write_text("root:x:0:0::/root:/bin/sh\nmeshnode:x:7946:7946::/:/bin/false\n")
         (folder / "group").write_text("root:x:0:\nmeshnode:x:7946:\n")
-        command = ["sh", "-euc", f'echo 0 >{group}/cgroup.procs; exec "$@"', "sh", "bwrap", "--die-with-parent"]
-        command += ["--unshare-pid", "--unshare-uts", "--unshare-ipc", "--unshare-cgroup", "--as-pid-1"]
         command += ["--cap-add", "ALL", "--ro-bind", "/", "/", "--dev", "/dev", "--proc", "/proc"]
         for path in "/run", "/tmp", "/var/tmp", "/usr/local/bin":
             command += ["--tmpfs", path]
@@ -107,6 +101,19 @@ class UnitCase(HostCase):
         cls.addClassCleanup(node.kill)
         node.wait_until("the unit is ready", lambda: "\nready" in "\n" + node.log.read_text())
         return node
+
+    @classmethod
+    def container(cls, name, add_cleanup):
+        """The start of a bubblewrap command, whose program is process 1 in a cgroup of its own."""
+        own = next((path for _, kind, _, path in own_cgroups() if kind == "cgroup2"), None)
+        if own is None or not os.access(own, os.W_OK):
+            raise unittest.SkipTest("NOT TESTED HERE: systemd needs a cgroup of version 2")
+        group = own / name
+        group.mkdir()
+        add_cleanup(cls.remove, group)
+        command = ["sh", "-euc", f'echo 0 >{group}/cgroup.procs; exec "$@"', "sh", "bwrap", "--die-with-parent"]
+        command += ["--unshare-pid", "--unshare-uts", "--unshare-ipc", "--unshare-cgroup", "--as-pid-1"]
+        return command
 
     @staticmethod
     def remove(group):

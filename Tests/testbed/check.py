@@ -391,4 +391,5 @@ def main():
     say("everything held")
 
 
-main()
+if __name__ == "__main__":
+    main()

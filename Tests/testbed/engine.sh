@@ -86,6 +86,15 @@ print(*sdk["build-system"]["requires"], *sdk["project"]["dependencies"], sep="\n
     bounded 600 "$DOCKER" import "$cached" "$MESHNODE_RUN_IMAGE" >/dev/null
 }
 
+# Stands in for the official image of Node, with the Node of scripts/setup.
+node_image() {
+    [[ -x "$MESHNODE_TYPESCRIPT/bin/node" ]] || skip "there is no Node here; run scripts/setup --typescript"
+    export MESHNODE_NODE_IMAGE="meshnode-ci-node:latest"
+    tar --create --directory "$MESHNODE_TYPESCRIPT" --transform 's,^,usr/local/,S' --exclude='*.a' \
+        --exclude=lib/node_modules/typescript bin/node bin/npm lib |
+        bounded 600 "$DOCKER" import - "$MESHNODE_NODE_IMAGE" >/dev/null
+}
+
 prepare_engine() {
     grep -qs '^VERSION_CODENAME=bookworm' /etc/os-release || skip "its image is Debian 12, and this machine is not"
     command -v docker >/dev/null || skip "there is no docker here (Debian: docker.io docker-compose debootstrap)"

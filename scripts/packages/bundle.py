@@ -1,4 +1,4 @@
-"""The directory that every package contains: the daemon, and all libraries that it loads except glibc's."""
+"""The directory that every package contains: the daemon, the SDKs, and all libraries except glibc's."""
 
 import platform
 import re
@@ -12,6 +12,8 @@ FILES = ROOT / "cluster/packages"
 COMMAND_SECONDS = 1800
 # These must match the system's loader, so they are never bundled.
 GLIBC = re.compile(r"(ld-linux.*|lib(c|m|dl|rt|pthread|util|resolv))\.so\.\d+")
+# A node installs these parts of cluster/sdk for deployed projects, since no registry has them.
+SDK_PARTS = ("python/pyproject.toml", "python/meshnode", "typescript/package.json", "typescript/src")
 
 
 class PackageError(Exception):
@@ -83,6 +85,14 @@ def record_requirements(directory: Path) -> int:
     return max(map(int, re.findall(r"\bGLIBC_2\.(\d+)", versions)))
 
 
+def copy_sdks(target: Path) -> None:
+    sources = ROOT / "cluster/sdk"
+    for part in SDK_PARTS:
+        for file in [sources / part, *(sources / part).rglob("*")]:
+            if not file.is_dir() and "__pycache__" not in file.parts:
+                write(target / file.relative_to(sources), file.read_bytes())
+
+
 def collect(binary: Path, directory: Path, version: str) -> Bundle:
     needed = libraries(binary)
     if (reported := run(binary, "version").strip()) != f"meshnode {version}":
@@ -94,6 +104,7 @@ def collect(binary: Path, directory: Path, version: str) -> Bundle:
     program, lib = directory / "libexec/meshnode", directory / "lib"
     program.parent.mkdir(parents=True)
     lib.mkdir()
+    copy_sdks(program.parent / "sdk")
     # Only a debugger reads that section, but strip does not know it.
     run("strip", "--remove-section=.swift_ast", "-o", program, binary)
     # Unlike RUNPATH, RPATH also holds for the libraries' own dependencies and takes precedence over LD_LIBRARY_PATH.
