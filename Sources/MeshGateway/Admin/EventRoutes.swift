@@ -17,7 +17,9 @@ struct EventRoutes: RouteGroup {
             try self.events($0)
         }
         routes.add(.post, "/v1/events", label: "raise", options: [.body, .uninterrupted]) { try await self.raise($0) }
-        routes.add(.get, "/v1/logs", label: "logs", query: ["node", "after", "age_ms", "level", "lines", "actor"]) {
+        routes.add(
+            .get, "/v1/logs", label: "logs", query: ["node", "after", "age_ms", "level", "lines", "actor", "run"]
+        ) {
             try await self.logs($0)
         }
     }
@@ -78,10 +80,21 @@ struct EventRoutes: RouteGroup {
             query.age = .milliseconds(min(milliseconds, 1 << 53))
         }
         let actor = try request.query["actor"].map { try ActorPath($0.hasSuffix("/") ? $0.dropLast() : $0).description }
+        let run = request.query["run"].map(String.init)
+        guard run?.count ?? 8 >= 8 else {
+            throw MeshError(.invalidArgument, "run must be the id of a run, or its first 8 or more characters")
+        }
         let lines = query.lines
         // Members of any version can be asked, because the filter is applied here.
-        if actor != nil, query.after == nil { query.lines = LogQuery.linesMax }
+        if actor != nil || run != nil, query.after == nil { query.lines = LogQuery.linesMax }
         var view = try await self.control.logs(of: request.query["node"].map(String.init), query)
+        if let run {
+            view.page.events = view.page.events.filter { event in
+                guard let log = event.log else { return false }
+                // An SDK that does not mark its lines names the run in their text.
+                return log.fields.first { $0.key == "run" }?.value.hasPrefix(run) ?? log.message.contains(run)
+            }.suffix(actor == nil ? lines : .max)
+        }
         if let actor {
             view.page.events = view.page.events.filter { event in
                 event.log?.fields.contains { $0.key == "path" && ($0.value + "/").hasPrefix(actor + "/") } == true

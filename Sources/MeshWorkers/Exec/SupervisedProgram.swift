@@ -7,7 +7,7 @@ internal import Synchronization
 /// A long-running program, in the same surroundings as an actor's program.
 public final class SupervisedProgram: Sendable {
     private static let linesKept = 8
-    private static let loggedPerSecondMax = 100
+    private static let loggedMax = (lines: 500, seconds: 5)
 
     private let execution: ExecProcess.Running
     private let output = Mutex<(lines: [String], openStreams: Int)>(([], 2))
@@ -50,7 +50,7 @@ public final class SupervisedProgram: Sendable {
         for _ in 0..<50 where self.output.withLock({ $0.openStreams > 0 }) {
             try? await Task.sleep(for: .milliseconds(20))
         }
-        return self.output.withLock { $0.lines }
+        return self.output.withLock { $0.lines }.map { Secrets.redactor.redact($0) }
     }
 
     private func lend<Value>(to body: (SupervisedProgram) async -> Value, logger: Logger) async -> Value {
@@ -70,14 +70,23 @@ public final class SupervisedProgram: Sendable {
     private func read(_ stream: SubprocessOutputSequence, into logger: Logger) async {
         var buffers = stream.makeAsyncIterator()
         var splitter = LineSplitter(lineBytesMax: 4096)
-        var second = ContinuousClock.now
+        var window = ContinuousClock.now
         var logged = 0
-        func keep(_ lines: [LineSplitter.Line]) {
-            if ContinuousClock.now - second >= .seconds(1) { (second, logged) = (.now, 0) }
-            let texts = lines.filter { !$0.bytes.isEmpty }.map { String(decoding: $0.bytes, as: UTF8.self) }
-            self.output.withLock { $0.lines = ($0.lines + texts).suffix(Self.linesKept) }
-            for text in texts.prefix(max(0, Self.loggedPerSecondMax - logged)) { logger.info("\(text)") }
-            logged += texts.count
+        // The program has already chosen how much to log.
+        var logger = logger
+        if logger.logLevel <= .info { logger.logLevel = .trace }
+        func keep(_ split: [LineSplitter.Line]) {
+            if ContinuousClock.now - window >= .seconds(Self.loggedMax.seconds) { (window, logged) = (.now, 0) }
+            let lines = split.map { OutputLine(String(decoding: $0.bytes, as: UTF8.self)) }.filter { !$0.text.isEmpty }
+            self.output.withLock { $0.lines = ($0.lines + lines.map(\.text)).suffix(Self.linesKept) }
+            for line in lines {
+                logged += 1
+                if logged <= Self.loggedMax.lines {
+                    logger.log(level: line.level, "\(line.text)", metadata: line.run.map { ["run": "\($0)"] })
+                } else if logged == Self.loggedMax.lines + 1 {
+                    logger.warning("it writes too much, so lines are dropped for up to \(Self.loggedMax.seconds) s")
+                }
+            }
         }
         while let buffer = try? await buffers.next() { keep(splitter.add(buffer.bytes)) }
         keep(splitter.add([UInt8(ascii: "\n")].raw))

@@ -35,8 +35,13 @@ struct LogsCommand: DataDirectoryCommand {
     var level: String?
     @Option(help: ArgumentHelp("Only lines about this actor, or the actors below this path.", valueName: "PATH"))
     var actor: String?
+    @Option(
+        name: .customLong("run"),
+        help: ArgumentHelp(
+            "Only lines of this run, from all members and the workers that they started.", valueName: "RUN"))
+    var runID: String?
 
-    private var asksAll: Bool { self.all || self.actor != nil && self.member == nil }
+    private var asksAll: Bool { self.all || (self.actor ?? self.runID) != nil && self.member == nil }
 
     func validate() throws {
         guard !(self.all && self.member != nil) else { throw ValidationError("give a member or --all, not both") }
@@ -45,6 +50,9 @@ struct LogsCommand: DataDirectoryCommand {
         }
         guard self.actor?.hasPrefix("/") ?? true else {
             throw ValidationError("--actor takes a path, such as /carts or /carts/ann; 'meshnode get' lists the paths")
+        }
+        guard self.runID?.count ?? 8 >= 8 else {
+            throw ValidationError("--run takes the id of a run, or its first 8 or more characters")
         }
         if let level = self.level, Logger.Level(rawValue: level) == nil {
             throw ValidationError(
@@ -56,10 +64,19 @@ struct LogsCommand: DataDirectoryCommand {
         var parameters = ["lines=\(self.lines)"]
         if let level = self.level { parameters.append("level=\(level)") }
         if let actor = self.actor { parameters.append("actor=\(percentEncoded(actor))") }
+        if let run = self.runID { parameters.append("run=\(percentEncoded(run))") }
         if let since = self.since {
             parameters.append("age_ms=\(try Duration(since, of: "--since").nanoseconds / 1_000_000)")
         }
         try await self.withNode { [parameters] node in
+            if let run = self.runID {
+                // A mistyped id is an error, but logs must also be readable without a quorum.
+                do {
+                    _ = try await node.request("GET", NodeAPI.path(ofRun: run) + "?steps=0", timeout: .seconds(3))
+                } catch {
+                    if (error as? CommandFailure)?.code == .notFound { throw error }
+                }
+            }
             var reader = LogReader(node: node, parameters: parameters)
             repeat {
                 do {
@@ -74,7 +91,7 @@ struct LogsCommand: DataDirectoryCommand {
 
     /// Who is asked; nil is the node itself.
     private func members(_ node: NodeAPI) async throws -> [String?] {
-        // An actor may run anywhere.
+        // An actor or a run may be anywhere.
         guard self.asksAll else { return [self.member] }
         struct Members: Decodable { var members: [MemberView] }
         let view = try await node.decoded(Members.self, "/v1/members").value

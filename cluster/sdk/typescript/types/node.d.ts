@@ -260,6 +260,10 @@ declare module "node:process" {
   export function nextTick(action: () => void): void;
 }
 
+declare module "node:util" {
+  export function format(...values: unknown[]): string;
+}
+
 declare module "node:timers" {
   export function setImmediate(action: () => void): object;
   export function clearImmediate(immediate: object | undefined): void;

@@ -28,6 +28,7 @@ from .._worker._worker import Worker
 from ._background import run_in_background
 from ._local import LocalNode
 from ._logs import LogPublisher
+from ._marked_log import mark_log_lines
 from ._mcp import Bridge, exclusive_output
 from ._sources import Host
 
@@ -258,6 +259,7 @@ class AgentMesh(Host):
             return
         if asyncio._get_running_loop() is not None:
             raise RuntimeError("a loop is running, as in a notebook; use `async with mesh` or `await mesh.serve()`")
+        mark_log_lines()
         if not log.hasHandlers():
             logging.basicConfig(format="%(asctime)s %(levelname)s %(name)s: %(message)s")
             log.setLevel(logging.INFO)
@@ -305,6 +307,7 @@ class AgentMesh(Host):
             self.instance_id, self._process = _new_instance_id(), os.getpid()
         self._loop = asyncio.get_running_loop()
         self._failure = self._loop.create_future()
+        mark_log_lines()
         self._logs = LogPublisher(self.observe, self._transport)
         self._is_attached, self._background, self._worker_count = False, {}, 0
         self._start_worker()

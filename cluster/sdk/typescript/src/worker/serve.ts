@@ -4,6 +4,7 @@ import { MeshError } from "../errors.ts";
 import { NO_NODE_HINT } from "../nodes.ts";
 import type { Agent } from "./agent.ts";
 import { Connection } from "./connection.ts";
+import { defaultLog } from "./log.ts";
 import { handledLate } from "./pending.ts";
 import { place } from "./scope.ts";
 import { Socket } from "./socket.ts";
@@ -51,7 +52,7 @@ export async function serve(agents: Iterable<Agent>, options: WorkerOptions = {}
   if (collector) return collector(agents, options);
   if (process.argv.includes("--check")) return report(await check(agents, options));
   const worker = new Worker(agents, options);
-  const log = options.log ?? ((message: string) => console.error(`meshnode: ${message}`));
+  const log = options.log ?? defaultLog;
   let isDraining = false;
   const drain = () => {
     if (isDraining) process.exit(1);

@@ -8,6 +8,7 @@ import type { Agent } from "./agent.ts";
 import { Connection, type Service, type Tap } from "./connection.ts";
 import type { Definition } from "./definition.ts";
 import { within } from "./execution.ts";
+import { defaultLog, markConsole } from "./log.ts";
 import { checkOptions, count, duration } from "./options.ts";
 import { Socket } from "./socket.ts";
 import { sourceDigest } from "./source.ts";
@@ -63,7 +64,8 @@ export function serviceOf(agents: Iterable<Agent>, options: WorkerOptions): Serv
     agents: [...definitions.values()].map((each) => ({ ...each.contract, source: sourceDigest(each) })),
     worker: process.env.MESHNODE_WORKER || undefined,
   };
-  return { definitions, hello, log: options.log ?? ((message) => console.error(`meshnode: ${message}`)) };
+  markConsole();
+  return { definitions, hello, log: options.log ?? defaultLog };
 }
 
 /**
