@@ -83,6 +83,8 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../Sources/MeshGateway/Dashboard/Files/index.html" suffix(,)
 0}}, {"login.js", (const unsigned char[]){
 #embed "../../Sources/MeshGateway/Dashboard/Files/login.js" suffix(,)
+0}}, {"logs.js", (const unsigned char[]){
+#embed "../../Sources/MeshGateway/Dashboard/Files/logs.js" suffix(,)
 0}}, {"markdown.js", (const unsigned char[]){
 #embed "../../Sources/MeshGateway/Dashboard/Files/markdown.js" suffix(,)
 0}}, {"mesh.js", (const unsigned char[]){
@@ -97,6 +99,8 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../Sources/MeshGateway/Dashboard/Files/prompt.js" suffix(,)
 0}}, {"records.js", (const unsigned char[]){
 #embed "../../Sources/MeshGateway/Dashboard/Files/records.js" suffix(,)
+0}}, {"repeats.js", (const unsigned char[]){
+#embed "../../Sources/MeshGateway/Dashboard/Files/repeats.js" suffix(,)
 0}}, {"run.js", (const unsigned char[]){
 #embed "../../Sources/MeshGateway/Dashboard/Files/run.js" suffix(,)
 0}}, {"runs.css", (const unsigned char[]){

@@ -561,6 +561,27 @@ paths:
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}, default: *error}
   /v1/runs/{id}/retry:
     parameters: [{$ref: '#/components/parameters/Id'}]
+    get:
+      operationId: previewRetry
+      tags: [Runs]
+      summary: List the completed steps that a retry or a fork would execute again.
+      parameters:
+        - {$ref: '#/components/parameters/Follow'}
+        - {name: from, in: query, schema: {type: string}}
+        - {name: accept_changes, in: query, schema: {type: boolean}}
+      responses:
+        '200':
+          description: "The keys of the steps. Those of a child follow the key of its step and a slash."
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [repeats, repeats_if_changed, complete]
+                properties:
+                  repeats: {type: array, items: {type: string}}
+                  repeats_if_changed: {type: array, items: {type: string}, description: These repeat only under another name or with other arguments.}
+                  complete: {type: boolean, description: 'False if there are too many steps, or if a child cannot be read.'}
+        default: *error
     post:
       operationId: retryRun
       tags: [Runs]
@@ -2524,6 +2545,7 @@ paths:
         - {name: level, in: query, schema: {enum: [trace, debug, info, notice, warning, error, critical]}}
         - {name: lines, in: query, schema: {type: integer, minimum: 0, maximum: 4096}}
         - {name: actor, in: query, schema: {type: string}}
+        - {name: run, in: query, schema: {type: string, minLength: 8}}
       responses:
         '200':
           description: OK
@@ -3792,6 +3814,7 @@ components:
         {instance: {type: string}, namespace: {type: string}, worker: {type: string}, node: {type: string}, slots: {type: integer}, busy: {type: integer},
          activations: {type: integer}, agents: {$ref: '#/components/schemas/Names'}, actors: {$ref: '#/components/schemas/Names'},
          inactive: {$ref: '#/components/schemas/Names'}, draining: {type: boolean}, frozen: {type: boolean}, ordered: {type: boolean},
+         retired: {type: boolean},
          diagnostics: {type: boolean}, features: {$ref: '#/components/schemas/Names'},
          versions: {type: object, additionalProperties: {type: object, properties: {version: {type: string}, source: {type: string}}}}}
     WorkflowRun:

@@ -74,6 +74,7 @@ extension ServingService {
         }
         var survey = Survey(
             now: wallClock(), sites: sites.sorted { ($0.facts.name, $0.id) < ($1.facts.name, $1.id) })
+        survey.keepsReplicas = self.mesh.usesFifthRunFormat
         for (key, demand) in sites.compactMap(\.report).flatMap(\.demand) {
             survey.demand[key, default: Demand()].add(demand)
         }
@@ -94,7 +95,8 @@ extension ServingService {
         // The ledger comes first, so that the free memory in the reports is at least as recent as its reservations.
         try await self.ledger.refresh()
         let ledger = self.ledger.current
-        let survey = await self.survey()
+        var survey = await self.survey()
+        survey.openRuns = await self.rollouts.openRuns(for: survey)
         let deployments = self.catalog.all
         // A node that is behind with definitions would stop the replicas of those that it lacks.
         let digest = Self.digest(of: deployments)

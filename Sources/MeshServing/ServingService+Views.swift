@@ -23,14 +23,17 @@ extension ServingService {
         return view
     }
 
-    /// For each of `definitions`, in order: what each node lacks, if it is a deployment that fits nowhere.
+    /// For each of `definitions`, in order: what each node lacks, if it is a deployment that fits nowhere,
+    /// and what becomes of a worker's open runs.
     public func warnings(for definitions: [ActorDefinition]) async -> [[String]] {
         let deployments = definitions.map(Deployment.init)
         guard deployments.contains(where: { $0 != nil }) else { return deployments.map { _ in [] } }
         self.planningDue.fire()
         let round = await self.situation()
+        var ofRuns: [String: [String]] = [:]
+        for case let each? in deployments { ofRuns[each.key] = await self.rollouts.warnings(for: each, in: round) }
         return deployments.map { deployment in
-            let own = deployment?.warnings ?? []
+            let own = deployment.map { $0.warnings + ofRuns[$0.key, default: []] } ?? []
             guard let obstacle = deployment.flatMap(round.obstacle), obstacle.isLasting else { return own }
             return own + ["it cannot run on any node at present. \(obstacle.reason)"]
         }

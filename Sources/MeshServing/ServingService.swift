@@ -27,6 +27,7 @@ public final class ServingService: Sendable {
     let ledger: LedgerClient
     let router: RequestRouter
     let supervisor: Supervisor
+    let rollouts = Rollouts()
     private let ports: EnginePorts
     let workerLoad = Mutex<LoadReader?>(nil)
     /// Wakes the planner.
@@ -146,6 +147,7 @@ public final class ServingService: Sendable {
                 if self.isInUse || !self.supervisor.replicas.isEmpty {
                     try? await self.ledger.refresh()
                     let (starts, reports) = self.supervisor.reconcile(self.ledger.current) { self.catalog[$0] }
+                    self.rollouts.observe(self.supervisor.replicas, self.ledger.current)
                     for replica in starts {
                         group.addTask { await self.runner(of: replica, files, workerLoad).run() }
                     }

@@ -72,6 +72,7 @@ TABLE = {
         GET /v1/runs/{id}/rows
         GET /v1/runs/{id}/descendants
         GET /v1/runs/{id}/files/{index}
+        GET /v1/runs/{id}/retry
         GET /v1/runs/{id}/steps
         GET /v1/runs/{id}/steps/**
         GET /v1/memory/{name}/history/{session}

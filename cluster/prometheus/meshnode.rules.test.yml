@@ -144,7 +144,7 @@ tests:
           - exp_labels: {severity: warning, agent: refund}
             exp_annotations:
               summary: "3 runs of refund do not fit its code"
-              description: "`meshnode runs list --stalled` shows what differs. Attach the earlier code, or retry them."
+              description: "`meshnode runs list --stalled` shows what differs. Attach the earlier code. `meshnode runs show` says what a retry would repeat."
       - eval_time: 6m
         alertname: MeshnodeWorkersFrozen
         exp_alerts:
@@ -290,3 +290,19 @@ tests:
             exp_annotations:
               summary: "the TLS certificate of a expires within 14 days, or has expired"
               description: "Replace the files of --tls-cert and --tls-key. The node loads them without a restart."
+
+  - name: a worker that cannot start alerts once for the whole mesh
+    interval: 1m
+    input_series:
+      - {series: 'meshnode_serving_failing{instance="a"}', values: '0 1 1 1 1 0'}
+      - {series: 'meshnode_serving_failing{instance="b"}', values: '0 1 1 1 1 0'}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: MeshnodeReplicasFailing}
+      - eval_time: 4m
+        alertname: MeshnodeReplicasFailing
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "1 workers or models cannot start, or keep crashing"
+              description: "`meshnode status` names them, with their last output."
+      - {eval_time: 5m, alertname: MeshnodeReplicasFailing}

@@ -73,13 +73,21 @@ groups:
           summary: "{{ $labels.instance }} has new dead letters: their handler failed repeatedly"
           description: "The node's log names them and the reason."
 
+      - alert: MeshnodeReplicasFailing
+        expr: max by (job, namespace) (meshnode_serving_failing) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} workers or models cannot start, or keep crashing"
+          description: "`meshnode status` names them, with their last output."
+
       - alert: MeshnodeRunsStalled
         expr: sum by (agent) (meshnode_runs_stalled) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} runs of {{ $labels.agent }} do not fit its code"
-          description: "`meshnode runs list --stalled` shows what differs. Attach the earlier code, or retry them."
+          description: "`meshnode runs list --stalled` shows what differs. Attach the earlier code. `meshnode runs show` says what a retry would repeat."
 
       - alert: MeshnodeRunsWaiting
         expr: >-

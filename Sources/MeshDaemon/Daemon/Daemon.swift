@@ -178,6 +178,7 @@ package struct Daemon: Sendable {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         let reloads = await UnixSignalsSequence(trapping: .sighup)
         let shared = self.installSharedState(workers.hub)
+        self.serving.attach(EngineFleet(engine: agents, hub: workers.hub))
         try await self.boots.recover()
         try await self.runtime.recover()
         self.boots.refuse(self.runtime.evictions)

@@ -89,6 +89,7 @@ enum MetricHelp {
         ("meshnode_runs_waiting", "Queued runs in the partitions that this node leads."),
         ("meshnode_runs_waiting_oldest_seconds", "How long the oldest of the queued runs has waited."),
         ("meshnode_runs_stalled", "Stalled runs in the partitions that this node leads."),
+        ("meshnode_serving_failing", "Workers and models that cannot start, or keep crashing."),
         ("meshnode_queues_paused", "Agents whose queue is paused."),
         ("meshnode_schedule_skips_total", "Due times that were skipped because the schedule's last run was open."),
         ("meshnode_workers_frozen", "Workers on this node that have stopped answering."),

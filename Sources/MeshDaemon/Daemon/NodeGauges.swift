@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshRuntime
+internal import MeshServing
 internal import MeshStorage
 internal import MeshTransport
 internal import Metrics
@@ -43,6 +44,7 @@ final class NodeGauges: Sendable {
         gauge("meshnode_memory_spare_bytes", Double(node.room.spare(.memory)))
         gauge("meshnode_certificate_expiry_seconds", node.troubles.certificateSecondsLeft.map(Double.init) ?? .infinity)
         gauge("meshnode_queues_paused", Double(QueuePause.agents(in: node.runtime).count))
+        gauge("meshnode_serving_failing", Double(await node.serving.troubles().count))
         let waiting = self.storage.waiting
         gauge("meshnode_storage_writes_waiting", Double(waiting.writes))
         gauge("meshnode_storage_reads_waiting", Double(waiting.reads))

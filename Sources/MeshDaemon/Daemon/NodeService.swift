@@ -53,6 +53,7 @@ struct NodeService: NodeControl {
         async let dispensable = self.runtime.dispensableMembers()
         let troubles = await self.troubles.warnings(among: members)
         let views = self.views(of: members, dispensable: await dispensable, at: now)
+        let failing = await self.servingWarnings()
         var status = StatusView(
             mesh: MeshView(
                 id: self.facts.cluster.description, name: "mesh-" + self.facts.cluster.description.prefix(8),
@@ -63,7 +64,7 @@ struct NodeService: NodeControl {
                 boot_epoch: self.facts.boot.epoch, uptime_s: (now - self.facts.started).inSeconds,
                 local_health: Int(await self.network.localHealth()), actors: load.actors, mailbox_depth: load.depth,
                 refused: self.network.refused,
-                warnings: self.warnings(of: members, with: troubles.members + troubles.runs)),
+                warnings: self.warnings(of: members, with: troubles.members + failing + troubles.runs)),
             members: views)
         if self.runtime.isPaused { status.mesh.paused = true }
         return status
@@ -140,6 +141,10 @@ struct NodeService: NodeControl {
         // Last: of a mesh that is still small there is always something to be said.
         return others
             + (ClockReport.warnings(among: members, local: self.facts.id) + self.partitionWarnings).map(\.description)
+    }
+
+    func servingWarnings() async -> [Warning] {
+        await self.serving.troubles().prefix(10).map { Warning($0.text, fix: $0.fix, isGrave: $0.isGrave) }
     }
 
     private func linkWarnings(of members: [Member]) -> [Warning] {

@@ -111,10 +111,11 @@ package enum Doctor {
     /// Those that `status` shows too.
     private static func warnings(of node: NodeService, _ members: [Member]) async -> [Finding] {
         let troubles = await node.troubles.warnings(among: members)
+        let failing = await node.servingWarnings()
         let checks: [(name: String, warnings: [Warning])] = [
             ("members", node.refusalWarnings(of: members) + troubles.members),
             ("partitions", node.pauseWarnings + node.partitionWarnings), ("limits", node.troubles.ownWarnings),
-            ("runs", troubles.runs),
+            ("serving", failing), ("runs", troubles.runs),
         ]
         return checks.flatMap { check, all in
             all.map { Finding($0.isGrave ? .problem : .warning, check, node.facts.name, $0.text, fix: $0.fix) }

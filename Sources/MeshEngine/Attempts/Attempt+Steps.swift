@@ -465,6 +465,7 @@ extension Attempt {
         if let parent = self.record.parent, parent.step.hasPrefix("row#") {
             again = "; 'meshnode runs retry \(parent.run) --from \(parent.step)' repeats its whole row"
         }
+        again += ", with the steps of their children; --dry-run lists the completed ones first"
         return AgentError(
             .outcomeUnknown, "\(step.name ?? step.key) \(cause), and may or may not have taken effect",
             hint: "it is marked 'once', so it was not executed again" + (wasRetried ? again : ""))

@@ -150,6 +150,7 @@ extension RunMachine {
                 .attemptsExhausted, "\(open.failures) attempts in a row were interrupted before they recorded a step",
                 hint: (open.needsWorker ? "the run may crash its worker. " : "")
                     + "'meshnode logs --all' shows why nodes or workers stopped; then 'meshnode runs retry \(self.turn.runID)'"
+                    + ", whose --dry-run lists the completed steps that it would execute again"
             )
             self.finish(open.stop ?? RunEnd(status: .failed, error: error))
             return .stale

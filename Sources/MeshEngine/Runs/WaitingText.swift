@@ -22,6 +22,7 @@ struct WaitingText {
             let other =
                 open.undoing == nil
                 ? "continue on the new code with 'meshnode runs retry \(self.run.id) --accept-changes', which executes a renamed step again"
+                    + self.completedSteps(from: open.stall?.step)
                 : "end it without the undo with 'meshnode runs cancel \(self.run.id)'"
             if let hint = open.stall?.report?.hint {
                 return "code that matches its journal: \(stall); \(hint). Then \(other)"
@@ -72,6 +73,16 @@ struct WaitingText {
         if groups.count > Self.groupsMax { steps.append("and \(groups.dropFirst(Self.groupsMax).joined().count) more") }
         guard !steps.isEmpty else { return "attempt \(self.run.record.attempts) on \(open.claim?.node ?? "")" }
         return steps.joined(separator: ", ") + (open.isParked ? " (parked)" : "")
+    }
+
+    /// The effects from the stalled step on, which the new code has not matched.
+    private func completedSteps(from key: String?) -> String {
+        guard !self.run.isPartial else { return "; --dry-run lists the completed steps at risk" }
+        let first = key.flatMap { self.run.steps[$0]?.index } ?? 0
+        let keys = self.run.orderedSteps.filter { $0.index >= first && $0.hasEffect }.map {
+            $0.start.key + ($0.start.child == nil ? "" : " with its child's steps")
+        }
+        return keys.isEmpty ? "" : "; the completed steps at risk are \(StepKey.list(keys))"
     }
 
     /// As far as the record tells.

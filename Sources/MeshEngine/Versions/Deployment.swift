@@ -30,6 +30,13 @@ extension Engine {
         let attached = self.workers?.versions(of: agent) ?? []
         let need = need ?? RunWork.Need()
         route.suspicion = need.suspicion ?? 0
+        if let version = need.version, need.hasBegun == true || need.isInherited == true || attached.isEmpty,
+            !attached.contains(where: { $0.name == version }),
+            self.workers?.retiredVersions(of: agent).contains(where: { $0.name == version }) == true
+        {
+            route.version = version
+            return route
+        }
         if let version = need.version,
             attached.contains(where: { $0.name == version }) || need.waits == true
                 || need.hasBegun == true && self.deployment(of: agent)?.waits == true

@@ -12,7 +12,7 @@ struct InheritedVersion {
     init?(of agent: String, from worker: WorkerChannel?, in engine: Engine) {
         guard let code = worker?.versions[agent], code.name != nil, engine.mesh.supports(.inheritedVersions),
             let deployment = engine.deployment(of: agent), let attached = engine.workers?.versions(of: agent),
-            attached.contains(code)
+            attached.contains(code) || engine.workers?.retiredVersions(of: agent).contains(code) == true
         else { return nil }
         if let pinned = deployment.pinned, pinned != code.version, attached.contains(where: { $0.version == pinned }) {
             return nil

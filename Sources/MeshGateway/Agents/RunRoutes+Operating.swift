@@ -18,6 +18,15 @@ extension RunRoutes {
             try await self.retry($0)
         }
         routes.add(
+            .get, "/v1/runs/{id}/retry", label: "retry", teams: .scoped, access: .read,
+            query: ["follow", "from", "accept_changes"], on: self.engine
+        ) { request in
+            .json(
+                try await request.agents(self.engine).retries.preview(
+                    self.followedRun(request), from: request.query["from"].map(String.init),
+                    acceptsChanges: request.flag("accept_changes")))
+        }
+        routes.add(
             .post, "/v1/runs/{id}/signals/{name}", label: "signals", teams: .scoped, access: .invoke, options: options,
             on: self.engine
         ) {

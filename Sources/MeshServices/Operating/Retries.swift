@@ -34,15 +34,22 @@ package struct Retries: CallerService {
             hint: "try again; 'meshnode runs show \(id)' shows it")
     }
 
-    /// Nil if the run could not hand over. A stalled run tries each worker's code, and such an attempt may execute a step.
-    private func tryRetry(_ id: String, from step: String?, acceptsChanges: Bool) async throws -> Retry? {
+    /// What `retry` would execute again. It changes nothing.
+    package func preview(_ id: String, from step: String?, acceptsChanges: Bool) async throws -> RetryPreview {
+        let history = try await self.source(id, from: step).history
+        let plan = try RetryPlan(history, from: step, acceptsChanges: acceptsChanges)
+        return try await RetryPreview(of: history, plan, in: self.service)
+    }
+
+    /// The run whose journal a retry copies.
+    private func source(_ id: String, from step: String?) async throws -> (history: RunHistory, takesOver: Bool) {
         // The copy needs the values that the caller may not read. The new run conceals them too.
         guard try await self.service.record(of: id) != nil, var history = try await self.actors.history(of: id) else {
             throw MeshError.noRun(id)
         }
         try self.service.permissions.checkMayUse(history.agent)
         if let turn = history.record.joined {
-            return try await self.tryRetry(turn, from: step, acceptsChanges: acceptsChanges)
+            return try await self.source(turn, from: step)
         }
         try await self.checkIsNotRewound(history)
         let hasStep = step != nil && history.steps.values.contains { $0.start.key == step || $0.start.name == step }
@@ -52,6 +59,12 @@ package struct Retries: CallerService {
         let isUnfinishedBatch = history.record.rows != nil && history.status != .completed
         let takesOver = step == nil || history.record.open?.stall != nil || isUnfinishedBatch
         if takesOver { try self.checkCanHandOver(history) }
+        return (history, takesOver)
+    }
+
+    /// Nil if the run could not hand over. A stalled run tries each worker's code, and such an attempt may execute a step.
+    private func tryRetry(_ id: String, from step: String?, acceptsChanges: Bool) async throws -> Retry? {
+        let (history, takesOver) = try await self.source(id, from: step)
         if takesOver, history.record.open?.claim != nil { return nil }
         let funding = Funding(retrying: history.record, as: self.caller)
         try await self.service.budgets.check(funding)
@@ -128,7 +141,7 @@ package struct Retries: CallerService {
     private func checkCanHandOver(_ run: RunHistory) throws(MeshError) {
         let fork =
             "to fork it, name a step: 'meshnode runs retry \(run.id) --from STEP'. That repeats the step and all later "
-            + "ones, with their children and their steps marked 'once'"
+            + "ones, with their children and their steps marked 'once'; --dry-run lists them first"
         let mayFork = run.record.rows == nil
         if let next = run.record.lineage?.next {
             throw MeshError(

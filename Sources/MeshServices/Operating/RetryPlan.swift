@@ -32,9 +32,7 @@ struct RetryPlan {
 
     /// The keys of the completed steps that are not copied, but for those that an SDK adds to a function's.
     var discards: [String] {
-        (self.unkept + [self.repeatedRow].compactMap(\.self))
-            .filter { $0.hasSucceeded && $0.start.kind != .timeout && !$0.start.key.hasSuffix("~wait") }
-            .map(\.start.key)
+        (self.unkept + [self.repeatedRow].compactMap(\.self)).filter(\.isDiscardable).map(\.start.key)
     }
 
     /// Keeps nothing.
@@ -314,6 +312,8 @@ struct RetryPlan {
 
 extension RunHistory.Step {
     var hasSucceeded: Bool { self.end != nil && self.end?.error == nil }
+    /// It has completed, and is not one that an SDK adds to a function's steps.
+    var isDiscardable: Bool { self.hasSucceeded && self.start.kind != .timeout && !self.start.key.hasSuffix("~wait") }
 
     /// Among steps that begin together, the one without `isBeside` may enter the journal last. A short call enters it
     /// only when it ends, which may be after a cancel has ended another call of the same answer.

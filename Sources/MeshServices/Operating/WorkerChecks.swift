@@ -44,9 +44,12 @@ package struct WorkerChecks: CallerService {
         var stall = try await WorkerExecution.dryRun(history, on: lease.channel, in: self.engine)
         if StepAudience(self.service, reading: history.record) != .operators { stall = stall?.withoutValues }
         let version = history.record.code?.name
+        let attached = self.engine.workers.map {
+            $0.versions(of: history.agent) + $0.retiredVersions(of: history.agent)
+        }
         let isAttached =
             version != lease.channel.versions[history.agent]?.name
-            && self.engine.workers?.versions(of: history.agent).contains { $0.name == version } == true
+            && attached?.contains { $0.name == version } == true
         return [
             "type": "checked", "run": .string(id), "agent": .string(history.agent),
             "version": JSONValue(encoding: version), "stalled": JSONValue(encoding: stall),

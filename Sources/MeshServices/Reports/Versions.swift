@@ -27,6 +27,7 @@ package struct Versions: CallerService {
         return self.service.agents().map(\.name).filter { $0 == agent ?? $0 }.flatMap { agent -> [VersionView] in
             guard let deployment = self.engine.deployment(of: agent) else { return [] }
             let attached = self.engine.workers?.versions(of: agent) ?? []
+            let retired = self.engine.workers?.retiredVersions(of: agent) ?? []
             let counts = counts[agent] ?? []
             let current = deployment.current(among: attached)
             var names = Set<String?>(counts.map(\.version)).union(attached.map(\.name))
@@ -37,7 +38,8 @@ package struct Versions: CallerService {
                 return VersionView(
                     agent: agent, version: name,
                     given: workers.contains { $0.version != nil } || name.map(deployment.seen.contains) == true,
-                    workers: workers.count, open: count?.open ?? 0, stalled: count?.stalled ?? 0,
+                    workers: workers.count + retired.count(where: { $0.name == name }),
+                    open: count?.open ?? 0, stalled: count?.stalled ?? 0,
                     current: workers.contains { $0.version == current ?? $0.version || $0.version == nil },
                     pinned: name != nil && name == deployment.pinned)
             }

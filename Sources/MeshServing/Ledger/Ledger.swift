@@ -20,6 +20,8 @@ struct Ledger: Codable, Hashable, Sendable {
         var createdAt: UInt64 = 0
         var readyAt: UInt64?
         var isStopping = false
+        /// It was replaced, and stays only for the open runs of its code.
+        var isKept: Bool?
 
         var isReady: Bool { self.readyAt != nil && !self.isStopping }
         var isStarting: Bool { self.readyAt == nil && !self.isStopping }
@@ -43,6 +45,7 @@ struct Ledger: Codable, Hashable, Sendable {
         /// `capacities` has the total memory of each of the replica's devices.
         case reserve(replica: Replica, capacities: [Int])
         case ready(id: Int)
+        case keep(id: Int)
         case stop(id: Int, reason: String)
         /// The process is gone. With `failure`, nobody had asked it to end.
         case release(id: Int, failure: String?)
@@ -92,6 +95,11 @@ struct Ledger: Codable, Hashable, Sendable {
             let replica = self.replicas[index]
             self.started[replica.key] = replica.revision
             if let failure = self.failureIndex(of: replica) { self.failures[failure].hasStarted = true }
+        case .keep(let id):
+            guard let index = self.replicas.firstIndex(where: { $0.id == id && $0.isReady && $0.isKept != true })
+            else { return false }
+            self.replicas[index].isKept = true
+            self.replicas[index].reason = "it stays until the runs of its version have ended"
         case .stop(let id, let reason):
             guard let index = self.replicas.firstIndex(where: { $0.id == id && !$0.isStopping }) else { return false }
             self.replicas[index].isStopping = true

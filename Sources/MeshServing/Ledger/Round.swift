@@ -32,7 +32,9 @@ struct Round {
         self.survey = survey
     }
 
-    func live(_ key: String) -> [Ledger.Replica] { self.ledger.replicas(of: key).filter { !$0.isStopping } }
+    func live(_ key: String) -> [Ledger.Replica] {
+        self.ledger.replicas(of: key).filter { !$0.isStopping && $0.isKept != true }
+    }
 
     @discardableResult
     mutating func apply(_ change: Ledger.Change) -> Bool {
@@ -66,7 +68,8 @@ struct Round {
         current = current.filter(\.isReady) + current.filter(\.isStarting)
         for replica in current.dropFirst(goal.wanted) { self.stop(replica, "it is no longer needed") }
         let missing = max(0, goal.wanted - current.count(where: \.isReady))
-        for (replica, reason) in outgoing.dropLast(missing) { self.stop(replica, reason) }
+        for (replica, reason) in outgoing.dropLast(missing) { self.retire(replica, of: deployment, reason) }
+        self.releaseKept(of: deployment)
     }
 
     /// Starts missing replicas. Replacements start one at a time, each before the replica that it replaces stops.
@@ -84,7 +87,7 @@ struct Round {
         return self.isDraining(replica.node) ? "its node is being drained" : nil
     }
 
-    private func isDraining(_ node: String) -> Bool { self.survey.site(node)?.report?.isDraining == true }
+    func isDraining(_ node: String) -> Bool { self.survey.site(node)?.report?.isDraining == true }
 
     // MARK: Placing
 
@@ -114,7 +117,9 @@ struct Round {
         guard offers.allSatisfy({ $0.choose(in: self.ledger) == nil }) else { return nil }
         let willFit = offers.contains { offer in
             let movable = offer.holders(in: self.ledger).filter { replica in
-                guard replica.key != deployment.key, !replica.isStopping, let goal = self.goals[replica.key] else {
+                guard replica.key != deployment.key, !replica.isStopping, replica.isKept != true,
+                    let goal = self.goals[replica.key]
+                else {
                     return true
                 }
                 return self.live(replica.key).count > goal.deployment.scaling.min
@@ -199,6 +204,7 @@ struct Round {
     }
 
     private func mayEvict(_ replica: Ledger.Replica, for goal: Goal, after victims: [Ledger.Replica]) -> Bool {
+        if replica.isKept == true { return goal.starvingSince != nil }
         if replica.key == goal.deployment.key {
             // One at a time, so that a broken revision does not take all replicas down.
             return replica.revision != goal.deployment.revision && self.live(replica.key).count >= goal.wanted

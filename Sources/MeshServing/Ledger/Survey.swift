@@ -63,6 +63,10 @@ struct NodeReport: Codable, Sendable {
         var progress = ""
         var requests = 0
         var tokensPerSecond: Double?
+        /// What a worker serves. Nil from a node of 0.4.
+        var code: Set<AgentCode>?
+        /// It is kept, and has not taken new runs for a while.
+        var isRetired: Bool?
     }
 
     var boot: UInt64
@@ -92,6 +96,10 @@ struct Survey: Sendable {
     var now: UInt64
     var sites: [Site]
     var demand: [String: Demand] = [:]
+    /// Every member understands `Ledger.Change.keep`.
+    var keepsReplicas = false
+    /// Counted after the reports were made. Nil in most rounds.
+    var openRuns: [AgentCode: Int]?
 
     func site(_ id: String) -> Site? { self.sites.first { $0.id == id } }
 }

@@ -25,6 +25,7 @@ final class LocalReplica: Sendable {
     let deployment: Deployment
     /// Its period is how often the runner looks at the process.
     let changed = Signal(period: .milliseconds(200))
+    let code = Mutex(ReplicaCode())
     private let state = Mutex(State())
 
     init(_ entry: Ledger.Replica, of deployment: Deployment) {
@@ -46,10 +47,12 @@ final class LocalReplica: Sendable {
     var stopBy: ContinuousClock.Instant? { self.state.withLock { $0.stopBy } }
 
     var activity: NodeReport.Activity {
-        self.state.withLock {
+        let code = self.code.withLock { $0 }
+        return self.state.withLock {
             NodeReport.Activity(
                 progress: $0.progress, requests: $0.requests,
-                tokensPerSecond: $0.tokens > 0 && $0.seconds > 0 ? $0.tokens / $0.seconds : nil)
+                tokensPerSecond: $0.tokens > 0 && $0.seconds > 0 ? $0.tokens / $0.seconds : nil, code: code.served,
+                isRetired: code.isRetired)
         }
     }
 

@@ -116,7 +116,11 @@ struct ReplicaRunner: Sendable {
     private func exec(_ command: [String], _ defaults: [String: String], forced: [String: String])
         -> ActorDefinition.Exec
     {
-        let variables = defaults.merging(self.deployment.environment) { $1 }.merging(forced) { $1 }
+        // Python holds back what it prints to a pipe. The SDKs mark their log lines as `OutputLine` describes.
+        let output = self.deployment.model == nil ? ["PYTHONUNBUFFERED": "1", "MESHNODE_WORKER_LOG": "marked"] : [:]
+        let variables = output.merging(defaults) { $1 }.merging(self.deployment.environment) { $1 }.merging(forced) {
+            $1
+        }
         return ActorDefinition.Exec(
             command: command, environment: variables.map { Label($0, $1) }.sorted(),
             directory: self.deployment.directory)

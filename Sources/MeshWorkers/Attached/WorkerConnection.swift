@@ -155,6 +155,16 @@ final class WorkerConnection: Sendable {
         }
     }
 
+    /// Its actors move to other workers, and its runs stay.
+    func retire() {
+        self.change { $0.retired = true }
+        self.hub.noteRoster()
+        self.hub.news.fire()
+        for slot in self.state.withLock({ Array($0.slots.values) }) where slot.target.isActor {
+            _ = try? slot.incoming.offer(JSON.encode(["type": "drain"]))
+        }
+    }
+
     private func drain() {
         self.change { $0.draining = true }
         self.hub.noteRoster()

@@ -165,7 +165,8 @@ extension WorkerHub: MeshService {
     /// Wakes those who may choose another route now.
     func noteRoster() {
         let waiters = self.state.withLock { state -> [Signal]? in
-            let roster = Dictionary(state.table.all.filter { !$0.draining }.map { ($0.instance, $0.inactive) }) { $1 }
+            let workers = state.table.all.filter { !$0.draining }
+            let roster = Dictionary(workers.map { ($0.instance, $0.retired == true ? $0.agents : $0.inactive) }) { $1 }
             guard exchange(&state.roster, with: roster) != roster else { return nil }
             return state.table.waiters.values.flatMap { $0.map(\.signal) }
         }

@@ -46,11 +46,14 @@ public struct WorkerView: Codable, Hashable, Sendable {
     public var features: [String]?
     /// It has stopped answering, and gets no new work.
     public var frozen: Bool?
+    /// It was replaced, and executes only the runs that need its version.
+    public var retired: Bool?
     /// The sum of `AgentRoute.suspicion` over its executions.
     var suspicion: Int?
 
     func serves(_ target: WorkerTarget) -> Bool {
-        switch target {
+        guard self.retired != true else { return self.servesInRetirement(target) }
+        return switch target {
         case .agent(let name): !self.draining && self.agents.contains(name) && !self.inactive.contains(name)
         case .actor(let name): !self.draining && self.actors.contains(name)
         case .route(let route): self.serves(target.general) && route.admits(self.versions?[route.agent])

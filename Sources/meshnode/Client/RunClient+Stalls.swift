@@ -25,12 +25,23 @@ extension RunClient {
         return try await body()
     }
 
+    /// Throws unless the run has completed. If its error suggests a retry, this first says what that would repeat.
+    func requireSuccess(of run: RunView) async throws {
+        guard let failure = run.failure else { return }
+        let advice = try? await self.ask { await $0.retryAdvice(for: run) }
+        for line in advice ?? [] { warn(raw: "[\(line)]") }
+        throw failure
+    }
+
     private func notice(about id: String) async throws -> String? {
         var wanted = [id][...]
         for _ in 0...Self.descendantsMax {
             guard let next = wanted.popFirst() else { break }
             let run = try await self.current(next, query: "&steps=\(Self.descendantsMax)")
-            if let notice = run.stallNotice { return notice }
+            if let notice = run.stallNotice {
+                let advice = try await self.ask { await $0.retryAdvice(for: run) }
+                return ([notice] + advice).joined(separator: "\n  ")
+            }
             if next == id, run.status == .pending, let session = run.session,
                 let view = await self.state(of: session, agent: run.agent), view.waiting.contains(id),
                 let earlier = view.running
@@ -59,6 +70,9 @@ extension RunView {
         let remedy = stall?.hint.map { $0 + "; then" } ?? "it continues when code that fits attaches; otherwise"
         let facts = [("line:     ", stall?.location), ("recorded: ", stall?.recorded), ("now:      ", stall?.asked)]
         let lines = facts.compactMap { name, value in value.map { name + $0 } }
-        return (lines + ["\(remedy): meshnode runs \(other)"]).map { printable($0) }
+        let caution = "a retry may execute completed steps again; with --dry-run, it only lists them"
+        return (lines + (self.undoing == true ? [] : [caution]) + ["\(remedy): meshnode runs \(other)"]).map {
+            printable($0)
+        }
     }
 }

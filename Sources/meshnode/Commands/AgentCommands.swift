@@ -119,7 +119,7 @@ struct RunCommand: DataDirectoryCommand {
             isTyped ? prompt.answer() : nil
         }
         try output.show(ended) { ended.printFindings() }
-        if let failure = ended.failure { throw failure }
+        try await runs.requireSuccess(of: ended)
     }
 
     private func run(each path: String, _ runs: RunClient, output: OutputOptions) async throws {

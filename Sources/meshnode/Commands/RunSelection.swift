@@ -56,9 +56,7 @@ struct RunSelection: ParsableArguments {
         _ = try self.id.map(runID)
         let parameters = self.filter.parameters
         guard self.id == nil else {
-            guard parameters.isEmpty, !self.dryRun else {
-                throw ValidationError("the id of a run does not go with a filter or --dry-run")
-            }
+            guard parameters.isEmpty else { throw ValidationError("the id of a run does not go with a filter") }
             return
         }
         guard !parameters.isEmpty else {
@@ -68,6 +66,11 @@ struct RunSelection: ParsableArguments {
         if let empty = parameters.first(where: { $0.value.allSatisfy(\.isWhitespace) }) {
             throw ValidationError("--\(empty.name == "q" ? "search" : empty.name) is empty; give it a value")
         }
+    }
+
+    /// Only a retry has a dry run of one run.
+    func refuseDryRunOfOne() throws {
+        if self.id != nil, self.dryRun { throw ValidationError("the id of a run does not go with --dry-run") }
     }
 
     /// Changes all runs that match, with progress on standard error. Throws if some could not be changed.

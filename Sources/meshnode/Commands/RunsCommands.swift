@@ -75,7 +75,7 @@ struct RunsWatchCommand: DataDirectoryCommand {
         while let next = try await runs.successor(of: ended, first: self.id) {
             ended = try await self.follow(next, runs)
         }
-        if let failure = ended.failure { throw failure }
+        try await runs.requireSuccess(of: ended)
     }
 
     private func follow(_ id: String, _ runs: RunClient) async throws -> RunView {
@@ -99,6 +99,8 @@ struct RunsCancelCommand: DataDirectoryCommand {
     @OptionGroup var client: ClientOptions
     @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var selection: RunSelection
+
+    func validate() throws { try self.selection.refuseDryRunOfOne() }
 
     func run() async throws {
         guard let id = self.selection.id else {
@@ -155,6 +157,7 @@ struct RunsDeleteCommand: DataDirectoryCommand {
     @Flag(help: "Also delete the runs that continue it.") var follow = false
 
     func validate() throws {
+        try self.selection.refuseDryRunOfOne()
         if self.follow, self.selection.id == nil { throw ValidationError("--follow needs the id of a run") }
     }
 

@@ -3,6 +3,7 @@ internal import MeshAPI
 internal import MeshClient
 internal import MeshEngine
 internal import MeshRuns
+internal import MeshServices
 
 struct RunsRetryCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
@@ -12,6 +13,7 @@ struct RunsRetryCommand: DataDirectoryCommand {
             ones execute again, but a 'once' step that has completed or was interrupted only with --from. \
             In a batch, --from row#N repeats no other completed row. A stalled run ends as canceled. The command \
             prints the new run's id, names the completed steps that it discards, and does not wait. \
+            With an id, --dry-run only lists the completed steps that would execute again, also those of children. \
             With a filter it retries the failed runs, or those of --stalled or --status canceled.
             """)
 
@@ -42,6 +44,11 @@ struct RunsRetryCommand: DataDirectoryCommand {
                     .retry, acceptsChanges: self.acceptChanges, at: node, output: self.output)
             }
             if self.follow || self.from == nil { id = try await RunClient(addresses: self.addresses()).current(id).id }
+            guard !self.selection.dryRun else {
+                let preview = try await node.previewRetry(of: id, from: self.from, acceptsChanges: self.acceptChanges)
+                let text = preview.value.text(of: self.from == nil ? "the retry" : "the fork", atMost: .max)
+                return try self.output.show(preview.bytes) { printLine(text) }
+            }
             let wasStalled = try await node.decoded(RunView.self, NodeAPI.path(ofRun: id)).value.stalled != nil
             var body = ["accept_changes": JSONValue.bool(self.acceptChanges)]
             body["from"] = self.from.map(JSONValue.string)

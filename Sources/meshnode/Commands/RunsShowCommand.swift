@@ -60,9 +60,13 @@ struct RunsShowCommand: DataDirectoryCommand {
                 details += try node.decode(StepList.self, from: bytes).steps
             }
         }
+        var advice: [String] = []
+        let stalled = children.values.filter { $0.stalled != nil }.sorted { $0.id < $1.id }.prefix(5)
+        for each in [run] + stalled where self.output.isText { advice += await node.retryAdvice(for: each) }
         try self.output.show(bytes) {
             printLine(RunText().details(run, children: children, models: Set(details.compactMap(\.model)).sorted()))
             if let summary = StepText.summary(of: details, run: run.id) { printLine("\n" + summary) }
+            if !advice.isEmpty { printLine("\n" + advice.joined(separator: "\n")) }
             if let page = run.page, page.count > 1 {
                 printLine("\nThese steps are page \(page.number) of \(page.count); --page shows another.")
             }

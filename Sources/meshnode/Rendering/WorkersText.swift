@@ -12,7 +12,8 @@ struct WorkerList: Decodable, Sendable {
         for worker in self.workers {
             let agents = worker.agents.map { name in
                 let version = worker.versions?[name]?.version.map { "@" + $0 } ?? ""
-                return name + version + (worker.inactive.contains(name) ? " (inactive)" : "")
+                let note = worker.retired == true ? " (open runs only)" : ""
+                return name + version + (worker.inactive.contains(name) ? " (inactive)" : note)
             }
             let isFrozen = worker.frozen == true
             table.add(

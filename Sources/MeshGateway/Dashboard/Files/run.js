@@ -6,13 +6,14 @@ import { failedRows, saveResults } from "./batch.js";
 import { failedLink, progressCard } from "./children.js";
 import { comparePage } from "./compare.js";
 import { callsCard, contextCard } from "./context.js";
-import { mayChange } from "./controls.js";
+import { isAdmin, mayChange } from "./controls.js";
 import { h, patch, throttled } from "./dom.js";
 import { saveAsCase } from "./evaluate.js";
 import { runFiles } from "./files.js";
 import * as format from "./format.js";
 import { drawGraph, graphOf } from "./graph.js";
 import { showQuestions } from "./inbox.js";
+import { runLogs } from "./logs.js";
 import { markdown } from "./markdown.js";
 import { progress } from "./progress.js";
 import { Records } from "./records.js";
@@ -58,6 +59,7 @@ function stallNotice({ id, stalled, undoing }) {
     undoing ? "Cancel it again to end it without undoing its steps." : [
       stalled.hint ? "Then" : "Otherwise", " retry it, here or with ", h("code", `meshnode runs retry ${id}`),
       ". Add ", h("code", "--accept-changes"), " to keep all recorded results.",
+      " A retry may execute completed steps again; the button and ", h("code", "--dry-run"), " list them first.",
     ],
   ]);
 }
@@ -288,5 +290,6 @@ export function runPage({ name: id, rest, query, caller, signal }) {
 
   poll(signal, 500, () => run?.ended || render());
   addEventListener("answered", refresh, { signal });
-  return [problems, top, actionProblems, questions, body, recordProblems, story, bottom];
+  const logs = isAdmin(caller) && !caller?.namespace && runLogs(id, () => run?.ended, signal);
+  return [problems, top, actionProblems, questions, body, recordProblems, story, logs, bottom];
 }

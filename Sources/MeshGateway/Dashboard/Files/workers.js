@@ -7,7 +7,7 @@ import * as format from "./format.js";
 import { badge, card, confirmed, empty, heading, notice, problemArea, stats, table, tag } from "./widgets.js";
 
 const sum = (items, name) => items.reduce((total, item) => total + item[name], 0);
-const state = (worker) => (worker.frozen ? h("span.badge.bad", "Frozen") : badge(worker.draining ? "draining" : "ready"));
+const state = (worker) => (worker.frozen ? h("span.badge.bad", "Frozen") : badge(worker.draining ? "draining" : worker.retired ? "retired" : "ready"));
 
 function served(worker) {
   const agents = worker.agents.map((name) => {

@@ -1,0 +1,34 @@
+// The last replica of a worker's old code is kept. It first ceases to take new runs, and stops when a later count finds
+// none of its runs open. In the other order, a run could begin between the count and the stop.
+extension Round {
+    /// Keeps or stops a replica whose replacement is ready.
+    mutating func retire(_ replica: Ledger.Replica, of deployment: Deployment, _ reason: String) {
+        guard deployment.kind == .worker, self.survey.keepsReplicas else { return self.stop(replica, reason) }
+        guard let code = self.code(onlyIn: replica) else { return }
+        if code.isEmpty { self.stop(replica, reason) } else { self.apply(.keep(id: replica.id)) }
+    }
+
+    mutating func releaseKept(of deployment: Deployment) {
+        for replica in self.ledger.replicas(of: deployment.key) where replica.isKept == true {
+            if self.isDraining(replica.node) { self.stop(replica, "its node is being drained") }
+            guard self.activity(of: replica)?.isRetired == true, let open = self.survey.openRuns,
+                let code = self.code(onlyIn: replica), code.isDisjoint(with: open.keys)
+            else { continue }
+            self.stop(replica, "no open run needs it any more")
+        }
+    }
+
+    func code(of replicas: [Ledger.Replica]) -> Set<AgentCode> {
+        Set(replicas.filter(\.isReady).flatMap { self.activity(of: $0)?.code ?? [] })
+    }
+
+    /// Nil if its node has not answered.
+    private func code(onlyIn replica: Ledger.Replica) -> Set<AgentCode>? {
+        let others = self.ledger.replicas(of: replica.key).filter { $0.id != replica.id }
+        return self.activity(of: replica)?.code?.subtracting(self.code(of: others))
+    }
+
+    private func activity(of replica: Ledger.Replica) -> NodeReport.Activity? {
+        self.survey.site(replica.node)?.report?.replicas[replica.id]
+    }
+}

@@ -1,0 +1,60 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshWorkers
+internal import Synchronization
+
+/// Connects the replicas of workers with the open runs that need them.
+final class Rollouts: Sendable {
+    /// A count reads the index entry of every open run.
+    private static let countInterval = Duration.seconds(5)
+
+    let fleet = Mutex<(any WorkerFleet)?>(nil)
+    private let lastCount = Mutex(ContinuousClock.now)
+
+    /// Learns what this node's replicas serve, and retires the connections of those that are kept.
+    func observe(_ replicas: [LocalReplica], _ ledger: Ledger) {
+        guard let hub = self.fleet.withLock({ $0 })?.hub else { return }
+        for replica in replicas where replica.deployment.kind == .worker {
+            let isStarting = replica.phase == .starting
+            let workers = hub.localWorkers.filter { $0.worker == replica.deployment.name }
+            replica.code.withLock { $0.observe(workers, isStarting: isStarting) }
+            if ledger.replicas.contains(where: { $0.id == replica.entry.id && $0.isKept == true }) {
+                hub.retire(replica.code.withLock { $0.retire() })
+            }
+        }
+    }
+
+    /// Nil if no count is due, or if it has failed.
+    func openRuns(for survey: Survey) async -> [AgentCode: Int]? {
+        guard survey.sites.compactMap(\.report).flatMap(\.replicas.values).contains(where: { $0.isRetired == true }),
+            self.lastCount.withLock({ ContinuousClock.now - $0 >= Self.countInterval })
+        else { return nil }
+        defer { self.lastCount.withLock { $0 = .now } }
+        return try? await self.fleet.withLock { $0 }?.openRuns()
+    }
+
+    /// What `apply` says about the open runs of a worker that it changes.
+    func warnings(for deployment: Deployment, in round: Round) async -> [String] {
+        guard deployment.kind == .worker, let started = round.ledger.started[deployment.key],
+            started != deployment.revision, let fleet = self.fleet.withLock({ $0 })
+        else { return [] }
+        guard let open = try? await fleet.openRuns() else {
+            return ["its open runs could not be counted; 'meshnode workers' shows them"]
+        }
+        let agents = fleet.agents(of: deployment.name)
+        let kept = round.survey.keepsReplicas ? round.code(of: round.ledger.replicas(of: deployment.key)) : []
+        let exception = deployment.gpu == nil ? "" : ", or another replica needs its GPU memory"
+        return open.filter { agents.contains($0.key.agent) }.map { code, count in
+            let fate =
+                kept.contains(code)
+                ? "an old replica stays until none is left, unless the new code has the same version\(exception)"
+                : "no replica of that version will stay; 'meshnode worker FILE --check' shows whether the new code fits"
+            return "\(code) has \(counted(count, "open run")): \(fate)"
+        }.sorted()
+    }
+}
+
+extension ServingService {
+    /// Must be called before `run`.
+    public func attach(_ fleet: any WorkerFleet) { self.rollouts.fleet.withLock { $0 = fleet } }
+}
