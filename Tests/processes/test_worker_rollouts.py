@@ -26,7 +26,7 @@ def charge(item):
 
 @mesh.agent(name + "-pay", version=version)
 async def pay(item: str, ctx: Context) -> str:
-    await ctx.step("charge", charge, item)
+    await ctx.step("charge", charge, item, once=True)
     return "RELEASE"
 
 @mesh.agent(name, version=version)

@@ -6,6 +6,9 @@ internal import MeshWorkers
 
 /// The workers and runs of the engine, as serving sees them.
 struct EngineFleet: WorkerFleet {
+    /// `apply` and the planner wait for a count.
+    private static let countTimeout = Duration.seconds(5)
+
     let engine: Engine
     let hub: WorkerHub
 
@@ -20,10 +23,23 @@ struct EngineFleet: WorkerFleet {
 
     func openRuns() async throws -> [AgentCode: Int] {
         var open: [AgentCode: Int] = [:]
-        for count in try await self.engine.gather(OpenRuns()) where count.open > count.stalled {
+        for count in try await self.counts() where count.open > count.stalled {
             guard let version = count.version else { continue }
             open[AgentCode(agent: count.agent, version: version)] = count.open - count.stalled
         }
         return open
+    }
+
+    private func counts() async throws -> [OpenRuns.Count] {
+        try await withThrowingTaskGroup(of: [OpenRuns.Count].self) { group in
+            group.addTask { try await self.engine.gather(OpenRuns()) }
+            group.addTask {
+                try await Task.sleep(for: Self.countTimeout)
+                throw MeshError(.deadlineExceeded, "the open runs were not counted in time")
+            }
+            defer { group.cancelAll() }
+            guard let counts = try await group.next() else { throw CancellationError() }
+            return counts
+        }
     }
 }
