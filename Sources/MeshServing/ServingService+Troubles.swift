@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import Synchronization
 
 /// A model or a worker that needs a person.
 public struct ServingTrouble: Sendable {
@@ -22,7 +23,12 @@ extension ServingService {
                 id: member.description.id.description, boot: boot, state: member.state, facts: facts,
                 report: NodeReport(boot: boot, devices: devices))
         }
-        let round = Round(ledger: self.ledger.current, survey: Survey(now: wallClock(), sites: sites))
+        var survey = Survey(now: wallClock(), sites: sites)
+        let load = self.workerLoad.withLock { $0 }
+        for worker in deployments where worker.kind == .worker && worker.scaling.min == 0 {
+            survey.demand[worker.key] = Demand(depth: load?.read(worker.name).depth ?? 0)
+        }
+        let round = Round(ledger: self.ledger.current, survey: survey)
         return deployments.compactMap(round.trouble)
     }
 }
@@ -40,7 +46,7 @@ extension Round {
         let old = live.count > current.count ? " (its old version still serves)" : ""
         let fix = "correct it and roll it out again; 'meshnode models explain \(deployment.name)' shows each node"
         let isWanted =
-            deployment.scaling.min > 0
+            deployment.scaling.min > 0 || self.survey.demand[deployment.key, default: Demand()].depth > 0
             || deployment.kind == .worker && self.ledger.started[deployment.key] != deployment.revision
 
         guard let failure = self.ledger.failures(of: deployment, at: now).last else {

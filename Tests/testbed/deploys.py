@@ -5,11 +5,12 @@ Each project is in a container that has a node's URL and token, and shares no fi
 usage: deploys.py TESTBED-SCRIPT
 """
 
+import os
 import re
 import sys
 from pathlib import Path
 
-from check import DOCKER, IMAGE, NODES, PROJECT, Failure, Testbed, run, say
+from check import DOCKER, IMAGE, NODES, PATIENCE, PROJECT, Failure, Testbed, run, say, wait_until
 
 HERE = Path(__file__).resolve().parent
 REVENUE = '{"language": "shell", "code": "python3 /skills/sales-report/revenue.py sales.csv region"}'
@@ -29,6 +30,10 @@ TEMPLATES = {
         r"North \| 14,500.00",
     ),
 }
+
+
+def succeeds(testbed, n, script):
+    return testbed.node(n, "bash", "-c", script, allow=(0, 1)).returncode == 0
 
 
 def deploy(name, token):
@@ -53,9 +58,14 @@ def main():
         for n in NODES:
             beside = ["--detach", "--network", f"container:{testbed.ids[n]}", "--entrypoint", "python3"]
             models.append(run(DOCKER, "run", *beside, IMAGE, "-c", (HERE / "ollama.py").read_text()).stdout.strip())
+        for n in NODES:
+            wait_until("the model listens", lambda n=n: succeeds(testbed, n, ": </dev/tcp/127.0.0.1/11434"), PATIENCE)
         token = testbed.node(2, "cat", "/data/admin.token").stdout.strip()
         for name in TEMPLATES:
-            deploy(name, token)
+            if name == "typescript" and not os.environ.get("MESHNODE_NODE_IMAGE"):
+                say("SKIPPED: the template typescript, since MESHNODE_NODE_IMAGE is not set")
+            else:
+                deploy(name, token)
     except Failure as failure:
         sys.exit(f"deploys: {failure}\n{testbed.all_logs()}")
     finally:

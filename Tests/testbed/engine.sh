@@ -88,7 +88,7 @@ print(*sdk["build-system"]["requires"], *sdk["project"]["dependencies"], sep="\n
 
 # Stands in for the official image of Node, with the Node of scripts/setup.
 node_image() {
-    [[ -x "$MESHNODE_TYPESCRIPT/bin/node" ]] || skip "there is no Node here; run scripts/setup --typescript"
+    [[ -x "$MESHNODE_TYPESCRIPT/bin/node" ]] || { echo "ci: the image gets no Node; run scripts/setup --typescript"; return; }
     export MESHNODE_NODE_IMAGE="meshnode-ci-node:latest"
     tar --create --directory "$MESHNODE_TYPESCRIPT" --transform 's,^,usr/local/,S' --exclude='*.a' \
         --exclude=lib/node_modules/typescript bin/node bin/npm lib |

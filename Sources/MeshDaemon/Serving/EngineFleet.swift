@@ -25,7 +25,7 @@ struct EngineFleet: WorkerFleet {
         var open: [AgentCode: Int] = [:]
         for count in try await self.counts() where count.open > count.stalled {
             guard let version = count.version else { continue }
-            open[AgentCode(agent: count.agent, version: version)] = count.open - count.stalled
+            open[AgentCode(agent: count.agent, version: version), default: 0] += count.open - count.stalled
         }
         return open
     }

@@ -157,6 +157,7 @@ final class WorkerConnection: Sendable {
 
     /// Its actors move to other workers, and its runs stay.
     func retire() {
+        if self.features.contains("retire") { self.post(["type": "retire"]) }
         self.change { $0.retired = true }
         self.hub.noteRoster()
         self.hub.news.fire()

@@ -71,19 +71,21 @@ public final class SupervisedProgram: Sendable {
         var buffers = stream.makeAsyncIterator()
         var splitter = LineSplitter(lineBytesMax: 4096)
         var window = ContinuousClock.now
-        var logged = 0
+        // Chatter must not use up the room for a traceback.
+        var logged = (mild: 0, severe: 0)
         // The program has already chosen how much to log.
         var logger = logger
         if logger.logLevel <= .info { logger.logLevel = .trace }
         func keep(_ split: [LineSplitter.Line]) {
-            if ContinuousClock.now - window >= .seconds(Self.loggedMax.seconds) { (window, logged) = (.now, 0) }
+            if ContinuousClock.now - window >= .seconds(Self.loggedMax.seconds) { (window, logged) = (.now, (0, 0)) }
             let lines = split.map { OutputLine(String(decoding: $0.bytes, as: UTF8.self)) }.filter { !$0.text.isEmpty }
             self.output.withLock { $0.lines = ($0.lines + lines.map(\.text)).suffix(Self.linesKept) }
             for line in lines {
-                logged += 1
-                if logged <= Self.loggedMax.lines {
+                if line.level < .warning { logged.mild += 1 } else { logged.severe += 1 }
+                let count = line.level < .warning ? logged.mild : logged.severe
+                if count <= Self.loggedMax.lines {
                     logger.log(level: line.level, "\(line.text)", metadata: line.run.map { ["run": "\($0)"] })
-                } else if logged == Self.loggedMax.lines + 1 {
+                } else if count == Self.loggedMax.lines + 1 {
                     logger.warning("it writes too much, so lines are dropped for up to \(Self.loggedMax.seconds) s")
                 }
             }

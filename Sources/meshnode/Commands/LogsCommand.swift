@@ -69,23 +69,26 @@ struct LogsCommand: DataDirectoryCommand {
             parameters.append("age_ms=\(try Duration(since, of: "--since").nanoseconds / 1_000_000)")
         }
         try await self.withNode { [parameters] node in
-            if let run = self.runID {
-                // A mistyped id is an error, but logs must also be readable without a quorum.
-                do {
-                    _ = try await node.request("GET", NodeAPI.path(ofRun: run) + "?steps=0", timeout: .seconds(3))
-                } catch {
-                    if (error as? CommandFailure)?.code == .notFound { throw error }
-                }
-            }
             var reader = LogReader(node: node, parameters: parameters)
             repeat {
                 do {
-                    for record in try await reader.read(try await self.members(node)) { try self.show(record) }
+                    let isFirst = !reader.hasRead
+                    let records = try await reader.read(try await self.members(node))
+                    if isFirst, records.isEmpty { try await self.refuseUnknownRun(node) }
+                    for record in records { try self.show(record) }
                 } catch let failure as CommandFailure where self.follow && reader.hasRead && failure.isAbsence {
                     reader.isAway(failure)
                 }
                 try self.report(&reader)
             } while try await self.shouldRepeat()
+        }
+    }
+
+    /// A mistyped id is an error, but logs must also be readable without a quorum.
+    private func refuseUnknownRun(_ node: NodeAPI) async throws {
+        guard let run = self.runID else { return }
+        do { _ = try await node.request("GET", NodeAPI.path(ofRun: run) + "?steps=0", timeout: .seconds(3)) } catch {
+            if (error as? CommandFailure)?.code == .notFound { throw error }
         }
     }
 
