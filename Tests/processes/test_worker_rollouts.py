@@ -14,7 +14,7 @@ import agent_client
 
 # Each release renames a step, so that a run stalls on any other.
 SHOP = """
-import logging, os
+import asyncio, logging, os
 from meshnode import ActorContext, Context, Mesh
 
 mesh = Mesh()
@@ -36,6 +36,13 @@ async def order(item: str, ctx: Context) -> str:
     if item == "sofa":
         await ctx.ask_human("Ship it?", bool)
     return "RELEASE" + await ctx.call(pay, item)
+
+@mesh.agent(name + "-watch")
+async def watch() -> None:
+    try:
+        await asyncio.Event().wait()
+    finally:
+        print(name, "RELEASE has stopped watching")
 
 @mesh.actor("/" + name + "/{id}")
 class Till:
@@ -101,6 +108,8 @@ class Rollouts(ShopCase):
             self.node.wait_until("it is kept", lambda: "open runs only" in self.cli("workers"), poll=0.2)
         self.assertEqual({self.until(self.start(name, "lamp"), "output") for _ in range(4)}, {new * 2})
         self.assertIn(new, self.cli("call", f"/{name}/a", "--data", "{}"))
+        ended = f"{name} {old} has stopped watching"
+        self.node.wait_until("its background task ends", lambda: ended in self.cli("logs", "--all"), poll=0.2)
         self.cli("runs", "resume", waiting, "true")
         self.assertEqual(self.until(waiting, "output"), old * 2)
         self.assertEqual(len(self.logs(waiting, 1)), 1)

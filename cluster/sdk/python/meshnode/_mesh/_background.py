@@ -14,15 +14,14 @@ from .._errors import ConnectionFailed, MeshError, from_wire
 from .._network._http import backoff
 from .._values import _exceptions, _json
 from .._worker._handler import Handler
+from .._worker._worker import Worker
 from ._sources import Host
 
 log = logging.getLogger("meshnode")
 
 
-async def run_in_background(
-    mesh: Host, handler: Handler, attached: asyncio.Event, on_change: Callable[[bool], None]
-) -> None:
-    """Keeps the agent's tasks running while it is active."""
+async def run_in_background(mesh: Host, handler: Handler, worker: Worker, on_change: Callable[[bool], None]) -> None:
+    """Keeps the agent's tasks running while it is active, until its worker is retired."""
     jobs: list[Callable[[], Awaitable[None]]] = [
         functools.partial(each.serve, mesh, handler) for each in handler.sources
     ]
@@ -49,12 +48,21 @@ async def run_in_background(
                 on_change(bool(value))
                 await switch(bool(value))
 
-    await attached.wait()
+    async def retire() -> None:
+        await worker.retired.wait()
+        # The condition is still followed, since the open runs depend on it.
+        jobs.clear()
+        for task in tasks:
+            task.cancel()
+
+    await worker.attached.wait()
+    retiring = asyncio.create_task(retire())
     try:
         await switch(condition is None or condition.initial)
         await _keep_running(mesh, handler, follow)
         await asyncio.gather(*tasks, return_exceptions=True)
     finally:
+        retiring.cancel()
         await switch(False)
 
 

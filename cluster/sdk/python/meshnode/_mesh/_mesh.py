@@ -339,7 +339,7 @@ class AgentMesh(Host):
         for handler in agents.values():
             if handler.sources or handler.active_when or not handler.invocable:
                 on_change = functools.partial(self._set_active, worker, handler.name)
-                tasks.append(self._spawn(run_in_background(self, handler, worker.attached, on_change)))
+                tasks.append(self._spawn(run_in_background(self, handler, worker, on_change)))
 
     def _retire(self, worker: Worker) -> None:
         """Ends a worker that has a definition which was replaced."""

@@ -51,6 +51,8 @@ class Worker:
         self.agents, self.actors, self.on_error = agents, actors, on_error
         self.attached = asyncio.Event()
         """Set by the first welcome."""
+        self.retired = asyncio.Event()
+        """Set when newer code has taken over all but this worker's open runs."""
         self.last_error: MeshError | None = None
         self.has_tried_all_nodes = False
         self._transport, self._instance, self._slots = transport, instance, slots
@@ -154,7 +156,7 @@ class Worker:
             "instance": self._instance,
             "slots": self._slots,
             "clock": clock(),
-            "features": [*self._features, _files.FEATURE],
+            "features": [*self._features, _files.FEATURE, *(["retire"] if os.environ.get("MESHNODE_WORKER") else [])],
             "agents": [handler.declaration for handler in self.agents.values()],
             "actors": [actor.contract for actor in self.actors.values()],
             "inactive": sorted(self._inactive),
@@ -237,6 +239,8 @@ class _Attachment:
                 self._worker.attached.set()
                 names = ", ".join([*self._worker.agents, *(each.path for each in self._worker.actors.values())])
                 log.info("serving %s through the node %s", names, frame.get("node"))
+            elif kind == "retire":
+                self._worker.retired.set()
             elif kind == "drain":
                 self.connection.is_draining = True
                 self._is_draining.set()
