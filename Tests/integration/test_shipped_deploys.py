@@ -44,8 +44,11 @@ class ShippedDeploys(PackageCase):
         self.mounts = [(self.packages, "/mnt/packages"), (self.wheels, "/mnt/wheels"), (NODE.parents[1], "/opt/node")]
         (self.root / "etc/pip.conf").write_text("[global]\nno-index = true\nfind-links = /mnt/wheels\n")
         for name in "node", "npm":
-            (self.root / "usr/local/bin" / name).symlink_to(f"/opt/node/bin/{name}")
-        model = ScriptedServer(ModelHandler, [Call("order_status", {"order": 7}), echo] * 2)
+            # Conda's Node looks for OpenSSL's settings where it was installed.
+            program = self.root / "usr/local/bin" / name
+            program.write_text(f'#!/bin/sh\nOPENSSL_CONF=/dev/null exec /opt/node/bin/{name} "$@"\n')
+            program.chmod(0o755)
+        model = ScriptedServer(ModelHandler, [[Call("order_status", {"order": 7})], echo] * 2)
         self.addCleanup(model.close)
         return f"MESHNODE_BIND=127.0.0.1:0\nMESHNODE_HTTP=none\nOPENAI_BASE_URL={model.url}/v1\nOPENAI_API_KEY=unused\n"
 

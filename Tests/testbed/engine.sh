@@ -90,8 +90,11 @@ print(*sdk["build-system"]["requires"], *sdk["project"]["dependencies"], sep="\n
 node_image() {
     [[ -x "$MESHNODE_TYPESCRIPT/bin/node" ]] || { echo "ci: the image gets no Node; run scripts/setup --typescript"; return; }
     export MESHNODE_NODE_IMAGE="meshnode-ci-node:latest"
-    tar --create --directory "$MESHNODE_TYPESCRIPT" --transform 's,^,usr/local/,S' --exclude='*.a' \
-        --exclude=lib/node_modules/typescript bin/node bin/npm lib |
+    # Conda's Node looks for OpenSSL's settings where it was installed.
+    printf '#!/bin/sh\nOPENSSL_CONF=/dev/null exec "$0.conda" "$@"\n' | install -m 755 /dev/stdin "$folder/wrapper"
+    tar --create --transform 's,^bin/node$,&.conda,;s,^wrapper$,bin/node,;s,^,usr/local/,S' --exclude='*.a' \
+        --exclude=lib/node_modules/typescript --directory "$MESHNODE_TYPESCRIPT" bin/node bin/npm lib \
+        --directory "$folder" wrapper |
         bounded 600 "$DOCKER" import - "$MESHNODE_NODE_IMAGE" >/dev/null
 }
 
