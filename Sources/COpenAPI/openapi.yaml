@@ -633,6 +633,83 @@ paths:
               additionalProperties: false
               properties: {version: {type: [string, 'null'], description: Null removes the pin.}}
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Versions'}}}}, default: *error}
+  /v1/deploys:
+    get:
+      operationId: listDeploys
+      tags: [Runs]
+      summary: List the versions of deployed projects, the newest first.
+      parameters: [{name: project, in: query, schema: {type: string}}]
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema: {type: object, required: [deploys], properties: {deploys: {type: array, items: {$ref: '#/components/schemas/Deploy'}}}}
+        default: *error
+  /v1/projects/{name}:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    delete:
+      operationId: removeProject
+      tags: [Runs]
+      summary: Remove a project, once its open runs have ended.
+      responses: {'204': {description: Done}, default: *error}
+  /v1/projects/{name}/versions:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: stageVersion
+      tags: [Runs]
+      summary: Begin a deploy.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [code, files, workers, keys]
+              additionalProperties: false
+              properties:
+                code: {type: string, description: The archive's BLAKE2b digest of 16 bytes in hexadecimal.}
+                files: {type: array, items: {type: object}, description: The `name` and `text` of each file of definitions.}
+                workers: {type: array, items: {type: object}, description: The `name` and `spec` of each worker.}
+                keys: {type: array, items: {type: string}, description: Variables that the nodes should have.}
+                variables: {type: object, additionalProperties: {type: string}, description: By default those of the current version.}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/ProjectSwitch'}}}}, default: *error}
+  /v1/projects/{name}/versions/{version}:
+    parameters: [{$ref: '#/components/parameters/Name'}, {name: version, in: path, required: true, schema: {type: string}}]
+    put:
+      operationId: storeVersion
+      tags: [Runs]
+      summary: Store a version's tar archive, in which each directory precedes its files.
+      requestBody: {required: true, content: {application/x-tar: {schema: {type: string, format: binary}}}}
+      responses: {'204': {description: Done}, default: *error}
+  /v1/projects/{name}/rollback:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: stageRollback
+      tags: [Runs]
+      summary: Begin a rollback.
+      requestBody: {content: {application/json: {schema: {type: object, additionalProperties: false, properties: {version: {type: string}}}}}}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/ProjectSwitch'}}}}, default: *error}
+  /v1/projects/{name}/switch:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: switchVersion
+      tags: [Runs]
+      summary: Start a version's workers, and switch to it if they are ready. Repeat it while the state is `waiting`.
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/ProjectSwitch'}}}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [state, lines, warnings]
+                properties:
+                  state: {enum: [waiting, switched, unchanged, failed]}
+                  lines: {type: array, items: {type: string}}
+                  warnings: {type: array, items: {type: string}}
+        default: *error
   /v1/schedules:
     get:
       operationId: listSchedules
@@ -3530,6 +3607,7 @@ components:
          progress: {description: The latest value that its function has reported.},
          children: {type: object, properties: {total: {type: integer}, open: {type: integer}, completed: {type: integer},
            failed: {type: integer}, canceled: {type: integer}}},
+         deploy: {type: string, description: PROJECT@VERSION of a deployed agent.},
          latest: {type: string}, unreceived_signals: {type: object, additionalProperties: {type: integer}},
          truncated: {type: boolean, description: The answer ended at the model's token limit.},
          unpriced: {type: boolean, description: The cost leaves out tokens whose price is unknown.},
@@ -3561,6 +3639,27 @@ components:
           type: array
           description: The first 20 failures.
           items: {type: object, required: [run, error], properties: {run: {type: string}, error: {}}}
+    Deploy:
+      type: object
+      required: [project, version, state, deployed, workers, open, stalled]
+      properties:
+        project: {type: string}
+        version: {type: string}
+        state: {enum: [current, starting, earlier, rolled_back]}
+        deployed: {type: [string, 'null'], description: When it last became the current version.}
+        workers: {type: integer}
+        open: {type: integer}
+        stalled: {type: integer}
+    ProjectSwitch:
+      type: object
+      required: [version, serial, began, rollback, needs_code, variables]
+      properties:
+        version: {type: string}
+        serial: {type: integer, description: Counts the project's switches. This one fails if another comes between.}
+        began: {type: string}
+        rollback: {type: boolean}
+        needs_code: {type: boolean, description: The archive must be stored before the switch.}
+        variables: {type: array, items: {type: string}, description: The names of a deploy's variables.}
     Versions:
       type: object
       required: [versions]
@@ -3572,7 +3671,7 @@ components:
             required: [agent, version, given, workers, open, stalled, current, pinned]
             properties:
               {agent: {type: string}, version: {type: [string, 'null']}, given: {type: boolean}, workers: {type: integer},
-               open: {type: integer}, stalled: {type: integer}, current: {type: boolean}, pinned: {type: boolean}}
+               open: {type: integer}, stalled: {type: integer}, current: {type: boolean}, pinned: {type: boolean}, deployed: {type: boolean}}
     ScheduleRequest:
       type: object
       description: 'Has `agent` or `to`, and one of `cron`, `every_ms`, `after_ms` and `at_ms`.'
@@ -3813,6 +3912,7 @@ components:
       properties:
         {instance: {type: string}, namespace: {type: string}, worker: {type: string}, node: {type: string}, slots: {type: integer}, busy: {type: integer},
          activations: {type: integer}, agents: {$ref: '#/components/schemas/Names'}, actors: {$ref: '#/components/schemas/Names'},
+         release: {type: string},
          inactive: {$ref: '#/components/schemas/Names'}, draining: {type: boolean}, frozen: {type: boolean}, ordered: {type: boolean},
          retired: {type: boolean},
          diagnostics: {type: boolean}, features: {$ref: '#/components/schemas/Names'},

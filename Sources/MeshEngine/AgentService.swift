@@ -19,6 +19,8 @@ public struct AgentService: Sendable {
     public package(set) var caller: Caller
     /// The W3C `traceparent` that new runs continue, or an empty string.
     public var trace = ""
+    /// The deployed version of the run on whose behalf it acts.
+    @Boxed var release: ReleaseID? = nil
 
     package var actors: ActorClient { self.engine.actors }
     package var catalog: AgentCatalog { self.engine.catalog }

@@ -51,6 +51,7 @@ public struct AgentSettings: Sendable {
     }
     /// The member that leads an actor's partition, as far as this node knows.
     package var leader: @Sendable (ActorPath) -> NodeID? = { _ in nil }
+    package var releases: ReleaseStore?
     package var pipelines: (any PipelineSearch)?
     /// Workers are asked for the arguments of every step that they execute.
     public var recordsArguments = false

@@ -4,6 +4,7 @@ public import MeshAPI
 internal import MeshCore
 public import MeshModels
 internal import MeshRuns
+internal import MeshWorkers
 internal import NIOCore
 internal import Synchronization
 
@@ -165,7 +166,12 @@ public final class ServingService: Sendable {
         logger[metadataKey: "replica"] = "\(replica.entry.id)"
         let isAttached: @Sendable () -> Bool = {
             // The count does not say which processes are connected, so the older ones are assumed to be.
-            let older = self.ledger.current.replicas(of: replica.entry.key).count {
+            // A deployed worker's count is of this node, since another may take much longer to install it.
+            let isDeployed = ReleaseID(replica.deployment.name) != nil
+            let peers = self.ledger.current.replicas(of: replica.entry.key).filter {
+                !isDeployed || $0.node == replica.entry.node
+            }
+            let older = peers.count {
                 $0.isReady || ($0.isStarting && $0.id < replica.entry.id)
             }
             return load(replica.deployment.name).attached > older

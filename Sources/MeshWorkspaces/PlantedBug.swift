@@ -1,7 +1,8 @@
 internal import Glibc
 
-/// Faults that a debug build has on request, so that the seeded test of workspaces can show that it finds them.
+/// Faults that a debug build has on request, so that the seeded tests can show that they find them.
 package enum PlantedBug: String, Sendable {
+    case currentCallees = "current_callees"
     case dirtyTree = "dirty_tree"
     case sameStatus = "same_status"
     case canceledFiles = "canceled_files"

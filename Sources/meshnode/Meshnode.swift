@@ -16,6 +16,7 @@ struct Meshnode: AsyncParsableCommand {
                 subcommands: [
                     DevCommand.self, RunCommand.self, ChatCommand.self, AgentsCommand.self, RunsCommand.self,
                     SessionsCommand.self, FilesCommand.self, EvalCommand.self, RAGCommand.self, MCPCommand.self,
+                    DeployCommand.self, DeploysCommand.self, RollbackCommand.self, UndeployCommand.self,
                     ApplyCommand.self, GetCommand.self, DeleteCommand.self, StatusCommand.self,
                     LogsCommand.self, ModelsCommand.self, WorkerCommand.self, WorkersCommand.self,
                     NewCommand.self, FlowCommand.self, CostCommand.self, UsersCommand.self, SecretsCommand.self,

@@ -112,6 +112,7 @@ TABLE = {
         GET /v1/workers
         GET /v1/workers/check
         GET /v1/versions
+        GET /v1/deploys
         GET /v1/audit
         GET /v1/disk
         GET /v1/rag/pipelines
@@ -181,6 +182,11 @@ TABLE = {
         GET /v1/routes
         GET,POST /v1/apikeys
         PATCH,DELETE /v1/apikeys/{name}
+        DELETE /v1/projects/{name}
+        POST /v1/projects/{name}/versions
+        PUT /v1/projects/{name}/versions/{version}
+        POST /v1/projects/{name}/rollback
+        POST /v1/projects/{name}/switch
         GET /v1/secrets
         PUT,DELETE /v1/secrets/{name}
         GET /v1/schedules
@@ -252,6 +258,12 @@ WHOLE_MESH = """
     GET,POST /v1/events
     GET /v1/serving
     GET /v1/serving/{name}
+    GET /v1/deploys
+    DELETE /v1/projects/{name}
+    POST /v1/projects/{name}/versions
+    PUT /v1/projects/{name}/versions/{version}
+    POST /v1/projects/{name}/rollback
+    POST /v1/projects/{name}/switch
     GET /v1/routes
     GET,POST /v1/apikeys
     PATCH,DELETE /v1/apikeys/{name}

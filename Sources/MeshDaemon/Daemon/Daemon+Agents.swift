@@ -49,6 +49,7 @@ extension Daemon {
                 SpanExporter($0, http: models.http, logger: Logger(label: "telemetry"))
             })
         let memory = MemoryService(mesh: self.runtime, models: models)
+        settings.releases = self.releases
         settings.pipelines = WorkerSearch(memory)
         self.runtime.install(memory.meshExtension)
         let tools = ToolEnvironment(http: models.http, guardian: self.guardian, memory: memory)

@@ -53,6 +53,7 @@ package struct Daemon: Sendable {
     let slack = SlackSockets()
     let serving: ServingService
     let audit: AuditLog
+    let releases: ReleaseStore
     let tls: TLSCertificate?
     let jwt: JWTVerifier?
 
@@ -167,6 +168,7 @@ package struct Daemon: Sendable {
             partitions: partitions, journal: journal, logger: Logger(label: "runtime"))
         self.runtime.isCatchingUp = mesh.plan != .create
         self.serving = ServingService(mesh: self.runtime, host: machine, logger: Logger(label: "serving"))
+        self.releases = ReleaseStore(mesh: self.runtime)
         self.audit = AuditLog(mesh: self.runtime, logger: Logger(label: "audit"))
     }
 
@@ -177,8 +179,9 @@ package struct Daemon: Sendable {
     ) async throws {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         let reloads = await UnixSignalsSequence(trapping: .sighup)
-        let shared = self.installSharedState(workers.hub)
         self.serving.attach(EngineFleet(engine: agents, hub: workers.hub))
+        let projects = self.installProjects(agents, workers)
+        let shared = self.installSharedState(workers.hub) + [ProjectRoutes(projects)]
         try await self.boots.recover()
         try await self.runtime.recover()
         self.boots.refuse(self.runtime.evictions)
@@ -207,6 +210,7 @@ package struct Daemon: Sendable {
             self.part("the data format") { try await self.raiseFormat() },
             self.part("the gateway", isEssential: true) { try await gateway.run { whenBound.yield($0) } },
             self.part("serving") { await self.keepServing(workers) },
+            self.part("projects") { await ProjectCollector(service: projects).run(logger: self.logger) },
             self.part("joining") {
                 for await listening in bound { return try await self.open(addresses, listening, workers.hub) }
             },

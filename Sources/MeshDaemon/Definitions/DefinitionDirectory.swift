@@ -16,6 +16,7 @@ package struct DefinitionDirectory {
     private static let entriesMax = 20_000
 
     private let root: String
+    private let includes: (String) -> Bool
     private var files: [DefinitionFiles.File] = []
     /// Device and inode of what was read, so that links cause neither cycles nor duplicates.
     private var visited: Set<[UInt]> = []
@@ -25,8 +26,11 @@ package struct DefinitionDirectory {
 
     package static func exists(at path: String) -> Bool { status(of: path)?.type == S_IFDIR }
 
-    package static func read(_ path: String) throws -> DefinitionFiles {
-        var directory = DefinitionDirectory(root: path)
+    /// - Parameter includes: whether to read the file or the directory at a path.
+    package static func read(_ path: String, where includes: @escaping (String) -> Bool = { _ in true }) throws
+        -> DefinitionFiles
+    {
+        var directory = DefinitionDirectory(root: path, includes: includes)
         if let status = status(of: path) { directory.visited.insert(status.identity) }
         try directory.walk(path)
         var files = DefinitionFiles(directory.files)
@@ -45,7 +49,7 @@ package struct DefinitionDirectory {
         }
         for name in names where !name.hasPrefix(".") && !name.hasPrefix("#") {
             let path = directory == "." ? name : directory + (directory.hasSuffix("/") ? "" : "/") + name
-            guard let status = status(of: path) else { continue }
+            guard self.includes(path), let status = status(of: path) else { continue }
             if status.type == S_IFDIR {
                 let holdsPackages =
                     name == "node_modules" || FileManager.default.fileExists(atPath: path + "/pyvenv.cfg")

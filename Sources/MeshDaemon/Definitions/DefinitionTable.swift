@@ -15,7 +15,7 @@ struct DefinitionTable: Sendable {
     let audit: AuditLog
 
     @discardableResult
-    func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
+    func apply(_ definitions: [ActorDefinition], expecting digest: UInt64? = nil) async throws -> [DefinitionView] {
         // A reservation is a part of a deletion, which has its own entry.
         if definitions.allSatisfy({ $0.kind == Namespaces.reservationKind }) {
             return try await self.runtime.apply(definitions)
@@ -24,7 +24,7 @@ struct DefinitionTable: Sendable {
         let changes = definitions.map { (new: $0, old: self.runtime.definition(named: $0.name)) }
         let expected = changes.filter { $0.new.handler != $0.old?.handler }.map { Self.entry(for: $0.new, old: $0.old) }
         let views = try await self.audit.recording(expected) {
-            try await self.store(definitions)
+            try await self.store(definitions, expecting: digest)
         } made: { views in
             zip(changes, views).filter { $1.change != "unchanged" }.map { change, view in
                 var entry = Self.entry(for: change.new, old: view.change == "created" ? nil : change.old ?? change.new)
@@ -39,7 +39,8 @@ struct DefinitionTable: Sendable {
 
     /// A team's change takes effect only on the entries that its check has seen. So of two teams that want one name or
     /// path at once, through any nodes, the second is checked again and refused.
-    private func store(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
+    private func store(_ definitions: [ActorDefinition], expecting digest: UInt64?) async throws -> [DefinitionView] {
+        if let digest { return try await self.runtime.apply(definitions, expecting: digest) }
         if let definition = definitions.first, let key = Self.apiKey(in: definition), key["updated"] != nil,
             key["revoked"] == nil
         {
@@ -56,7 +57,7 @@ struct DefinitionTable: Sendable {
             try await namespaces.checkMayDefine(own, in: team)
             try TeamDefinitions(of: team, namespaces).checkKeptParts(of: own)
             do { return try await self.runtime.apply(definitions, expecting: seen) } catch let error as MeshError
-                where error.message.contains(MeshCore.DefinitionTable.changedMeanwhile.message)
+                where error.isChangedMeanwhile
             {
                 guard try await backoff.wait() else { throw error }
             }

@@ -37,6 +37,21 @@ struct MeshDefinitions: Sendable {
         try await self.runtime.awaitSupport(of: definitions)
         let definitions = self.keepingOrigins(definitions)
         var warnings = try await self.check(definitions)
+        let seen = self.runtime.definitionSnapshot
+        let projects = try Project.all(in: seen)
+        // What a project has dropped and someone applies by hand must not be collected.
+        let keys = Set(definitions.map(\.name))
+        for var project in projects where !keys.isDisjoint(with: project.leftovers) {
+            guard !project.isCollecting else { throw MeshCore.DefinitionTable.changedMeanwhile }
+            project.leftovers.removeAll(where: keys.contains)
+            let record = [try project.definition()]
+            _ = try await self.runtime.apply(record, expecting: seen.digest(around: record))
+        }
+        for (index, definition) in definitions.enumerated() {
+            guard let project = projects.first(where: { $0.keys.contains(definition.name) }) else { continue }
+            warnings[index].append(
+                "the next deploy of \(project.name) replaces it; until then it lacks that project's files")
+        }
         for definition in definitions { try await self.contracts.deleteSchedule(of: definition.name) }
         let views = try await self.table.apply(self.schedules.signed(definitions))
         for (index, definition) in definitions.enumerated() {
@@ -64,7 +79,7 @@ struct MeshDefinitions: Sendable {
     }
 
     /// Returns the warnings for each.
-    private func check(_ definitions: [ActorDefinition], isPreview: Bool = false) async throws -> [[String]] {
+    func check(_ definitions: [ActorDefinition], isPreview: Bool = false) async throws -> [[String]] {
         var warnings = try await self.schedules.check(definitions)
         for (index, definition) in definitions.enumerated() {
             warnings[index] += try await SecretUses.check(definition)
@@ -78,7 +93,7 @@ struct MeshDefinitions: Sendable {
         definitions.map { $0.keepingOrigin(of: self.runtime.definition(named: $0.name)) }
     }
 
-    private func withWarnings(_ views: [DefinitionView], for definitions: [ActorDefinition], adding more: [[String]])
+    func withWarnings(_ views: [DefinitionView], for definitions: [ActorDefinition], adding more: [[String]])
         async -> [DefinitionView]
     {
         let unplaceable = await self.serving.warnings(for: definitions)

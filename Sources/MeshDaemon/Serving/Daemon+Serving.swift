@@ -23,7 +23,8 @@ extension Daemon {
         }
         await self.serving.run { name in
             let load = workers.load(ofWorker: name)
-            return WorkerDemand(depth: load.depth, attached: load.attached, isKnown: load.isKnown)
+            let depth = max(load.depth, self.depthThatKeepsReplicas(of: name, in: workers))
+            return WorkerDemand(depth: depth, attached: load.attached, isKnown: load.isKnown)
         }
     }
 

@@ -23,7 +23,7 @@ struct EngineFleet: WorkerFleet {
 
     func openRuns() async throws -> [AgentCode: Int] {
         var open: [AgentCode: Int] = [:]
-        for count in try await self.counts() where count.open > count.stalled {
+        for count in try await self.counts() where count.release == nil && count.open > count.stalled {
             guard let version = count.version else { continue }
             open[AgentCode(agent: count.agent, version: version), default: 0] += count.open - count.stalled
         }

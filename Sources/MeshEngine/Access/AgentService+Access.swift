@@ -32,7 +32,8 @@ extension AgentService {
     /// The agent's definition, with an error that names no agent outside the caller's patterns.
     package func definition(of name: String) throws -> (agent: Agent, stored: StoredAgent) {
         try self.permissions.checkMayUse(name)
-        return try self.catalog.find(name, in: self.actors.mesh, suggesting: { self.permissions.mayUse($0) })
+        let current = try self.catalog.find(name, in: self.actors.mesh, suggesting: { self.permissions.mayUse($0) })
+        return try self.deployed(inPlaceOf: current) ?? current
     }
 
     /// Where the caller's session of this name is.

@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+package import MeshWorkers
 internal import Synchronization
 
 /// The copy of a definition that a run keeps. A stored format, like `JournalEntry`.
@@ -8,10 +9,12 @@ package struct StoredAgent: Codable, Hashable, Sendable {
     package var spec: String
     /// The node that loads this draft begins to redact its secrets.
     var addsSecrets: Bool?
+    /// See `ActorDefinition.release`.
+    package var release: ReleaseID?
 
     package init(kind: String, spec: String) { (self.kind, self.spec) = (kind, spec) }
 
-    private enum CodingKeys: String, CodingKey { case kind, spec, addsSecrets }
+    private enum CodingKeys: String, CodingKey { case kind, spec, addsSecrets, release }
 }
 
 /// Makes agents out of definitions, and keeps the ones in use.
@@ -102,5 +105,6 @@ extension StoredAgent {
     package init?(_ definition: ActorDefinition) {
         guard case .named(let kind, let spec) = definition.handler else { return nil }
         self.init(kind: kind, spec: String(decoding: spec, as: UTF8.self))
+        self.release = definition.release
     }
 }

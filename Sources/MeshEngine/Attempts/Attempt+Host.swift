@@ -2,6 +2,7 @@ package import MeshAPI
 internal import MeshDocuments
 package import MeshRuns
 internal import MeshStore
+internal import MeshWorkers
 internal import Synchronization
 
 // What a `RunContext` does in the daemon.
@@ -39,8 +40,9 @@ extension Attempt: RunHost {
         if let end = try await self.place(&start) { return try Self.recorded(end).value }
         let end = try await self.wait(start) {
             let version = InheritedVersion(
-                of: child.agent, from: self.state.withLock { $0.worker }, in: self.service.engine)
-            var request = try self.service.engine.service(forOwnerOf: self.record).request(
+                of: child.agent, from: self.state.withLock { $0.history.record.release == nil ? $0.worker : nil },
+                in: self.service.engine)
+            var request = try self.ownersService.request(
                 for: RunStart(
                     agent: child.agent, input: child.input, variables: child.variables, session: child.session),
                 checksInput: version?.hasOwnContract != true)
@@ -187,12 +189,15 @@ extension Attempt: RunHost {
         try self.service.engine.mesh.require(.continuations)
         let record = self.record
         let start = RunStart(agent: self.agent, input: input, variables: self.variables, session: self.session)
-        // The contract may be that of other code by now. If the input does not fit that code, the new run stalls.
-        var next = try self.service.engine.service(forOwnerOf: record).request(for: start, checksInput: false)
+        // The contract may be that of other code by now. If the input does not fit that code, the new run keeps this
+        // run's version, and stalls if that has no worker.
+        let fits = (try? self.service.check(start)) != nil
+        let owner = fits ? self.service.engine.service(forOwnerOf: record) : self.ownersService
+        var next = try owner.request(for: start, checksInput: false)
         next.inherit(record.tags)
         next.keepBase(of: record)
         if record.parent?.sharesWorkspace == true { next.workspace = record.workspace }
-        if (try? self.service.check(start)) == nil { next.code = record.open?.claim?.code ?? record.code }
+        if !fits { next.code = record.open?.claim?.code ?? record.code }
         self.state.withLock { [next] in $0.next = next }
     }
 
@@ -218,6 +223,7 @@ extension Attempt: RunHost {
         request.owner = self.record.owner
         request.tokensPerDay = self.record.tokensPerDay
         request.isDetached = true
+        request.definition.release = self.record.release?.whole
         request.tags = self.record.tags
         request.noteCaller(self.record, in: self.actors.mesh)
         request.identify(as: id, in: self.actors.mesh)

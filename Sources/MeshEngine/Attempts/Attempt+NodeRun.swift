@@ -52,7 +52,7 @@ extension Attempt: NodeRun {
     }
 
     package func signature(of agent: String) throws -> (description: String, input: JSONValue) {
-        let contract = try self.service.engine.service(forOwnerOf: self.record).agent(agent)
+        let contract = try self.ownersService.agent(agent)
         return (contract.description, contract.inputSchema)
     }
 

@@ -288,6 +288,7 @@ package final class Attempt: Sendable {
                 await self.warn(
                     "step \(step.start.key) of the earlier run was not undone, since this retry did not reach it")
             }
+            try await self.loadRelease()
             try await self.enforceBudgetsAtStart()
             if let undo = ChildUndo(self) { try await undo.run { try await function(RunContext(self)) } }
             let output = try await function(RunContext(self))

@@ -1,13 +1,15 @@
 package import MeshAPI
 package import MeshCore
+package import MeshWorkers
 
-/// Counts the open runs of each agent and version.
+/// Counts the open runs of each agent, version and deployed version.
 package struct OpenRuns: PartitionQuery {
     package struct Count: Codable, Sendable {
         package var agent: String
         package var version: String?
         package var open = 0
         package var stalled = 0
+        package var release: ReleaseID?
     }
 
     package static let serviceName = "open-runs"
@@ -28,7 +30,9 @@ package struct OpenRuns: PartitionQuery {
                     return
                 }
                 let stalled = entry.isStalled == true ? 1 : 0
-                counts.append(Count(agent: entry.agent, version: entry.version, open: 1, stalled: stalled))
+                counts.append(
+                    Count(agent: entry.agent, version: entry.version, open: 1, stalled: stalled, release: entry.release)
+                )
             }
         }
         return self.merge([counts])
@@ -37,8 +41,8 @@ package struct OpenRuns: PartitionQuery {
     package func merge(_ results: [[Count]]) -> [Count] {
         var sums: [[String?]: Count] = [:]
         for count in results.joined() {
-            let name = [count.agent, count.version]
-            let zero = Count(agent: count.agent, version: count.version)
+            let name = [count.agent, count.version, count.release?.description]
+            let zero = Count(agent: count.agent, version: count.version, release: count.release)
             sums[name, default: zero].open += count.open
             sums[name, default: zero].stalled += count.stalled
         }

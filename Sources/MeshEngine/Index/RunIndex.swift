@@ -15,6 +15,8 @@ package struct IndexEntry: Codable, Equatable, Sendable {
     /// The rest is missing from the old index. The status is that of an open run.
     var status: RunStatus?
     var version: String?
+    /// Only of an open run.
+    var release: ReleaseID?
     var isStalled: Bool?
     /// See `terms(labels:user:namespace:)`. A child also has its parent's id here.
     var terms: [String]?
@@ -27,7 +29,8 @@ package struct IndexEntry: Codable, Equatable, Sendable {
     var above: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case run, agent, session, end, owner, status, version, isStalled, terms, changed, isSequel, parent, above
+        case run, agent, session, end, owner, status, version, isStalled, terms, changed, isSequel, parent, above,
+            release
     }
 
     /// A digest for each label, one for the user, and one for the namespace, whose list is the longest.
@@ -184,6 +187,7 @@ extension RunRecord {
         var entry = self.oldIndexEntry(of: run)
         entry.status = self.open.map { self.attempts == 0 ? .pending : $0.questions == nil ? .running : .inputRequired }
         entry.version = self.code?.name
+        if self.open != nil { entry.release = self.release?.whole }
         entry.isStalled = self.open?.stall.map { _ in true }
         entry.terms = self.tags.map { IndexEntry.terms(labels: $0.labels, user: $0.user, namespace: $0.namespace) }
         entry.parent = self.parent?.run ?? RunFilter.noParent

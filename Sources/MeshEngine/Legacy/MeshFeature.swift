@@ -55,6 +55,7 @@ package enum MeshFeature: String {
     case skillCategories = "skills in directories of categories"
     case repairs
     case joinedCommits
+    case deploys
     case uninvitedNames
     case clientConversations
     case lentWorkspaces, sessionTraces, appliedWrites
@@ -79,8 +80,8 @@ extension MeshClient {
         case .skillCategories: self.usesFifthRunFormat
         case .uninvitedNames, .scratchSpace: self.usesFifthRunFormat
         case .bases: self.usesFifthRunFormat
-        case .clientConversations: self.usesFifthRunFormat
         case .callRecords, .repairs, .rewoundPuts, .joinedCommits: self.usesFifthRunFormat
+        case .clientConversations, .deploys: self.usesFifthRunFormat
         case .lentWorkspaces, .sessionTraces, .appliedWrites: self.usesFifthRunFormat
         case .slackConversations, .slackOptions: self.usesFifthRunFormat
         case .conversations, .workspaces, .patientWebhooks, .browsers, .keyUpdates, .summaries, .currentLimits,

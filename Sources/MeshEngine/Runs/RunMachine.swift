@@ -69,6 +69,7 @@ package struct RunMachine {
         record.attachments = request.attachments
         record.tags = request.tags
         record.code = request.code
+        record.release = request.definition.release
         record.lineage = request.lineage
         record.isDetached = request.isDetached
         record.undo = request.undo

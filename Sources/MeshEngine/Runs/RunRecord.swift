@@ -120,6 +120,8 @@ package struct RunRecord: Boxable, Codable, Sendable {
     @Boxed var copiedCode: WorkerVersion? = nil
     /// `code` is what its parent's worker serves.
     var inheritsCode: Bool?
+    /// The deployed version that it stays on.
+    @Boxed package var release: ReleaseID? = nil
 
     // MARK: The session
 
@@ -143,7 +145,7 @@ package struct RunRecord: Boxable, Codable, Sendable {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
         case hasChildList, reported, joined, workspace, summary
         case open, owner, tokensPerDay, keyMarker, attachments, digitsDigest, tags, isDetached, code, copiedCode
-        case lineage, undo, budget, timeout, changed, history, isAside, warnings, unreceived, inheritsCode
+        case lineage, undo, budget, timeout, changed, history, isAside, warnings, unreceived, inheritsCode, release
     }
 
     /// The run that it has continued as. A retry is none.

@@ -60,6 +60,8 @@ public struct RunView: Boxable, Codable, Sendable {
     public var unreceivedSignals: [String: Int]?
     /// The version of the workers that execute it: given, or derived from their source.
     @Nullable public var version: String?
+    /// `PROJECT@VERSION`, if its agent was deployed with a project.
+    public var deploy: String?
     /// These two are nil only in the answer of an older node.
     public var labels: [String: String]?
     public var priority: Int?
@@ -93,7 +95,7 @@ public struct RunView: Boxable, Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
         case questions, owner, truncated, sources, files, version, labels, priority, user, stalled, undoing, rows
-        case warnings, unpriced, discards, latest, progress, children, withheld, joined, page
+        case warnings, unpriced, discards, latest, progress, children, withheld, joined, page, deploy
         case waitingBehind = "waiting_behind"
         case unreceivedSignals = "unreceived_signals"
         case forkedFrom = "forked_from"

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshWorkers
 
 /// The `RunWork` of the partitions that one node leads.
 struct Backlog {
@@ -43,6 +44,7 @@ struct Backlog {
     /// By agent: the runs that no node executes, and those of them that wait for a worker.
     private(set) var waiting: [String: Int] = [:]
     private(set) var waitingForWorker: [String: Int] = [:]
+    private(set) var waitingForRelease: [ReleaseID: Int] = [:]
     var ages = QueueAges()
     private var queues: [RunWork.Queue: FairQueue] = [:]
     /// For each partition whose keys are being read, the runs that were set since that began.
@@ -149,6 +151,7 @@ struct Backlog {
         }
         if entry.work.needsWorker, entry.phase == .queued || entry.phase == .taken {
             add(to: &self.waitingForWorker[entry.work.agent])
+            if let release = entry.work.need?.release { add(to: &self.waitingForRelease[release]) }
         }
     }
 

@@ -48,7 +48,7 @@ extension Dispatcher {
         guard case .stalled(let since, let tried) = work.stage else { return [] }
         let codes = arrivals.filter { $1 > since || !tried.contains($0) && tried.count < RunWork.triesMax }.keys
         let own = codes.filter { $0.name == work.need?.version }
-        return work.need?.waits == true ? own : own + codes.filter { !own.contains($0) }
+        return work.need?.waits == true || work.need?.release != nil ? own : own + codes.filter { !own.contains($0) }
     }
 
     func updateGauges() {

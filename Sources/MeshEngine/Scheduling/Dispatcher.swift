@@ -85,8 +85,12 @@ struct Dispatcher: MeshService {
     }
 
     var waitingForWorkers: [WorkerTarget: Int] {
-        let counts = self.shared.state.withLock { $0.backlog.waitingForWorker }
-        return Dictionary(uniqueKeysWithValues: counts.map { (.agent($0), $1) })
+        let (agents, releases) = self.shared.state.withLock {
+            ($0.backlog.waitingForWorker, $0.backlog.waitingForRelease)
+        }
+        var counts = Dictionary(uniqueKeysWithValues: agents.map { (WorkerTarget.agent($0), $1) })
+        for (release, count) in releases { counts[.deployed(worker: release.description)] = count }
+        return counts
     }
 
     /// Changes the backlog, and starts the queue's task if it has runs to offer.

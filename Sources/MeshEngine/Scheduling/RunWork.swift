@@ -29,10 +29,15 @@ package struct RunWork: Codable, Equatable, Sendable {
         var suspicion: Int?
         /// Its parent's worker serves this version, so no other will do while it is attached.
         var isInherited: Bool?
+        /// Only this deployed worker will do.
+        var release: ReleaseID?
 
-        private enum CodingKeys: String, CodingKey { case version, source, hasBegun, waits, suspicion, isInherited }
+        private enum CodingKeys: String, CodingKey {
+            case version, source, hasBegun, waits, suspicion, isInherited, release
+        }
 
-        static func first(_ code: WorkerVersion?, isInherited: Bool?) -> Need? {
+        static func first(_ code: WorkerVersion?, isInherited: Bool?, release: ReleaseID?) -> Need? {
+            if let release, release.worker != nil { return Need(release: release) }
             guard let code, isInherited == true else { return code?.version.map { Need(version: $0) } }
             return Need(version: code.name, source: code.version == nil ? nil : code.source, isInherited: true)
         }
@@ -100,17 +105,20 @@ extension RunRecord {
     /// A run whose attempts keep ending without a step may be crashing its workers, so it gets less and less company.
     private func need(_ open: OpenRun) -> RunWork.Need? {
         guard self.attempts > 0 || open.undoing != nil else {
-            return RunWork.Need.first(self.code, isInherited: self.inheritsCode)
+            return RunWork.Need.first(self.code, isInherited: self.inheritsCode, release: self.release)
         }
         let code = open.stall?.trial ?? self.code
         return RunWork.Need(
             version: code?.name, source: code?.version == nil ? nil : code?.source, hasBegun: true,
             waits: open.waitsForVersion ? true : nil,
-            suspicion: open.failures < 2 ? nil : open.failures == 2 ? 1 : AgentRoute.suspicionMax)
+            suspicion: open.failures < 2 ? nil : open.failures == 2 ? 1 : AgentRoute.suspicionMax,
+            release: self.release)
     }
 }
 
 extension RunRequest {
     /// That of its first attempt.
-    var need: RunWork.Need? { RunWork.Need.first(self.code, isInherited: self.inheritsCode) }
+    var need: RunWork.Need? {
+        RunWork.Need.first(self.code, isInherited: self.inheritsCode, release: self.definition.release)
+    }
 }

@@ -89,8 +89,10 @@ struct ChildUndo {
         let copy = JournalCopy(of: history, to: id, takesOver: true, through: actors)
         let start = RunStart(
             agent: record.agent, input: history.input, variables: history.variables, session: record.session)
-        var request = try self.attempt.service.engine.service(forOwnerOf: record).request(
-            for: start, checksInput: false)
+        var owner = self.attempt.service.engine.service(forOwnerOf: record)
+        if let release = record.release { try await owner.settings.releases?.manifest(of: release) }
+        owner.release = record.release
+        var request = try owner.request(for: start, checksInput: false)
         request.inherit(record.tags)
         request.parent = try self.attempt.parent(of: request, step: key)
         request.attachments = try await copy.files(record.attachments)

@@ -1,10 +1,11 @@
 internal import MeshAPI
+internal import MeshCore
 package import MeshWorkers
 
 /// What an agent's stored contract says about its versions.
 package struct Deployment: Sendable {
     /// The version of the contract itself.
-    var code: WorkerVersion
+    package var code: WorkerVersion
     /// The given versions, in the order in which the mesh first saw them.
     package var seen: [String]
     package var pinned: String?
@@ -30,20 +31,31 @@ extension Engine {
         let attached = self.workers?.versions(of: agent) ?? []
         let need = need ?? RunWork.Need()
         route.suspicion = need.suspicion ?? 0
-        if let version = need.version, need.hasBegun == true || need.isInherited == true || attached.isEmpty,
+        if need.release == nil, let version = need.version,
+            need.hasBegun == true || need.isInherited == true || attached.isEmpty,
             !attached.contains(where: { $0.name == version }),
             self.workers?.retiredVersions(of: agent).contains(where: { $0.name == version }) == true
         {
             route.version = version
             return route
         }
-        if let version = need.version,
+        let deployed = self.mesh.definition(named: AgentCatalog.key(of: agent))?.release
+        if let release = need.release {
+            route.release = release
+        } else if deployed?.worker != nil, !attached.contains(where: { $0.name == need.version }),
+            need.version == self.deployment(of: agent)?.code.name
+        {
+            // The run began before the project's first deploy, which has its code.
+            route.release = deployed
+        } else if let version = need.version,
             attached.contains(where: { $0.name == version }) || need.waits == true
                 || need.hasBegun == true && self.deployment(of: agent)?.waits == true
         {
             route.version = version
             route.isShared = need.hasBegun != true && need.isInherited != true
             if attached.contains(WorkerVersion(version: version, source: need.source)) { route.source = need.source }
+        } else if deployed?.worker != nil {
+            route.release = deployed
         } else if attached.contains(where: { $0.version != nil }) {
             route.version = self.deployment(of: agent)?.current(among: attached)
             route.isShared = true

@@ -23,6 +23,7 @@ struct InheritedVersion {
 
     /// Only a worker's own node has its contract. The mesh's limits and namespace stay as they are stored.
     func apply(to request: inout RunRequest, in engine: Engine) throws {
+        request.definition.release = nil
         request.code = self.code
         request.inheritsCode = true
         guard self.hasOwnContract, let json = engine.workers?.localContract(of: request.agent, at: self.code) else {

@@ -17,6 +17,10 @@ extension WorkerRegistry {
                 .notFound, "no worker has registered an agent '\(agent.prefix(64))'",
                 hint: "'meshnode workers' lists them")
         }
+        let key = AgentCatalog.key(of: agent)
+        if let project = try Project.all(in: self.mesh.allDefinitions).first(where: { $0.keys.contains(key) }) {
+            return try await self.pin(agent, of: project, to: version)
+        }
         let given = Set(self.hub.versions(of: agent).compactMap(\.version))
         if let version, !given.contains(version) {
             throw MeshError(
@@ -40,6 +44,7 @@ extension WorkerRegistry {
     /// - Parameter isNew: the worker is not attached yet. Without a given version it then replaces others of its kind.
     func specToStore(for own: FunctionSpec, isNew: Bool) -> FunctionSpec {
         var (own, stored) = (own, self.storedSpec(of: own.name) ?? own)
+        guard stored.release == nil else { return stored }
         let code = own.deployment.code
         if let version = code.version, stored.seen?.contains(version) != true {
             stored.seen = ((stored.seen ?? []) + [version]).suffix(Self.seenMax)
@@ -81,7 +86,7 @@ extension WorkerRegistry {
         }
     }
 
-    private func storedSpec(of agent: String) -> FunctionSpec? {
+    func storedSpec(of agent: String) -> FunctionSpec? {
         guard let stored = self.mesh.definition(named: AgentCatalog.key(of: agent)).flatMap(StoredAgent.init),
             stored.kind == Self.kind
         else { return nil }

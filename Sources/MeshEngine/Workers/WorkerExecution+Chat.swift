@@ -31,7 +31,7 @@ extension WorkerExecution {
 
     func useTools(_ frame: WorkerFrame.MCP, key: String) async throws -> JSONValue {
         guard frame.all != true else { return try await self.useAllTools(frame, key: key) }
-        let permissions = self.attempt.service.engine.service(forOwnerOf: self.attempt.record).permissions
+        let permissions = self.attempt.ownersService.permissions
         // A replay does not need the agent, so only a step's body throws.
         let tools = Result { try permissions.tools(of: frame.agent) }
         if case .success(let source) = tools { self.chats.withLock { $0.fileSource = source } }
@@ -62,7 +62,7 @@ extension WorkerExecution {
     private func useAllTools(_ frame: WorkerFrame.MCP, key: String) async throws -> JSONValue {
         try self.attempt.actors.mesh.require(.workspaces)
         self.attempt.state.withLock { _ = $0.lentKeys.insert(key) }
-        let permissions = self.attempt.service.engine.service(forOwnerOf: self.attempt.record).permissions
+        let permissions = self.attempt.ownersService.permissions
         let tools = Result { try permissions.tools(of: frame.agent, all: true) }
         if case .success(let source) = tools { self.chats.withLock { $0.fileSource = source } }
         let value: JSONValue
@@ -106,7 +106,7 @@ extension WorkerExecution {
     private func reply(to frame: WorkerFrame.Chat, in chat: inout WorkerChat, as step: RunStep) async throws
         -> ModelStep.Reply
     {
-        let named = try self.attempt.service.engine.service(forOwnerOf: self.attempt.record).permissions.model(
+        let named = try self.attempt.ownersService.permissions.model(
             named: frame.model)
         let model = self.chats.withLock { $0.fileSource }?.loadingFiles(for: named, in: self.run) ?? named
         let request = try Self.request(for: frame)

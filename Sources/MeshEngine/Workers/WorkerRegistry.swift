@@ -47,6 +47,8 @@ struct FunctionSpec: Codable, Sendable {
     /// The caller that has registered its `schedule`. It is the mesh's too.
     var appliedBy: Payer?
 
+    var release: ReleaseID? { self.worker.flatMap { ReleaseID($0) } }
+
     var deployment: Deployment {
         Deployment(
             code: WorkerVersion(sent: self.version, source: self.source), seen: self.seen ?? [], pinned: self.pinned,
@@ -223,6 +225,7 @@ public struct WorkerRegistry: Sendable {
     }
 
     public func load(ofWorker name: String) -> Load {
+        if let release = ReleaseID(name) { return self.load(of: release) }
         func specs<Spec: Decodable>(_ kind: String, as type: Spec.Type) -> [Spec] {
             self.mesh.definitions(ofKind: kind).compactMap(StoredAgent.init)
                 .compactMap { try? JSON.decode(type, from: $0.spec.utf8) }
@@ -255,6 +258,12 @@ public struct WorkerRegistry: Sendable {
                 .tooLarge, "a worker has at most \(Self.contractsMax) agents and actors",
                 hint: "spread them over several workers")
         }
+        guard hello.release == nil else {
+            guard caller.isMeshAdmin else {
+                throw MeshError(.unauthenticated, "only a node starts deployed workers", hint: "unset MESHNODE_WORKER")
+            }
+            return ([], [])
+        }
         let specs = try agents.map { try self.spec(from: $0, worker: hello.worker, as: caller) }
         let definitions =
             try specs.map { try Self.definition(of: self.specToStore(for: $0, isNew: true)) }
@@ -272,14 +281,16 @@ public struct WorkerRegistry: Sendable {
                     .conflict, "'\(name)' is already defined by a file, as kind \(existing.kind)",
                     hint: "choose another name, or remove it: 'meshnode delete --kind \(existing.kind) \(name)'")
             }
-            if existing != definition { changed.append(definition) }
+            // Only a deploy changes a project's contracts. This worker may still have runs from before the first one.
+            let isDeployed = self.owner(of: definition.name).flatMap { ReleaseID($0) } != nil
+            if existing != definition, !isDeployed { changed.append(definition) }
         }
         try await self.preview(specs.map(Self.definition))
         if !changed.isEmpty { try await self.apply(changed) }
         return (specs, definitions.map(\.name))
     }
 
-    private func spec(from json: JSONValue, worker: String?, as caller: Caller) throws -> FunctionSpec {
+    func spec(from json: JSONValue, worker: String?, as caller: Caller) throws -> FunctionSpec {
         let namespace = caller.namespace
         var spec = try Self.decode(FunctionSpec.self, from: json)
         _ = try (spec.flowControl(), spec.retention())
@@ -313,10 +324,10 @@ public struct WorkerRegistry: Sendable {
             name: key, path: path, handler: .named(kind: Self.kind, spec: JSON.encode(spec)),
             source: Self.source(Self.kind, spec.name))
         if let team = spec.team { try definition.assign(to: team) }
-        return definition
+        return try spec.release.map(definition.deployed) ?? definition
     }
 
-    private func definition(ofActor json: JSONValue, worker: String?, in namespace: String?) throws -> ActorDefinition {
+    func definition(ofActor json: JSONValue, worker: String?, in namespace: String?) throws -> ActorDefinition {
         let contract = try Self.decode(ActorContract.self, from: json)
         let key = contract.name.lowercased().split { !$0.isASCII || !$0.isLetter && !$0.isNumber }.joined(
             separator: "-")

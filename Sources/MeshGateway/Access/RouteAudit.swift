@@ -30,6 +30,7 @@ final class RouteAudit: Sendable {
         (.elsewhere, "PUT /v1/drafts/{name}, POST /v1/drafts/{name}/run, PUT /v1/agents/{name}/version"),
         (.elsewhere, "POST /v1/apikeys, PATCH /v1/apikeys/{name}, DELETE /v1/apikeys/{name}, DELETE /v1/users/{user}"),
         (.elsewhere, "PUT /v1/secrets/{name}, DELETE /v1/secrets/{name}"),
+        (.elsewhere, "POST /v1/projects/{name}/switch"),
         (.elsewhere, "POST /v1/keys, POST /v1/keys/{key}/use, DELETE /v1/keys/{key}"),
         (.elsewhere, "POST /v1/members/{node}/drain, DELETE /v1/members/{node}/drain, POST /v1/members/{node}/evict"),
         (.elsewhere, "POST /v1/settings, POST /v1/leave, POST /v1/recover, POST /v1/resume"),

@@ -3,6 +3,7 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshWorkers
 
 /// Checks the texts of agents and flows for one caller, exactly as applying them would.
 struct Drafts {
@@ -75,6 +76,13 @@ struct Drafts {
             return ReadOnly(
                 reason: "worker", message: "the agent \(name) is code that a worker runs, and has no YAML to edit",
                 hint: "change the worker's source, and start it again")
+        }
+        if let project = definition.release?.project {
+            return ReadOnly(
+                reason: "directory",
+                message:
+                    "the agent \(name) belongs to the project \(project), whose next deploy would overwrite a change made here",
+                hint: "download the draft, replace its definition in the project, and deploy that")
         }
         guard definition.isFromDirectory else { return nil }
         return ReadOnly(

@@ -105,6 +105,8 @@ package struct Evaluations: CallerService {
         subject.variables = nil
         subject.inputDigest = nil
         guard let version = options.version else { return subject }
+        if request.definition.release != nil, request.code?.version == version { return subject }
+        subject.definition.release = nil
         let attached = self.engine.workers?.versions(of: request.agent) ?? []
         guard attached.contains(where: { $0.version == version }) else {
             let given = Set(attached.compactMap(\.version)).sorted().joined(separator: ", ")

@@ -15,6 +15,8 @@ package struct VersionView: Codable, Sendable {
     /// It gets new runs.
     package var current = false
     package var pinned = false
+    /// All its open runs belong to a deployed project, so the mesh starts their workers.
+    package var deployed: Bool?
 }
 
 /// Shows which versions of an agent have workers and open runs.
@@ -30,18 +32,24 @@ package struct Versions: CallerService {
             let retired = self.engine.workers?.retiredVersions(of: agent) ?? []
             let counts = counts[agent] ?? []
             let current = deployment.current(among: attached)
-            var names = Set<String?>(counts.map(\.version)).union(attached.map(\.name))
+            let deployed = (self.engine.workers?.workers ?? []).filter { $0.release != nil && !$0.draining }
+                .compactMap { $0.versions?[agent] }
+            let isDeployed = self.engine.route(of: agent, nil).release != nil
+            var names = Set<String?>(counts.map(\.version)).union((attached + deployed).map(\.name))
             if let pinned = deployment.pinned { names.insert(pinned) }
             return names.sorted { $0 ?? "" < $1 ?? "" }.map { (name: String?) -> VersionView in
-                let workers = attached.filter { $0.name == name }
-                let count = counts.first { $0.version == name }
+                let workers = (attached + deployed).filter { $0.name == name }
+                let runs = counts.filter { $0.version == name }
+                let isCurrent = workers.contains { $0.version == current ?? $0.version || $0.version == nil }
                 return VersionView(
                     agent: agent, version: name,
                     given: workers.contains { $0.version != nil } || name.map(deployment.seen.contains) == true,
                     workers: workers.count + retired.count(where: { $0.name == name }),
-                    open: count?.open ?? 0, stalled: count?.stalled ?? 0,
-                    current: workers.contains { $0.version == current ?? $0.version || $0.version == nil },
-                    pinned: name != nil && name == deployment.pinned)
+                    open: runs.map(\.open).reduce(0, +),
+                    stalled: runs.map(\.stalled).reduce(0, +),
+                    current: isDeployed ? name == deployment.code.name : isCurrent,
+                    pinned: name != nil && name == deployment.pinned,
+                    deployed: !runs.isEmpty && runs.allSatisfy { $0.release != nil } ? true : nil)
             }
         }
     }

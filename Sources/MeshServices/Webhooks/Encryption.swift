@@ -21,7 +21,12 @@ package enum Encryption {
         try await self.ask(.openKnown, sealed, in: mesh)
     }
 
-    fileprivate static func ask(_ request: Request, _ value: [UInt8], in mesh: any MeshClient) async throws
+    /// Opens what `seal` has returned. Empty unless a reachable member has its key.
+    package static func open(stored sealed: String, in mesh: any MeshClient) async throws -> [UInt8] {
+        try await self.ask(.open, Base64.decode(sealed) ?? [], in: mesh)
+    }
+
+    private static func ask(_ request: Request, _ value: [UInt8], in mesh: any MeshClient) async throws
         -> [UInt8]
     {
         try await mesh.request([request.rawValue] + value, of: self.service, on: mesh.localNode, timeout: .seconds(10))
@@ -49,7 +54,7 @@ extension RunWebhook {
 
     func opened(in mesh: any PartitionedMesh) async throws -> RunWebhook {
         guard let encrypted = self.encrypted else { return self }
-        let bytes = try await Encryption.ask(.open, Base64.decode(encrypted) ?? [], in: mesh)
+        let bytes = try await Encryption.open(stored: encrypted, in: mesh)
         guard let target = try? JSON.decode(Target.self, from: bytes) else {
             throw MeshError(
                 .unavailable, "no reachable member has the key of the push configuration '\(self.id)'",

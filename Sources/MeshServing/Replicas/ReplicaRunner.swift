@@ -62,7 +62,9 @@ struct ReplicaRunner: Sendable {
             let own = ["MESHNODE_DATA": self.host.dataDirectory, "MESHNODE_WORKER": self.deployment.name]
             let devices = try await self.devices()
             let visible = devices.isEmpty ? [:] : GPUDevice.environment(for: devices)
-            let exec = self.exec(self.deployment.command, visible, forced: own)
+            let defined = self.exec(self.deployment.command, visible, forced: own)
+            self.replica.progress = "installing"
+            let exec = try await self.unlessInterrupted { try await DeployedPrograms.prepared(defined) }
             return try await self.supervise(exec, port: nil) { try await self.untilAttached() }
         }
         let paths = try await self.unlessInterrupted { try await self.files.fetch(options, for: self.replica) }

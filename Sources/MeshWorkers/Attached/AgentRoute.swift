@@ -37,6 +37,8 @@ public struct AgentRoute: Codable, Hashable, Sendable {
     public var version: String?
     /// The source that they must have. Nil admits all.
     public var source: String?
+    /// The deployed worker whose processes they must be. Nil admits only workers that are not deployed.
+    package var release: ReleaseID?
     /// Also admits the workers without a given version.
     public var isShared = false
     /// Above 0 for a run that may be the one that crashes its workers. It then shares a worker with few others of its kind.

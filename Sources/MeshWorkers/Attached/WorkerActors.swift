@@ -22,6 +22,11 @@ public struct WorkerActorSpec: Codable, Sendable {
 }
 
 extension WorkerActorSpec {
+    fileprivate var target: WorkerTarget {
+        guard let worker = self.worker, ReleaseID(worker) != nil else { return .actor(self.name) }
+        return .deployed(worker: worker)
+    }
+
     fileprivate init?(_ definition: ActorDefinition) {
         guard case .named(Self.kind, let bytes) = definition.handler,
             let spec = try? JSON.decode(Self.self, from: bytes)
@@ -43,7 +48,7 @@ struct WorkerActors: ActorHandlers {
         guard let spec = WorkerActorSpec(definition) else { throw HandlerStartError("no worker has defined \(path)") }
         let keepsWaiting: (Duration) -> Bool = { $0 < Self.waitMax }
         do {
-            try await self.hub.withChannel(to: .actor(spec.name), keepsWaiting: keepsWaiting) { channel in
+            try await self.hub.withChannel(to: spec.target, keepsWaiting: keepsWaiting) { channel in
                 try await channel.send(JSON.encode(["type": "activate", "actor": spec.name, "path": path.description]))
                 let activation = WorkerActivation(channel) { [mesh = self.hub.mesh] path in
                     guard let namespace = spec.namespace else { return true }

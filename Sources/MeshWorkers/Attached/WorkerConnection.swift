@@ -21,7 +21,7 @@ final class WorkerConnection: Sendable {
         var isOrdered = false
         var hasDiagnostics = false
         var features: [String] = []
-        var contracts: [JSONValue] = []
+        var hello: WorkerHello?
         var clock: WorkerClock?
     }
 
@@ -60,7 +60,7 @@ final class WorkerConnection: Sendable {
     var features: [String] { self.state.withLock { $0.features } }
     var hasDiagnostics: Bool { self.state.withLock { $0.hasDiagnostics } }
     var clock: WorkerClock? { self.state.withLock { $0.clock } }
-    var contracts: [JSONValue] { self.state.withLock { $0.contracts } }
+    var hello: WorkerHello? { self.state.withLock { $0.hello } }
 
     func run(_ purpose: Purpose) async {
         await withTaskGroup(of: Bool.self) { group in
@@ -275,7 +275,7 @@ final class WorkerConnection: Sendable {
             throw MeshError(.unavailable, "\(self.node) is draining", hint: "connect to another node")
         }
         try await register(hello)
-        self.state.withLock { $0.contracts = hello.agents ?? [] }
+        self.state.withLock { $0.hello = hello }
         let agents = Self.names(of: hello.agents)
         let actors = Self.names(of: hello.actors)
         var view = WorkerView(
@@ -283,6 +283,7 @@ final class WorkerConnection: Sendable {
             slots: hello.slots ?? 64, agents: agents, actors: actors,
             inactive: agents.filter((hello.inactive ?? []).contains))
         view.versions = self.versions
+        view.release = hello.release
         view.namespace = self.namespace
         view.ordered = isOrdered ? true : nil
         view.features = self.features.isEmpty ? nil : self.features

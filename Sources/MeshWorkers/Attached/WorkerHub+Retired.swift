@@ -23,7 +23,8 @@ extension WorkerHub {
 
 extension WorkerView {
     func servesInRetirement(_ target: WorkerTarget) -> Bool {
-        guard case .route(let route) = target, route.version != nil, !route.isShared else { return false }
+        guard case .route(let route) = target, route.version != nil, !route.isShared, route.release == self.release
+        else { return false }
         return !self.draining && !self.inactive.contains(route.agent) && route.admits(self.versions?[route.agent])
     }
 }

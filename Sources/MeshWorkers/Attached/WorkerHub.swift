@@ -78,16 +78,21 @@ public final class WorkerHub: Sendable {
         self.state.withLock { $0.table.all }.sorted { ($0.node, $0.instance) < ($1.node, $1.instance) }
     }
 
-    /// The versions of the workers that take runs of the agent.
+    /// The versions of the workers that take runs of the agent, other than deployed ones.
     public func versions(of agent: String) -> [WorkerVersion] {
-        self.state.withLock { $0.table.all }.filter { $0.serves(.agent(agent)) }.compactMap { $0.versions?[agent] }
+        self.state.withLock { $0.table.all }.filter { $0.serves(.agent(agent)) && $0.release == nil }.compactMap {
+            $0.versions?[agent]
+        }
     }
 
     /// As a worker of this node has sent it.
     public func localContract(of agent: String, at code: WorkerVersion) -> JSONValue? {
         let worker = self.state.withLock { Array($0.connections.values) }.first { $0.versions[agent] == code }
-        return worker?.contracts.first { $0["name"]?.string == agent }
+        return worker?.hello?.agents?.first { $0["name"]?.string == agent }
     }
+
+    /// The first frames of this node's workers.
+    package var localHellos: [WorkerHello] { self.state.withLock { Array($0.connections.values) }.compactMap(\.hello) }
 
     /// Counts further executions that this node has queued, and that do not wait here yet.
     public func countQueued(by count: @escaping @Sendable () -> [WorkerTarget: Int]) {
@@ -103,8 +108,9 @@ public final class WorkerHub: Sendable {
     }
 
     var waitingHere: [WorkerTarget: Int] {
-        let (waiters, queued) = self.state.withLock { ($0.table.waiters.map { ($0.general, $1.count) }, $0.queued) }
-        return Dictionary(waiters, uniquingKeysWith: +).merging(queued?() ?? [:], uniquingKeysWith: max)
+        let (waiters, queued) = self.state.withLock { ($0.table.waiters.mapValues(\.count), $0.queued) }
+        let counts = waiters.flatMap { target, count in target.counted.map { ($0, count) } }
+        return Dictionary(counts, uniquingKeysWith: +).merging(queued?() ?? [:], uniquingKeysWith: max)
     }
 
     /// Nil unless a worker of this node has a free slot. With `yieldsToOthers`, also nil while other nodes wait for one.

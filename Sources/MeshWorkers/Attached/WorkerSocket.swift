@@ -23,7 +23,7 @@ public struct SocketPulse: Sendable {
 }
 
 /// A worker's first frame.
-public struct WorkerHello: Decodable, Sendable {
+public struct WorkerHello: Codable, Sendable {
     public var instance: String
     public var worker: String?
     public var slots: Int?
@@ -31,6 +31,8 @@ public struct WorkerHello: Decodable, Sendable {
     public var actors: [JSONValue]?
     public var inactive: [String]?
     public var features: [String]?
+
+    package var release: ReleaseID? { self.worker.flatMap { ReleaseID($0) } }
 
     var versions: [String: WorkerVersion] {
         let pairs = (self.agents ?? []).map {

@@ -3,15 +3,30 @@ public enum WorkerTarget: Hashable, Codable, Sendable, CustomStringConvertible {
     case agent(String)
     case actor(String)
     case route(AgentRoute)
+    /// The actors of a deployed worker. A count of what waits for it includes its runs.
+    case deployed(worker: String)
 
     /// Reports name all routes to an agent in this way, which every release can read.
     var general: WorkerTarget { if case .route(let route) = self { .agent(route.agent) } else { self } }
-    var isActor: Bool { if case .actor = self { true } else { false } }
+
+    var isActor: Bool {
+        switch self {
+        case .actor, .deployed: true
+        case .agent, .route: false
+        }
+    }
+
+    /// The targets under which an execution counts while it waits.
+    var counted: [WorkerTarget] {
+        guard case .route(let route) = self, let release = route.release else { return [self.general] }
+        return [self.general, .deployed(worker: release.description)]
+    }
 
     public var description: String {
         switch self {
         case .agent(let name): "the agent \(name)"
         case .actor(let name): "the actor \(name)"
+        case .deployed(let worker): "the worker \(worker)"
         case .route(let route): "the agent \(route.agent)"
         }
     }
@@ -22,6 +37,8 @@ public struct WorkerView: Codable, Hashable, Sendable {
     public var instance: String
     /// The `kind: Worker` that started it.
     public var worker: String?
+    /// Only of a worker that `meshnode deploy` has defined.
+    package var release: ReleaseID?
     /// The name of the node that it is attached to.
     public var node: String
     /// That of its key.
@@ -55,8 +72,10 @@ public struct WorkerView: Codable, Hashable, Sendable {
         guard self.retired != true else { return self.servesInRetirement(target) }
         return switch target {
         case .agent(let name): !self.draining && self.agents.contains(name) && !self.inactive.contains(name)
-        case .actor(let name): !self.draining && self.actors.contains(name)
-        case .route(let route): self.serves(target.general) && route.admits(self.versions?[route.agent])
+        case .actor(let name): !self.draining && self.actors.contains(name) && self.release == nil
+        case .deployed(let worker): !self.draining && !self.actors.isEmpty && self.worker == worker
+        case .route(let route):
+            self.serves(target.general) && route.release == self.release && route.admits(self.versions?[route.agent])
         }
     }
 
@@ -78,7 +97,7 @@ public struct WorkerView: Codable, Hashable, Sendable {
             self.busy = max(0, self.busy + change)
             let sum = (self.suspicion ?? 0) + change * route.suspicion
             self.suspicion = sum > 0 ? sum : nil
-        case .actor: self.activations = max(0, self.activations + change)
+        case .actor, .deployed: self.activations = max(0, self.activations + change)
         }
     }
 }

@@ -5,8 +5,9 @@ extension ActorDefinition.Exec {
     /// Whether a word of the command is a relative path that exists in `directory`.
     package func namesFile(in directory: String) -> Bool { self.relativeWords.contains { Self.has($0, in: directory) } }
 
-    /// Whether this node has the program.
+    /// Whether this node has the program. A deploy checks its own programs.
     package var isInstalled: Bool {
+        guard DeployedPrograms.release(of: self) == nil else { return true }
         let exec = self.resolved()
         guard let program = exec.command.first else { return false }
         guard !program.contains("/") else {

@@ -63,6 +63,7 @@ public struct ExecHandlers: ActorHandlers {
     static func spawn<Value>(
         _ exec: ActorDefinition.Exec, guardian: OrphanGuard?, _ body: (ExecProcess.Running) async -> Value
     ) async throws -> ExecutionResult<Value, SequenceOutput, SequenceOutput> {
+        let exec = try await DeployedPrograms.prepared(exec)
         let start = await guardian?.beginStart()
         defer { if let start { guardian?.remove(start) } }
         return try await Subprocess.run(

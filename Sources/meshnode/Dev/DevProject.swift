@@ -56,6 +56,11 @@ struct DevProject: Equatable {
         }
     }
 
+    mutating func keep(only paths: Set<String>) {
+        self.files = self.files.filter { paths.contains($0.key) }
+        self.scripts = self.scripts.filter { paths.contains($0.key) }
+    }
+
     /// Whether the workers of `earlier` are out of date. The scripts of a Python project's web pages do not count.
     func needsRestart(since earlier: Self, running workers: [Worker]) -> Bool {
         self.files != earlier.files

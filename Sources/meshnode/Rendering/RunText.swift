@@ -137,6 +137,7 @@ struct RunText {
 
     private static func provenance(of run: RunView) -> [(String, String?)] {
         [
+            ("deploy", run.deploy),
             ("version", run.version), ("labels", run.labels.flatMap { $0.isEmpty ? nil : Human.labels($0) }),
             ("priority", run.priority.flatMap { $0 == 0 ? nil : String($0) }), ("user", run.user),
             ("fork of", run.forkedFrom), ("retried as", run.retriedAs), ("continues", run.continuedFrom),

@@ -24,11 +24,22 @@ const WORKER_COLUMNS = [
   ["Slots in use", (worker) => `${worker.busy} of ${worker.slots}`, "number"],
 ];
 
+const DEPLOY_STATES = { current: ["good", "Current"], starting: ["warn", "Starting"], earlier: ["idle", "Earlier"], rolled_back: ["idle", "Rolled back"] };
+
+const DEPLOY_COLUMNS = [
+  ["Project", (row) => [h("strong.breaks", row.project), h("p.mono.muted", row.version)]],
+  ["State", (row) => h(`span.badge.${DEPLOY_STATES[row.state][0]}`, DEPLOY_STATES[row.state][1])],
+  ["Deployed", (row) => row.deployed && new Date(row.deployed).toLocaleString(), "wide"],
+  ["Workers", (row) => format.number(row.workers), "wide number"],
+  ["Open", (row) => format.number(row.open), "number"],
+  ["Stalled", (row) => format.number(row.stalled), "wide number"],
+];
+
 function warnings(workers, versions) {
   return [
     workers.filter(({ frozen }) => frozen).map(({ instance }) =>
       notice("bad", `${instance} is frozen, and gets no new runs`, "Look for a blocking call in an async handler.")),
-    versions.filter(({ workers: count, open }) => !count && open).map(({ agent, version, open }) =>
+    versions.filter(({ workers: count, open, deployed }) => !count && open && !deployed).map(({ agent, version, open }) =>
       notice("warn", `${agent} has ${format.counted(open, "open run")} of ${version ? `version ${version}` : "no version"}, which no worker serves`)),
   ];
 }
@@ -59,20 +70,24 @@ export function workersPage({ name, query, caller, signal }) {
 
   const form = filters(textField("Search", "q", query.get("q") ?? name, { placeholder: "Agent, version or node" }), ({ q }) => area.show(async (current) => {
     const [{ workers: all }, { versions: known }] = await Promise.all(["/v1/workers", "/v1/versions"].map((path) => api(path, { signal: current })));
-    if (!all.length && !known.length) {
+    // Projects belong to no namespace.
+    const { deploys: deployed } = caller?.namespace ? { deploys: [] } : await api("/v1/deploys", { signal: current });
+    if (!all.length && !known.length && !deployed.length) {
       return h("div.card", empty("workers", "No workers are attached", "A worker executes the agents of a Python file.", "meshnode worker agents.py"));
     }
     const matches = (...texts) => texts.join(" ").toLowerCase().includes(q.trim().toLowerCase());
     const workers = all.filter((worker) => matches(worker.instance, worker.worker, worker.node, ...served(worker)));
     const versions = known.filter(({ agent, version }) => matches(`${agent}@${version ?? ""}`)
       || workers.some((worker) => matches(worker.instance, worker.worker, worker.node) && worker.agents.includes(agent)));
-    if (!workers.length && !versions.length) return h("div.card", empty("search", "Nothing matches", "Change or clear the search."));
+    const deploys = deployed.filter(({ project, version }) => matches(`${project}@${version}`));
+    if (!workers.length && !versions.length && !deploys.length) return h("div.card", empty("search", "Nothing matches", "Change or clear the search."));
     return [
       stats([
         ["Workers", workers.length], ["Slots in use", `${format.number(sum(workers, "busy"))} of ${format.number(sum(workers, "slots"))}`],
         ["Open runs", format.number(sum(versions, "open"))], ["Stalled runs", format.number(sum(versions, "stalled"))],
       ]),
       h("div.stack", warnings(workers, versions)),
+      deploys.length > 0 && card("Deploys", table(DEPLOY_COLUMNS, deploys, ({ project, version }) => `${project}@${version}`)),
       versions.length > 0 && card("Versions", table(versionColumns, versions, ({ agent, version }) => `${agent}@${version}`)),
       card("Attached workers", workers.length ? table(WORKER_COLUMNS, workers, ({ node, instance }) => `${node}/${instance}`)
         : empty("workers", "None is attached", "Runs wait until a worker attaches.", "meshnode worker agents.py")),

@@ -1,0 +1,191 @@
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshCore
+internal import MeshWorkers
+internal import MeshWorkspaces
+
+/// One version on this node's disk.
+///
+/// Its files are in `code/RELEASE`. There, `.venv` and `node_modules` are links into `env/DIGEST`, which all versions
+/// with the same dependencies share.
+struct Installation: Sendable {
+    private static let pythonFiles = ["requirements.txt", "pyproject.toml"]
+    private static let mark = "/.meshnode-installed"
+    private static let errorLengthMax = 1_500
+
+    /// The directory with `python` and `typescript`, as the packages have it beside the program.
+    static let sdk: String? = {
+        if let given = Secrets.environment["MESHNODE_SDK"] { return URL(filePath: given).absoluteURL.path }
+        guard let program = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe") else {
+            return nil
+        }
+        let ofSource = program.firstRange(of: "/.build/").map { String(program[..<$0.lowerBound]) + "/cluster/sdk" }
+        return [URL(filePath: program).deletingLastPathComponent().path + "/sdk", ofSource].compactMap(\.self)
+            .first { DefinitionDirectory.exists(at: $0) }
+    }()
+
+    let root: String
+    let directory: String
+    private let temporary: String
+    private let guardian: OrphanGuard
+
+    init(of release: ReleaseID, in root: String, guardian: OrphanGuard) {
+        self.root = root
+        self.directory = "\(root)/code/\(release)"
+        self.temporary = "\(root)/tmp/\(release)"
+        self.guardian = guardian
+    }
+
+    /// Moves what no kept version uses into a directory, and returns that if it exists. Nothing may be installing.
+    static func discard(in root: String, allBut kept: Set<ReleaseID>) -> String? {
+        let files = FileManager.default
+        var used = kept.map { "\(root)/code/\($0)/" }
+        used += used.flatMap { [$0 + ".venv", $0 + "node_modules"] }
+            .compactMap { try? files.destinationOfSymbolicLink(atPath: $0) + "/" }
+        for parent in ["code", "env", "tmp"] {
+            for name in (try? files.contentsOfDirectory(atPath: "\(root)/\(parent)")) ?? []
+            where !used.contains(where: { $0.contains("/\(parent)/\(name)/") }) {
+                try? Self.discard("\(root)/\(parent)/\(name)", in: root)
+            }
+        }
+        return files.fileExists(atPath: root + "/trash") ? root + "/trash" : nil
+    }
+
+    private static func discard(_ path: String, in root: String) throws {
+        try FileManager.default.createDirectory(atPath: root + "/trash", withIntermediateDirectories: true)
+        try FileManager.default.moveItem(atPath: path, toPath: "\(root)/trash/\(UInt64.random(in: 0 ... .max))")
+    }
+
+    func has(_ name: String) -> Bool { FileManager.default.fileExists(atPath: self.directory + "/" + name) }
+
+    /// Another program has another SDK, and the links of a moved directory lead nowhere.
+    private var stamp: [UInt8] {
+        let program = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? ""
+        let size = (try? FileManager.default.attributesOfItem(atPath: program))?[.size] as? UInt64
+        return JSON.encode([
+            Daemon.version, String(size ?? 0), Self.sdk ?? "", self.root, String(self.has(".venv/bin/python")),
+        ])
+    }
+
+    /// Whether an earlier start of the node has installed it.
+    var isComplete: Bool { (try? FileIO.read(self.directory + Self.mark, limit: 16 << 10)) == self.stamp }
+
+    @concurrent
+    func markComplete() async throws {
+        guard !self.isComplete else { return }
+        try await self.run(["sync", "-f", "."], variables: [:])
+        try FileIO.replace(self.directory + Self.mark, with: self.stamp)
+    }
+
+    @concurrent
+    func unpack(_ archive: [UInt8]) async throws {
+        if self.has("") { try Self.discard(self.directory, in: self.root) }
+        for path in [self.directory, self.temporary, self.root + "/env"] {
+            try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
+        }
+        try self.checkRoom(for: archive.count)
+        let top = try LocalDirectory(at: self.directory)
+        var rest = Optional(archive)
+        let reader = TarReader { rest.take() }
+        while let member = try await reader.next() {
+            guard let path = WorkPath(member.path) else {
+                throw MeshError(.invalidArgument, "the archive has an invalid path")
+            }
+            let parent = try top.directory(path.parent)
+            switch member.kind {
+            case .directory: try parent.createDirectory(path.name)
+            case .file(let size):
+                try await parent.createFile(path.name).write(reader.read(size))
+                try parent.set(path.name, mode: member.mode & 0o755)
+            case .link, .hardLink:
+                throw MeshError(.invalidArgument, "\(path) is a link, which a project's archive cannot have")
+            }
+        }
+    }
+
+    /// Both lists have the first words of commands.
+    @concurrent
+    func install(forWorkers workers: [String], programs: [String], variables: [String: String]) async throws {
+        let isPython: (String) -> Bool = { $0.hasPrefix("python") || $0.hasSuffix(".py") }
+        let isNode: (String) -> Bool = { ["node", "npm", "npx"].contains($0) || $0.hasSuffix("js") }
+        let all = workers + programs
+        if workers.contains(where: isPython) || Self.pythonFiles.contains(where: self.has) && !all.allSatisfy(isNode) {
+            let python = Secrets.environment["MESHNODE_PYTHON"] ?? "python3"
+            // A program that was installed without its package may still find the SDK in that Python.
+            let script = Self.sdk.map { [$0 + "/python/meshnode/_install/__main__.py"] } ?? ["-m", "meshnode._install"]
+            try await self.run([python] + script + [self.root + "/env"], variables: variables)
+        }
+        if all.contains(where: isNode) || self.has("package.json") && !all.allSatisfy(isPython) {
+            try await NodePackages(installation: self).install(variables: variables)
+        }
+    }
+
+    /// Runs an installer in the version's directory, and stops it before it fills the disk.
+    func run(_ command: [String], variables: [String: String]) async throws {
+        var variables = variables
+        for name in ["TMPDIR", "PIP_CACHE_DIR", "UV_CACHE_DIR", "npm_config_cache"] { variables[name] = self.temporary }
+        variables["UV_PYTHON_INSTALL_DIR"] = self.root + "/python"
+        variables["PATH"] = Self.searchPath([])
+        let exec = ActorDefinition.Exec(
+            command: command, environment: variables.map { Label($0, $1) }, directory: self.directory)
+        let outcome = try await withThrowingTaskGroup(of: ProgramRun.Outcome.self) { group in
+            group.addTask { await ProgramRun.run(exec, input: [], outputBytesMax: 4_096, guardian: self.guardian) }
+            group.addTask {
+                while true {
+                    try await Task.sleep(for: .milliseconds(200))
+                    try self.checkRoom(for: 0)
+                }
+            }
+            defer { group.cancelAll() }
+            return try await group.next()
+        }
+        switch outcome {
+        case .succeeded?: return
+        case .notStarted(let reason)?: throw MeshError(.handlerFailed, reason, hint: "install it on that node")
+        case .failed(let status, let output)?:
+            let secrets = variables.flatMap { Credentials.found(in: $0.value, named: $0.key) }
+            let text = String(decoding: Redactor(secrets).redact(output), as: UTF8.self)
+            throw MeshError(.handlerFailed, "the installer \(status):\n" + text.suffix(Self.errorLengthMax))
+        case nil: throw CancellationError()
+        }
+    }
+
+    /// Makes a program run in this directory, with the programs of its dependencies first in `PATH`.
+    func placing(_ exec: ActorDefinition.Exec, in subdirectory: String, adding added: [String: String])
+        -> ActorDefinition.Exec
+    {
+        var exec = exec
+        let directory = self.directory + subdirectory
+        var variables = added.merging(exec.environment.map { ($0.key, $0.value) }) { $1 }
+        let own = [".venv/bin", "node_modules/.bin"].map { self.directory + "/" + $0 }
+        let path = Self.searchPath(own, before: variables["PATH"])
+        variables["PATH"] = path
+        variables["PWD"] = directory
+        if self.has(".venv") { variables["VIRTUAL_ENV"] = self.directory + "/.venv" }
+        if self.has("src"), !self.has("src/__init__.py") {
+            variables["PYTHONPATH"] = [variables["PYTHONPATH"], self.directory + "/src"].compactMap(\.self).joined(
+                separator: ":")
+        }
+        if exec.command.first == "node", let node = Secrets.environment["MESHNODE_NODEJS"] { exec.command[0] = node }
+        if let program = exec.command.first, !program.contains("/") {
+            let places = (path.split(separator: ":") + [directory[...]]).map { "\($0)/\(program)" }
+            exec.command[0] = places.first { FileManager.default.isExecutableFile(atPath: $0) } ?? program
+        }
+        exec.directory = directory
+        exec.environment = variables.map { Label($0, $1) }.sorted()
+        return exec
+    }
+
+    private static func searchPath(_ own: [String], before given: String? = nil) -> String {
+        let node = Secrets.environment["MESHNODE_NODEJS"].flatMap { path in
+            path.lastIndex(of: "/").map { String(path[..<$0]) }
+        }
+        let rest = given ?? Secrets.environment["PATH"] ?? "/usr/local/bin:/usr/bin:/bin"
+        return (own + [node, rest].compactMap(\.self)).joined(separator: ":")
+    }
+
+    private func checkRoom(for bytes: Int) throws(MeshError) {
+        guard let room = DiskRoom(of: self.root), room.free < room.reserve * 3 / 2 + UInt64(bytes) else { return }
+        throw MeshError(.handlerFailed, "the node has too little disk space to install it", hint: "free some there")
+    }
+}

@@ -1,0 +1,150 @@
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshCore
+internal import MeshEngine
+internal import MeshGateway
+internal import MeshStore
+internal import MeshSupport
+internal import MeshWorkers
+
+/// Keeps the versions that this node needs on its disk. That is only a cache.
+actor ReleaseInstaller: ReleaseHost {
+    enum Status: Codable, Sendable {
+        case installing, installed
+        case failed(reason: String)
+    }
+
+    private enum State {
+        case installing(Task<Void, Never>)
+        case installed(Installation)
+        case failed(reason: String, at: ContinuousClock.Instant)
+    }
+
+    private static let timeout = Duration.seconds(1_800)
+    /// All who wait for an installation learn of its failure within this time. Then it is tried again.
+    private static let failureLife = Duration.seconds(5)
+    private static let retryPause = Duration.seconds(300)
+
+    private let root: String
+    private let mesh: any MeshClient
+    private let store: ReleaseStore
+    private let guardian: OrphanGuard
+    private let changed = Signal(period: .seconds(1))
+    private var states: [ReleaseID: State] = [:]
+    private var plans: [ReleaseID: ReleasePlan] = [:]
+
+    init(root: String, mesh: any MeshClient, store: ReleaseStore, guardian: OrphanGuard) {
+        self.root = root
+        self.mesh = mesh
+        self.store = store
+        self.guardian = guardian
+    }
+
+    func prepare(_ exec: ActorDefinition.Exec, in subdirectory: String, of release: ReleaseID) async throws
+        -> ActorDefinition.Exec
+    {
+        while true {
+            let version = self.changed.version
+            if case .failed(let reason) = self.status(of: release.whole) { throw MeshError(.handlerFailed, reason) }
+            if case .installed(let installation)? = self.states[release.whole] {
+                let variables = release.worker == nil ? [:] : try await self.variables(of: release.whole)
+                return installation.placing(exec, in: subdirectory, adding: variables)
+            }
+            try await self.changed.wait(after: version)
+        }
+    }
+
+    /// Begins to install the version, if that is necessary.
+    func status(of release: ReleaseID) -> Status {
+        switch self.states[release] {
+        case .installing?: return .installing
+        case .installed?: return .installed
+        case .failed(let reason, let time)? where .now - time < Self.failureLife: return .failed(reason: reason)
+        case .failed?, nil: break
+        }
+        // It outlives a caller that gives up, such as a tool with a short timeout.
+        let task = Task {
+            do {
+                let late = MeshError(.handlerFailed, "the installation did not end within 30 minutes")
+                let installation = try await withTimeout(Self.timeout, throwing: late) {
+                    try await self.install(release)
+                }
+                self.states[release] = .installed(installation)
+                self.changed.fire()
+                try? await installation.markComplete()
+            } catch {
+                self.states[release] = Task.isCancelled ? nil : .failed(reason: "\(error)", at: .now)
+            }
+            self.changed.fire()
+        }
+        self.states[release] = .installing(task)
+        return .installing
+    }
+
+    func plan(of release: ReleaseID) async throws -> ReleasePlan {
+        if let known = self.plans[release] { return known }
+        let plan = try await self.store.plan(of: release)
+        self.plans[release] = plan
+        return plan
+    }
+
+    /// Removes what no version needs, and installs the current versions whose tools or actors may run here.
+    func tidy() async {
+        guard let projects = try? Project.all(in: self.mesh.allDefinitions) else { return }
+        let kept = Set(projects.flatMap { project in project.versions.map { project.release($0.name) } })
+        self.store.forget(allBut: kept)
+        self.plans = self.plans.filter { kept.contains($0.key) }
+        var isIdle = true
+        for (release, state) in self.states {
+            if case .installing(let task) = state {
+                isIdle = false
+                if !kept.contains(release) { task.cancel() }
+            } else if !kept.contains(release) {
+                self.states[release] = nil
+            }
+        }
+        if isIdle, let trash = Installation.discard(in: self.root, allBut: kept) {
+            let removal = ActorDefinition.Exec(command: ["rm", "-rf", trash])
+            _ = await ProgramRun.run(removal, input: [], outputBytesMax: 0, guardian: self.guardian)
+        }
+        for project in projects {
+            guard let release = project.current.map({ project.release($0) }) else { continue }
+            if case .failed(_, let time)? = self.states[release], .now - time < Self.retryPause { continue }
+            if (try? await self.plan(of: release))?.programs.isEmpty == false { _ = self.status(of: release) }
+        }
+    }
+
+    private func install(_ release: ReleaseID) async throws -> Installation {
+        let installation = Installation(of: release, in: self.root, guardian: self.guardian)
+        guard !installation.isComplete else { return installation }
+        var backoff = PollBackoff(for: .seconds(120))
+        while true {
+            do {
+                let plan = try await self.plan(of: release)
+                try await installation.unpack(self.store.read(.code, of: release))
+                let workers = plan.source.workers.compactMap { $0.spec["command"]?.array?.first?.string }
+                // They may name a private index.
+                let variables = (try? await self.variables(of: release)) ?? [:]
+                try await installation.install(forWorkers: workers, programs: plan.programs, variables: variables)
+                return installation
+            } catch let error as MeshError where error.isTemporary {
+                guard try await backoff.wait() else { throw error }
+            }
+        }
+    }
+
+    /// After a restore, the next deploy's variables also serve the earlier versions.
+    func variables(of release: ReleaseID) async throws -> [String: String] {
+        let project = try Project(release.project, in: self.mesh.allDefinitions)
+        for version in [release.version] + project.history.map(\.name) {
+            if let variables = try await self.plan(of: project.release(version)).variables(in: self.mesh) {
+                // A worker's output goes to the log, and its last lines to the ledger.
+                for secret in variables.flatMap({ Credentials.found(in: $0.value, named: $0.key) }) {
+                    Secrets.add(secret)
+                }
+                return variables
+            }
+        }
+        throw MeshError.unreadableVariables(of: release.project)
+    }
+}

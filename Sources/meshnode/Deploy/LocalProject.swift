@@ -1,0 +1,112 @@
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+internal import MeshDaemon
+internal import MeshDocuments
+internal import MeshEngine
+internal import MeshGateway
+internal import MeshServing
+internal import MeshWorkspaces
+
+/// What `meshnode dev` would run in a directory, read for a deploy.
+struct LocalProject {
+    /// Has fields of a `kind: Worker`'s `spec`, for the workers that are found in the code.
+    static let settingsFile = "meshnode.deploy.yaml"
+
+    let archive: ProjectArchive
+    let skills: [SkillSet]
+    private(set) var source: ProjectSource
+    private let directory: String
+
+    /// - Parameter directory: an absolute path without links.
+    init(at directory: String, envFile: String?) async throws {
+        let archive = try await ProjectArchive(of: directory, without: envFile)
+        let relative: (String) -> String = { String($0.dropFirst(directory.count + 1)) }
+        let found = try DefinitionDirectory.read(directory) {
+            archive.files.contains(relative($0)) || archive.directories.contains(relative($0))
+        }
+        for warning in found.skipped { warn(printable(warning)) }
+        let read = try SkillDirectories(of: found)
+        let files = read.files.withDirectories().files.map { file in
+            var file = file
+            file.name = relative(file.name)
+            file.directory = file.directory.map { "/" + relative($0) }
+            return file
+        }
+        self.directory = directory
+        self.archive = archive
+        self.skills = read.sets
+        self.source = ProjectSource(code: contentDigest(of: archive.bytes), files: files)
+        self.source.keys = archive.keys.sorted()
+        self.source.variables = try envFile.map(Self.variables)
+        self.source.workers = try self.workers(beside: DefinitionFiles(files).read())
+        guard !files.isEmpty || !self.source.workers.isEmpty else {
+            throw CommandFailure(
+                "\(directory) has no definitions, and no code that declares an agent or an actor",
+                hint: "name the directory that 'meshnode dev' runs; files that git ignores do not count", status: .usage
+            )
+        }
+    }
+
+    /// About the variables that `dev` gives the project, and that it will not have on the nodes.
+    func warnings(given names: [String]) -> [String] {
+        let bytes = FileManager.default.contents(atPath: self.directory + "/.env") ?? Data()
+        let missing = EnvFile(bytes: Array(bytes), inherited: [:]).variables
+            .filter { !$0.value.isEmpty && !names.contains($0.key) }.keys.sorted()
+        return [
+            (missing.filter { !Self.isOfNodes($0) }, "the workers will lack", "pass them with --env-file"),
+            (missing.filter(Self.isOfNodes), "a deploy does not set", "configure the nodes themselves"),
+        ].filter { !$0.0.isEmpty }.map { "\($0.1) these variables of .env: \($0.0.joined(separator: ", ")); \($0.2)" }
+    }
+
+    /// A `kind: Worker` whose command names a file replaces the worker that was found for that file.
+    private func workers(beside definitions: [ActorDefinition]) throws -> [ProjectSource.Worker] {
+        let declared = definitions.filter(\.isProjectWorker).map {
+            ProjectSource.Worker(name: ActorDefinition.name(inKey: $0.name), spec: $0.json?["spec"] ?? .null)
+        }
+        let named = Set(declared.flatMap { $0.spec["command"]?.array ?? [] }.map { $0.text.trimmingPrefix("./") })
+        var project = DevProject(directory: self.directory)
+        project.keep(only: self.archive.files)
+        let (found, skipped) = project.plan
+        for file in skipped {
+            warn(printable("\(file) will not run: its directory is not a package; add an __init__.py"))
+        }
+        let settings = try self.settings()
+        let others = found.filter { worker in !worker.targets.allSatisfy { named.contains($0.trimmingPrefix("./")) } }
+        return declared
+            + others.map { worker in
+                let command =
+                    switch worker.language {
+                    case .python: ["python3", "-m", "meshnode", "worker"] + worker.targets
+                    case .typescript: ["node"] + worker.language.arguments(worker.targets, stopsWithInput: false)
+                    }
+                var spec = settings
+                spec["command"] = .array(command.map(JSONValue.string))
+                return ProjectSource.Worker(name: worker.name, spec: .object(spec))
+            }
+    }
+
+    private func settings() throws -> JSONObject {
+        let bytes = try FileIO.read(self.directory + "/" + Self.settingsFile, limit: ActorDefinition.sourceBytesMax)
+        var settings: JSONObject
+        do { settings = try ServingDefinitions.workerSettings(in: bytes ?? []) } catch {
+            throw CommandFailure("\(Self.settingsFile): \(error.description)", hint: error.hint, status: .usage)
+        }
+        if settings["replicas"] == nil, settings["gpu"] == nil { settings["replicas"] = ["min": 2] }
+        return settings
+    }
+
+    private static func variables(in path: String) throws -> [String: String] {
+        let file = EnvFile(bytes: try readInput(path, limit: 256 << 10), inherited: ProcessInfo.processInfo.environment)
+        if let problem = file.problems.first {
+            throw CommandFailure("\(path): " + problem.replacing(" is skipped", with: ""), status: .usage)
+        }
+        for name in file.variables.keys.sorted() where Self.isOfNodes(name) {
+            warn(printable("\(path): \(name) is left out, since the nodes have their own settings"))
+        }
+        return file.variables.filter { !Self.isOfNodes($0.key) }
+    }
+
+    private static func isOfNodes(_ variable: String) -> Bool { variable.hasPrefix("MESHNODE_") }
+}

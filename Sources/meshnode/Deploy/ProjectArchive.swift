@@ -1,0 +1,121 @@
+internal import FoundationEssentials
+internal import Glibc
+internal import MeshAPI
+internal import MeshDaemon
+internal import MeshGateway
+internal import MeshWorkspaces
+
+/// The files of a project as a tar archive. Equal files give equal bytes, on any machine and at any time.
+///
+/// It has the contents of links, since their targets may be missing on the nodes.
+struct ProjectArchive {
+    private static let entriesMax = 20_000
+    private static let leftOut: Set = [".git", ".venv", "node_modules", "__pycache__"]
+    private static let modelKeys = ["openai": "OPENAI_API_KEY", "anthropic": "ANTHROPIC_API_KEY"]
+
+    private(set) var bytes: [UInt8] = []
+    /// Relative to the project.
+    private(set) var files: Set<String> = []
+    private(set) var directories: Set<String> = []
+    /// The variables with the keys of the models that its code names.
+    private(set) var keys: Set<String> = []
+
+    /// - Parameters:
+    ///   - directory: an absolute path without links.
+    ///   - secret: a file that must not be among them.
+    init(of directory: String, without secret: String?) async throws {
+        let (git, place) = try await Self.rules(for: directory)
+        let secrets = [secret, directory + "/.env"].compactMap { $0.flatMap(Self.status) }.map {
+            [$0.st_dev, $0.st_ino]
+        }
+        var pending = [""]
+        while let prefix = pending.popLast() {
+            for name in try FileManager.default.contentsOfDirectory(atPath: directory + "/" + prefix).sorted()
+            where !Self.leftOut.contains(name) && !name.hasPrefix(".env.") && !name.hasSuffix(".env") {
+                let path = prefix + name
+                let source = directory + "/" + path
+                let status = Self.status(of: source)
+                let isDirectory = status.map { $0.st_mode & S_IFMT == S_IFDIR } ?? false
+                guard let inRepository = WorkPath(path)?.below(place) else {
+                    throw CommandFailure(
+                        "a project cannot have the path \(path.debugDescription)", hint: "rename it", status: .usage)
+                }
+                if try await git.ignores(inRepository, isDirectory: isDirectory) { continue }
+                guard let status, isDirectory || status.st_mode & S_IFMT == S_IFREG else {
+                    warn(printable("\(path) is neither a file nor a directory, and is left out"))
+                    continue
+                }
+                // A virtual environment, or the data directory of a node with its keys.
+                let isLocal = ["/pyvenv.cfg", "/admin.token"].contains { Self.status(of: source + $0) != nil }
+                if isLocal { continue }
+                guard !secrets.contains([status.st_dev, status.st_ino]) else {
+                    throw CommandFailure(
+                        "\(path) has the project's variables, and would be stored unencrypted with its code",
+                        hint: "list it in .gitignore, or give it a name that ends in .env", status: .usage)
+                }
+                guard self.files.count + self.directories.count < Self.entriesMax,
+                    self.bytes.count + status.st_size < ProjectSource.archiveBytesMax
+                else {
+                    throw CommandFailure(
+                        "with \(path), the project has more than \(Self.entriesMax) files or \(ProjectSource.archiveBytesMax >> 20) MiB",
+                        hint: "list data and build output in .gitignore", status: .usage)
+                }
+                if isDirectory {
+                    pending.append(path + "/")
+                    self.directories.insert(path)
+                    self.bytes += TarHeader(path: path, kind: .directory, mode: 0o755, modified: 0).bytes
+                } else {
+                    let content = try FileIO.read(source, limit: ProjectSource.archiveBytesMax) ?? []
+                    self.add(content, at: path, isExecutable: status.st_mode & 0o100 != 0)
+                }
+            }
+        }
+        self.bytes += TarHeader.archiveEnd
+    }
+
+    private mutating func add(_ content: [UInt8], at path: String, isExecutable: Bool) {
+        self.files.insert(path)
+        self.bytes +=
+            TarHeader(path: path, kind: .file(size: content.count), mode: isExecutable ? 0o755 : 0o644, modified: 0)
+            .bytes
+        self.bytes += content + TarHeader.padding(after: content.count)
+        guard path.hasSuffix(".py") || WorkerLanguage.isScript(path), !path.hasPrefix("test") else { return }
+        for line in content.split(separator: 0x0A) where line.count < 500 && line.contains(UInt8(ascii: ":")) {
+            let text = String(decoding: line.drop { $0 <= 0x20 }, as: UTF8.self)
+            guard !text.hasPrefix("#"), !text.hasPrefix("//") else { continue }
+            for quoted in text.split(whereSeparator: { $0 == "\"" || $0 == "'" }).dropFirst() where quoted.contains(":")
+            {
+                if let key = Self.modelKeys[String(quoted.prefix { $0 != ":" })] { self.keys.insert(key) }
+            }
+        }
+    }
+
+    /// The rules of the repository around the project, unless that ignores all of it. `place` is the project's there.
+    private static func rules(for directory: String) async throws -> (git: GitIgnore, place: WorkPath?) {
+        var top = directory
+        while Self.status(of: top + "/.git") == nil, let slash = top.lastIndex(of: "/") { top = String(top[..<slash]) }
+        let outer = Self.rules(below: top)
+        if !top.isEmpty, let place = WorkPath(String(directory.dropFirst(top.count + 1))),
+            try await !outer.ignores(place, isDirectory: true)
+        {
+            return (outer, place)
+        }
+        return (Self.rules(below: directory), nil)
+    }
+
+    private static func rules(below top: String) -> GitIgnore {
+        GitIgnore { name, bytesMax in
+            let path = name.hasPrefix("/") ? name : top + "/" + name
+            guard let status = Self.status(of: path) else { return .missing }
+            guard status.st_mode & S_IFMT == S_IFREG else { return .directory }
+            return status.st_size > bytesMax ? .tooLarge : .file(try FileIO.read(path, limit: bytesMax) ?? [])
+        }
+    }
+
+    private static func status(of path: String) -> stat? {
+        var status = stat()
+        // Both pointers last for the call.
+        guard unsafe stat(path, &status) == 0 else { return nil }
+        return status
+    }
+}

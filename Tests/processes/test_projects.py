@@ -1,0 +1,94 @@
+"""`meshnode deploy`, `deploys` and `rollback` on one node. Tests/integration/test_project_*.py have the slow cases."""
+
+import shutil
+import unittest
+
+from project_support import ProjectCase, shop
+from support import actor_yaml
+
+# isort: split
+from scripted import Call
+
+ONE_REPLICA = {"meshnode.deploy.yaml": "replicas: {min: 1}"}
+LISTER = """
+import json, pathlib, sys
+for line in sys.stdin:
+    files = sorted(str(path) for path in pathlib.Path().rglob("*") if path.is_file() and "meshnode" not in path.name)
+    print(json.dumps({"id": json.loads(line)["id"], "reply": files}), flush=True)
+"""
+
+
+class Projects(ProjectCase):
+    def test_runs_stay_on_their_version_through_deploys_and_a_rollback(self):
+        def till():
+            return self.request("POST", "/v1/call/till/1", "SIZE")
+
+        files = {"shop.py": shop("a"), "live.env": "SIZE=7\nPASSWORD=opal-7731-quartz", **ONE_REPLICA}
+        first = self.deploy(files, "--env-file", self.project / "live.env")
+        self.assertEqual(till(), ["a", 1, "7"])
+        old, continuing = self.waiting_order("sofa"), self.waiting_order("bed")
+
+        broken = "import os\nprint(os.environ['PASSWORD'], flush=True)\nimport a_missing_library\n" + shop("x")
+        self.fail_to_deploy({"shop.py": broken}, "named 'a_missing_library'")
+        self.assertEqual(self.order(), ["a", "a"])
+        second = self.deploy({"shop.py": shop("b").replace("Till", "Register")})
+        listed = [(version, each["state"], each["open"]) for version, each in self.deploys().items()]
+        self.assertEqual(listed, [(second, "current", 0), (first, "earlier", 2)])
+        self.assertEqual((self.order(), till()), (["b", "b"], ["b", 2, "7"]))
+        ended = self.finish(old)
+        self.assertEqual((ended["output"], ended["deploy"]), (["a", "a"], f"shop@{first}"))
+        self.assertEqual(self.wait_run(self.finish(continuing, "again")["continued_as"])["output"], ["b", "b"])
+
+        newer = self.waiting_order("desk")
+        self.succeed(self.node.command("rollback", "shop"))
+        self.assertEqual((self.order(), till()[:2], self.finish(newer)["output"]), (["a", "a"], ["a", 3], ["b", "b"]))
+        self.assertRegex(self.succeed(self.node.command("deploys", "shop")).stdout, rf"{second} +rolled_back")
+        self.refuse(self.node.command("rollback", "shop"), 4, "no earlier version")
+        self.node.kill()
+        stored = [file for file in self.node.data.rglob("*") if file.is_file() and "env" not in file.parts]
+        self.assertEqual([file for file in stored if b"opal-7731-quartz" in file.read_bytes()], [])
+
+    def test_a_version_has_the_files_that_git_would_have(self):
+        (self.project.parent / ".git").mkdir()
+        (self.project.parent / ".gitignore").write_text("*.log\n")
+        kept = {".gitignore": "drafts/", "list.py": LISTER, "list.yaml": actor_yaml("list", ["python3", "list.py"])}
+        kept["models.py"] = 'MODEL = "openai:gpt-5-mini"'
+        others = {".env": "TOKEN=1", "a.log": "", "drafts/bad.yaml": "apiVersion: [", "tools/pyvenv.cfg": ""}
+        said = self.succeed(self.try_deploy(kept | others)).stderr
+        self.assertIn("variables of .env: TOKEN", said)
+        self.assertIn("OPENAI_API_KEY is not set on alpha", said)
+        self.project = shutil.move(self.project, self.project.with_name("elsewhere"))
+        self.assertEqual(self.request("POST", "/v1/call/list/1", {}), sorted(kept))
+        self.assertIn("is unchanged", self.succeed(self.try_deploy({"b.log": ""}, "--name", "shop")).stdout)
+        self.fail_to_deploy({}, "list belongs to the project shop")
+
+    def test_an_open_run_keeps_the_programs_of_its_version(self):
+        model = self.model([Call("look", {})], "done", [Call("look", {})], "done")
+        tool = {"name": "look", "type": "exec", "command": ["cat", "answer"], "description": "Looks."}
+
+        def agent(**fields):
+            return self.definition("clerk", model, tools=[tool | fields])
+
+        self.deploy({"agent.json": agent(requires_approval=True), "answer": "the first answer"})
+        run = self.ask("clerk", status="input_required")["id"]
+        self.deploy({"agent.json": agent(), "answer": "the second answer"})
+        self.request("POST", f"/v1/runs/{run}/resume", {"input": True})
+        self.wait_run(run)
+        self.ask("clerk")
+        results = [request.body["messages"][-1]["content"] for request in model.requests[1::2]]
+        self.assertEqual(results, ["the first answer", "the second answer"])
+
+    def test_mistakes_are_refused_and_leave_nothing_behind(self):
+        self.fail_to_deploy({}, "no definitions", status=2)
+        self.fail_to_deploy({"shop.py": shop("a")}, "not a valid name", flags=["--name", "a.b"], status=2)
+        self.fail_to_deploy({"bad.env": "A=1\nB"}, "line 2", flags=["--env-file", self.project / "bad.env"], status=2)
+        self.fail_to_deploy({"keys": "A=1"}, "unencrypted", flags=["--env-file", self.project / "keys"], status=2)
+        self.fail_to_deploy({"meshnode.deploy.yaml": "\nreplica: 2"}, "line 2", "replicas", status=2)
+        self.fail_to_deploy({"meshnode.deploy.yaml": 'requires: zone == "moon"'}, "no node can run shop.py")
+        self.fail_to_deploy({**ONE_REPLICA, "pyproject.toml": "["}, "the installer", "pyproject.toml")
+        self.assertEqual((self.deploys(), self.get("/v1/definitions?kind=Worker")["definitions"]), ({}, []))
+        self.refuse(self.node.command("rollback", "shop"), 4, "no project 'shop'")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,1 @@
+"""The installer of deployed projects, which nodes run."""
