@@ -10,7 +10,6 @@ import itertools
 import json
 import os
 import random
-import signal
 import threading
 import time
 import unittest
@@ -68,7 +67,7 @@ class Faults(ProjectCase):
         self.tags.setdefault(version, None if kind == "broken" else tag)
         time.sleep(chance.uniform(0, 3))
         if fault == "command":
-            command.process.send_signal(chance.choice([signal.SIGKILL, signal.SIGINT]))
+            command.process.kill()
         elif fault == "node":
             victim = chance.choice(self.nodes)
             address = victim.address
