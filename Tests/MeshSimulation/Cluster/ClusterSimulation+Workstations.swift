@@ -31,7 +31,8 @@ extension ClusterSimulation {
             return self.scheduleSwitch(of: host, within: .seconds(25))
         }
         if self.random.below(2) == 0, self.mayMoveReplicas { self.workstations.flagged.formSymmetricDifference([host]) }
-        self.narrate(host, FirstGroups.meta, "is switched off; flagged: \(self.workstations.flagged.contains(host))")
+        let isFlagged = self.workstations.flagged.contains(host)
+        self.narrate(host, FirstGroups.meta, "is switched off; flagged: \(isFlagged)")
         self.stop(host, losesUnsynced: self.random.below(2) == 0)
         self.scheduleSwitch(of: host, within: .seconds(6))
     }
