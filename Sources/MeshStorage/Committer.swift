@@ -137,7 +137,6 @@ final class Committer {
             }
         }
         self.commit()
-        self.activity.replicaCount.store(self.writer.replicaCount, ordering: .relaxed)
     }
 
     private func add(_ jobs: [GroupJob], _ done: @escaping @Sendable ([GroupAnswer]) -> Void) {

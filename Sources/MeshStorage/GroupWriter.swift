@@ -55,7 +55,6 @@ struct GroupWriter: ~Copyable {
         self.memory = WriteBatch(database.families)
     }
 
-    var replicaCount: Int { self.replicas.count }
     var byteCount: Int { self.changes.byteCount + self.states.byteCount }
 
     /// The last record of which tables have everything, as soon as `show` has been called.

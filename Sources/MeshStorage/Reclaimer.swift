@@ -161,10 +161,9 @@ final class Reclaimer: Sendable {
     }
 }
 
-/// What the writing thread tells the others.
+/// What the writing thread tells the `Reclaimer`.
 final class WriteActivity: Sendable {
     /// Written to the journal since the start.
     let journalBytes = Atomic(0)
-    let replicaCount = Atomic(0)
     let deletions = Deletions()
 }

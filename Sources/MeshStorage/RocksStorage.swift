@@ -99,9 +99,6 @@ public final class RocksStorage: Storage {
     /// Written to the journal since the start.
     public var writtenBytes: Int { self.activity.journalBytes.load(ordering: .relaxed) }
 
-    /// The groups that have a replica on this disk.
-    public var replicaCount: Int { self.activity.replicaCount.load(ordering: .relaxed) }
-
     /// Has background compactions paused or resumed, as the free space allows. It does not wait for that, and returns
     /// the room that the largest one needed at the previous call.
     public func surveyCompactions() -> Int {

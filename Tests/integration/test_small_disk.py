@@ -182,21 +182,37 @@ class SmallDisks(MeshCase):
             self.assertEqual(call(number, {"read": True}).json["value"], value(number) if number % 2 else None)
 
     def test_leaders_with_room_do_not_fill_a_follower(self):
-        disk, alpha = small_node(self, "alpha", 2560)
-        # The reserve is 128 MiB, of which half lasts until the others have heard of it.
-        disk.fill(until=220 * MIB)
+        disk, alpha = small_node(self, "alpha", 120)
         self.mesh.keep_token(alpha.start())
         beta, gamma = self.mesh.join("beta"), self.mesh.join("gamma")
         self.mesh.wait_replicas([alpha, beta, gamma], seconds=PATIENCE)
         clients = Clients(beta, SEED)
-        clients.fill(90 * MIB, kill_chance=0)
 
-        def is_named():
-            return not clients.put_some() and b"member alpha is full" in getattr(clients.refusal(), "body", b"")
+        def refusal():
+            return getattr(clients.refusal(), "body", b"")
 
-        beta.wait_until("the refusal names the member", is_named, PATIENCE)
-        self.wait_freed(clients, disk, 0.5, kills=0)
-        beta.wait_until("the mesh takes data again", clients.put_some)
+        def wait_halted(reason):
+            beta.wait_until("the refusal names the member", lambda: b"member alpha is full" in refusal())
+            alpha.wait_until("status says why", lambda: reason in str(alpha.status()["node"]["warnings"]))
+
+        # Another program's file halts the mesh only once a quorum needs the member.
+        disk.fill(until=10 * MIB)
+        alpha.wait_until("it is low", lambda: "rejected; free" in str(alpha.status()["node"]["warnings"]))
+        gamma.kill()
+        wait_halted("a quorum needs this node")
+        gamma.start()
+        beta.wait_until("the mesh goes on", lambda: clients.put("small", 100))
+        disk.empty()
+
+        # The mesh's own data halts it in any case. Half of this small reserve lasts only for slow writes.
+        def is_full():
+            clients.count += 1
+            return not clients.put(str(clients.count), MIB) and b"member alpha is full" in refusal()
+
+        beta.wait_until("the mesh refuses data", is_full, PATIENCE, poll=0.5)
+        clients.delete_share(0.9, kills=0)
+        alpha.wait_until("the space is back", lambda: disk.free > 60 * MIB, PATIENCE)
+        beta.wait_until("the mesh takes data again", lambda: clients.put("last", MIB))
         clients.verify()
 
 

@@ -132,8 +132,7 @@ class FullDisk(MeshCase):
             next((replica["node"] for replica in partition["replicas"] if replica["role"] == "leader"), None)
             for partition in nodes[1].request("GET", "/v1/partitions").json["partitions"]}
         self.assertIn("alpha", leaders())
-        # Below the reserve of 32 MiB, and well above the half at which all members refuse.
-        disk.fill(until=28 * MIB)
+        disk.fill(until=20 * MIB)
         alpha.wait_until("the others lead everything", lambda: leaders() == {"beta", "gamma"})
         # On a busy machine alpha can win an election, and then refuses until it has handed over again.
         alpha.wait_until("every node accepts every message", lambda: all(

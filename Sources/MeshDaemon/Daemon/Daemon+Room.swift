@@ -1,3 +1,5 @@
+internal import FoundationEssentials
+internal import Glibc
 internal import Logging
 internal import MeshAPI
 internal import MeshAgents
@@ -5,6 +7,7 @@ internal import MeshCore
 internal import MeshKnowledge
 internal import MeshRuntime
 internal import MeshStorage
+internal import MeshTransport
 
 // What the node does when its disk or its memory runs low.
 
@@ -15,7 +18,13 @@ extension Daemon {
     func watchRoom() async {
         let (lows, whenLow) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
         await withDiscardingTaskGroup { group in
-            group.addTask { for await _ in lows { await self.dropCaches() } }
+            group.addTask {
+                for await _ in lows {
+                    await self.dropCaches()
+                    self.room.note(haltReason: await self.reasonToHalt())
+                    try? await Task.sleep(for: .seconds(1))
+                }
+            }
             let reading = MemoryReading()
             var memoryDue = ContinuousClock.now
             while !Task.isCancelled {
@@ -52,6 +61,33 @@ extension Daemon {
         }
     }
 
+    /// Another program that fills one member's disk must not stop a mesh that can do without that member.
+    private func reasonToHalt() async -> String? {
+        let local = self.network.localID
+        guard self.room.short.contains(.disk), self.runtime.role(of: local) != .withoutReplicas else { return nil }
+        let database = self.directory.database
+        if await onThread(within: .seconds(5), { Self.takesMostOfDisk(database) }) == true {
+            return "the mesh's own data fills this disk"
+        }
+        let isAnotherFull = await self.network.members().contains { member in
+            member.description.id != local && member.state == .alive
+                && self.runtime.role(of: member.description.id) != .withoutReplicas
+                && member.capabilities.contains { $0.key == AdvertisedField.full }
+        }
+        if isAnotherFull { return "another member is full too" }
+        return await self.runtime.dispensableMembers()?.contains(local) == false ? "a quorum needs this node" : nil
+    }
+
+    private static func takesMostOfDisk(_ directory: String) -> Bool {
+        guard let disk = DiskRoom(of: directory) else { return false }
+        let sizes = ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).map { name in
+            var status = stat()
+            // The path and the buffer last for the call.
+            return unsafe stat(directory + "/" + name, &status) == 0 ? UInt64(status.st_size) : 0
+        }
+        return 2 * sizes.reduce(0, +) + disk.free > disk.total
+    }
+
     private func tell(of kind: RoomGuard.Kind, isShort: Bool) {
         let facts: Logger.Metadata = ["free": "\(self.room.free(kind).megabytes)", "folder": "\(self.directory.path)"]
         if isShort {
@@ -64,7 +100,6 @@ extension Daemon {
     /// What the other members are told while this node refuses new work.
     var fullField: Label? {
         guard !self.room.short.isEmpty else { return nil }
-        let needsHalt = self.room.isDiskCritical && self.storage.replicaCount > FullMembers.metaReplicas
-        return needsHalt ? FullMembers.halt : Label(AdvertisedField.full, "1")
+        return self.room.haltReason != nil ? FullMembers.halt : Label(AdvertisedField.full, "1")
     }
 }

@@ -8,8 +8,6 @@ final class FullMembers: Sendable {
     /// The field by which a member asks all leaders to refuse new work. Earlier releases
     /// look only at the key.
     static let halt = Label(AdvertisedField.full, "replicas")
-    /// A member may follow the meta group without holding any partition.
-    static let metaReplicas = 1
 
     private let names = Mutex<[String]>([])
 
@@ -24,7 +22,7 @@ final class FullMembers: Sendable {
         self.names.withLock { $0.first }.map { name in
             MeshError(
                 .overloaded, "the disk of the member \(name) is full",
-                hint: "delete data, free some space on \(name), or stop that node", retryAfter: .seconds(5))
+                hint: "delete data, or free some space on \(name)", retryAfter: .seconds(5))
         }
     }
 }

@@ -29,6 +29,7 @@ final class RoomGuard: Sendable {
         var memory = Room()
         /// Less than half of the disk's reserve is left, without what lagging compactions add to it.
         var isHalfSpent = false
+        var haltReason: String?
 
         func room(_ kind: Kind) -> Room {
             switch kind {
@@ -68,8 +69,11 @@ final class RoomGuard: Sendable {
     /// Whether it is time to drop caches and to compact, which comes before any refusal.
     var isDiskLow: Bool { self.state.withLock { $0.disk.free < $0.disk.reserve * 3 / 2 } }
 
-    /// Whether half of the reserve is gone. A disk without any room is not counted, since no refusal would save its node.
-    var isDiskCritical: Bool { self.state.withLock { $0.isHalfSpent && $0.disk.free > 1 << 20 } }
+    /// Why the whole mesh should refuse new work rather than let this disk fill; nil if it should go on.
+    func note(haltReason: String?) { self.state.withLock { $0.haltReason = haltReason } }
+
+    /// That reason, once half of the reserve is gone. No refusal would save a node whose disk has no room at all.
+    var haltReason: String? { self.state.withLock { $0.isHalfSpent && $0.disk.free > 1 << 20 ? $0.haltReason : nil } }
 
     /// What there is too little of.
     var short: [Kind] { self.shortRooms.map(\.kind) }
@@ -86,7 +90,7 @@ final class RoomGuard: Sendable {
     }
 
     var warnings: [Warning] {
-        let reach = self.isDiskCritical ? ", by all members while this node runs and holds replicas" : ""
+        let reach = self.haltReason.map { " by all members, because \($0)" } ?? ""
         let refusals = self.shortRooms.map { kind, room in
             let free = room.free.megabytes
             let reserve = room.reserve.megabytes
