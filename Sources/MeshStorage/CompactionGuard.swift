@@ -21,6 +21,9 @@ final class CompactionGuard: Sendable {
     private let reserve: Int
     private let survey: Mutex<Survey>
     private let merge = Atomic(0)
+    /// Whether the owner of the storage asks for surveys. A daemon begins that only after its recovery.
+    let isAttended = Atomic(false)
+    let isClosed = Atomic(false)
 
     /// - Parameter isPaused: whether the database was opened with its compactions paused.
     init(reserve: Int, isPaused: Bool) {
@@ -31,6 +34,19 @@ final class CompactionGuard: Sendable {
     /// The room for the largest compaction, as of the last `adjust`.
     var mergeBytes: Int { self.merge.load(ordering: .relaxed) }
 
+    /// Whether only our own compaction can make the largest merge fit the reserve again.
+    var isBehind: Bool { self.survey.withLock { $0.isPaused && $0.mergeBytes > self.reserve / 2 } }
+
+    /// Adjusts for as long as compactions follow each other. While an iterator is open, none of them frees its input.
+    func follow(_ database: Database) {
+        while !self.isClosed.load(ordering: .relaxed) {
+            self.adjust(database)
+            let isCompacting = !self.survey.withLock { $0.isPaused } && database.hasCompactions
+            if !isCompacting, self.isAttended.load(ordering: .relaxed) { return }
+            usleep(10_000)
+        }
+    }
+
     /// Pauses or resumes RocksDB's own compactions. Blocks.
     func adjust(_ database: Database) {
         self.survey.withLock { survey in
@@ -39,8 +55,8 @@ final class CompactionGuard: Sendable {
                 survey.mergeBytes = Family.ofGroups.map(database.largestMergeBytes).max() ?? 0
                 self.merge.store(survey.mergeBytes, ordering: .relaxed)
             }
-            // The margin is for what is flushed before and during the compaction.
-            let mustPause = FreeSpace.bytes(at: database.path) < survey.mergeBytes + self.reserve / 2
+            // The margin is for what is flushed meanwhile, and for the files that RocksDB adds to a merge.
+            let mustPause = FreeSpace.bytes(at: database.path) < survey.mergeBytes * 3 / 2 + self.reserve / 2
             if mustPause != survey.isPaused, database.pauseCompactions(mustPause) { survey.isPaused = mustPause }
         }
     }

@@ -149,6 +149,12 @@ internal import MeshCore
         return unsafe failure == nil
     }
 
+    /// Whether a compaction is running or due.
+    var hasCompactions: Bool {
+        self.property("rocksdb.num-running-compactions", of: .groupState) > 0
+            || Family.ofGroups.contains { self.property("rocksdb.compaction-pending", of: $0) > 0 }
+    }
+
     // MARK: Sizes
 
     /// The size of the files of the logs and the states.

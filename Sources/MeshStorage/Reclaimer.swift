@@ -144,6 +144,7 @@ final class Reclaimer: Sendable {
         case _ where ledger.wasInterrupted && !isSweepDue: return []
         case .busy: return dead >= max(64 << 20, stored / 2) ? Family.ofGroups : []
         case .quiet: return dead >= max(4 << 20, stored / 8) ? Family.ofGroups : []
+        case .low where hasChanged && self.compactions.isBehind: return Family.ofGroups
         case .low:
             let gainMin = min(max(4 << 20, stored / 64), 64 << 20)
             return Family.ofGroups.filter {

@@ -58,10 +58,11 @@ public final class RocksStorage: Storage {
         let compactions = CompactionGuard(reserve: reserve, isPaused: isPaused)
         compactions.adjust(database)
         self.compactions = compactions
-        self.surveyor = Worker(name: "storage-survey") { _ in compactions.adjust(database) }
+        self.surveyor = Worker(name: "storage-survey") { _ in compactions.follow(database) }
         self.reclaimer = Reclaimer(
             database, writer: self.writer, activity: activity, compactions: compactions,
             recentBytesMax: limits.recentBytes)
+        self.surveyor.submit(())
     }
 
     deinit { self.close() }
@@ -102,6 +103,7 @@ public final class RocksStorage: Storage {
     /// Has background compactions paused or resumed, as the free space allows. It does not wait for that, and returns
     /// the room that the largest one needed at the previous call.
     public func surveyCompactions() -> Int {
+        self.compactions.isAttended.store(true, ordering: .relaxed)
         if self.surveyor.waiting == 0 { self.surveyor.submit(()) }
         return self.compactions.mergeBytes
     }
@@ -135,6 +137,7 @@ public final class RocksStorage: Storage {
     /// durable, as if the process had ended before it. Blocks; not to be called from a callback.
     public func close() {
         self.reclaimer.close()
+        self.compactions.isClosed.store(true, ordering: .relaxed)
         self.surveyor.close()
         self.writer.close()
         self.readers.close()

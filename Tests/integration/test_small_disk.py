@@ -49,7 +49,7 @@ class Clients:
 
     def check_running(self):
         for node in self.node.mesh.nodes:
-            assert node.running, f"{node.name} has ended by itself: {node.tail()}"
+            assert node.running, f"{node.name} has ended: {node.tail()}\n{(node.data / 'db/LOG').read_text()[-1500:]}"
 
     def request(self, method, name, body=None):
         def answer():
