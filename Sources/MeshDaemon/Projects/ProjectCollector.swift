@@ -26,7 +26,8 @@ struct ProjectCollector {
                 let projects = try? Project.all(in: self.runtime.definitionSnapshot)
             else { continue }
             await self.service.installer.tidy()
-            for project in projects where self.runtime.members.first == self.runtime.localNode {
+            let collector = self.runtime.members.first { !self.runtime.takesOnlyAskedWork($0) }
+            for project in projects where collector == self.runtime.localNode {
                 do { try await self.collect(project.name) } catch {
                     logger.debug(
                         "old versions are collected later",

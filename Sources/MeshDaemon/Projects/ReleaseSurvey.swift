@@ -37,11 +37,13 @@ struct ReleaseSurvey: MeshService {
 
     var name: String { Self.serviceName }
 
-    /// A member that does not answer installs the version when it needs it.
+    /// A member that does not answer, or has no replicas, installs the version when it needs it.
     static func ask(_ question: Question, in mesh: any MeshClient) async -> [Answer] {
         await withTaskGroup(of: Answer?.self) { group in
             for node in mesh.members {
                 group.addTask {
+                    var question = question
+                    if mesh.takesOnlyAskedWork(node) { question.installs = false }
                     let bytes = try? await mesh.request(
                         JSON.encode(question), of: Self.serviceName, on: node, timeout: .seconds(2))
                     return bytes.flatMap { try? JSON.decode(Answer.self, from: $0) }
