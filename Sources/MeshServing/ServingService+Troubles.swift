@@ -21,7 +21,8 @@ extension ServingService {
             let devices = GPUDevice.all(in: facts.capabilities.map { Label($0, $1) })
             return Survey.Site(
                 id: member.description.id.description, boot: boot, state: member.state, facts: facts,
-                report: NodeReport(boot: boot, devices: devices))
+                report: NodeReport(boot: boot, devices: devices),
+                takesOnlyAskedWork: self.mesh.takesOnlyAskedWork(member.description.id))
         }
         var survey = Survey(now: wallClock(), sites: sites)
         let load = self.workerLoad.withLock { $0 }
@@ -52,7 +53,9 @@ extension Round {
         guard let failure = self.ledger.failures(of: deployment, at: now).last else {
             guard current.isEmpty, isWanted, let obstacle = self.obstacle(for: deployment), obstacle.isLasting
             else { return nil }
-            return ServingTrouble(text: "\(subject) fails to find a node\(old): \(obstacle.reason)", fix: fix)
+            let isAnyAway = self.survey.sites.contains { $0.isGone && $0.takesOnlyAskedWork }
+            let start = isAnyAway ? "start the member that it needs, or " : ""
+            return ServingTrouble(text: "\(subject) fails to find a node\(old): \(obstacle.reason)", fix: start + fix)
         }
         let proof = failure.hasStarted ? Self.recoveryTime : 0
         let healthy = current.compactMap(\.readyAt).count { now >= $0 + proof }

@@ -89,6 +89,11 @@ class Lending(AgentCase):
         self.node.wait_until("it has registered", lambda: "shout" in str(self.get("/v1/agents")), poll=0.2)
         self.assertIn("HELLO", str(self.ask("shout")["output"]))
 
+    def test_a_model_that_waits_for_it_says_that_it_is_off(self) -> None:
+        self.replicas("nightly", gpu={"memory": "8GiB"})
+        self.desk.stop()
+        wait_warning(self.node, "desk: it is switched off")
+
     def test_status_shows_it_and_which_members_can_be_lost(self) -> None:
         line = "can be lost without losing a quorum: all members without replicas, and no other"
         for node in self.nodes:

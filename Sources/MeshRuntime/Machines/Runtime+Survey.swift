@@ -44,7 +44,9 @@ extension Runtime {
             ? "the meta group has" : lacking.count == 1 ? "1 partition has" : "\(lacking.count) partitions have"
         throw MeshError(
             .unavailable, "\(subject) a replica that is missing, down or behind, with \(wanted) wanted",
-            hint: "wait before you stop another node; 'meshnode status' shows what is missing")
+            hint: "wait before you stop another node; 'meshnode status' shows what is missing"
+                + (self.possibleHolders.count < wanted
+                    ? ". A mesh that stays this small needs 'meshnode settings --replicas'" : ""))
     }
 
     // MARK: Asking

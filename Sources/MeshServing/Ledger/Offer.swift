@@ -24,6 +24,7 @@ struct Offer {
     private let key: String
 
     init(_ site: Survey.Site, for deployment: Deployment, in ledger: Ledger, at now: UInt64) throws(Refusal) {
+        if site.isGone, site.takesOnlyAskedWork { throw Refusal(reason: "it is switched off or asleep") }
         if site.isGone { throw Refusal(reason: site.state == .dead ? "it is dead" : "it has left") }
         let verdict = deployment.placement.requires?.evaluate(site.facts)
         if let verdict, !verdict.qualifies { throw Refusal(reason: verdict.explanation) }

@@ -94,7 +94,7 @@ struct Round {
     /// The best offer comes first.
     func offers(for deployment: Deployment) -> (offers: [Offer], refusals: [(node: String, refusal: Offer.Refusal)]) {
         var (offers, refusals): ([Offer], [(node: String, refusal: Offer.Refusal)]) = ([], [])
-        for site in self.survey.sites where site.state != .left {
+        for site in self.survey.sites where site.state != .left || site.takesOnlyAskedWork {
             do throws(Offer.Refusal) {
                 offers.append(try Offer(site, for: deployment, in: self.ledger, at: self.survey.now))
             } catch {

@@ -22,7 +22,8 @@ struct TokenCommand: ParsableCommand {
         if let nodes = self.nodes {
             guard self.new else { throw ValidationError("--nodes applies only to the token of a new mesh: add --new") }
             guard JoinToken.foundersRange ~= nodes else {
-                throw ValidationError("--nodes is \(nodes); it must be from 2 to 255")
+                throw ValidationError(
+                    "--nodes is \(nodes); it must be from 2 to 255, and a single server starts without a token")
             }
         }
         guard !self.new || self.data.named == nil else {
