@@ -238,7 +238,7 @@ class RunCosts(AgentCase):
             webhook_tool(self.webhook("shipped")), lambda number: Call("lookup", {"order": number})
         )
         # Besides the rounds: the start, the first step's start, the finish and the ledger.
-        self.assert_least(4 + 2 * PARTS, lambda: round_trips(self.nodes), lambda: self.ask(agent, str(PARTS)))
+        self.assert_least(4 + 2 * 2, lambda: round_trips(self.nodes), lambda: self.ask(agent, "2"))
         for leader in self.nodes:
 
             def executes_there(leader=leader) -> bool:

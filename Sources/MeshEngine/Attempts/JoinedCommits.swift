@@ -19,8 +19,8 @@ struct JoinedCommits {
         }
     }
 
-    /// An end that no command has taken along by then commits by itself.
-    private static let holdMax = Duration.milliseconds(50)
+    /// An end that no command has taken along by then commits by itself. Sooner would add commits to a busy node.
+    private static let holdMax = Duration.milliseconds(250)
 
     let attempt: Attempt
 
