@@ -137,7 +137,9 @@ actor ReleaseInstaller: ReleaseHost {
     func variables(of release: ReleaseID) async throws -> [String: String] {
         let project = try Project(release.project, in: self.mesh.allDefinitions)
         for version in [release.version] + project.history.map(\.name) {
-            if let variables = try await self.plan(of: project.release(version)).variables(in: self.mesh) {
+            let plan = try await self.plan(of: project.release(version))
+            if version == release.version || plan.sealed != nil, let variables = try await plan.variables(in: self.mesh)
+            {
                 // A worker's output goes to the log, and its last lines to the ledger.
                 for secret in variables.flatMap({ Credentials.found(in: $0.value, named: $0.key) }) {
                     Secrets.add(secret)
