@@ -121,6 +121,18 @@ class Life(ProjectCase):
         self.assertEqual(self.request("POST", "/v1/call/till/1", "SIZE"), ["a", 1, "7"])
         self.assertIn([each["node"] for each in self.get("/v1/workers")["workers"]], (["beta"], ["delta"]))
 
+    def test_a_deploy_moves_the_runs_whose_only_node_has_gone(self):
+        desk = self.mesh.join("desk", "--no-replicas", environment=self.environment())
+        first = self.deploy(
+            {"shop.py": shop("a"), "meshnode.deploy.yaml": 'requires: name == "desk"\nreplicas: {min: 1}'}
+        )
+        desk.stop()
+        run = self.start("order", "sofa")
+        self.assertIn(f"shop@{first}", self.get(f"/v1/runs/{run}")["waiting_for"])
+        self.assertIn(f"shop@{first}", self.succeed(self.node.command("runs", "list")).stdout)
+        self.deploy({"shop.py": shop("b"), **ONE_REPLICA})
+        self.assertEqual(self.wait_run(run)["output"], ["a", "a"])
+
     def test_a_restored_mesh_has_the_code_and_asks_for_the_variables(self):
         flags = "--env-file", self.project / ".env"
         self.deploy({"shop.py": shop("a"), **ONE_REPLICA})

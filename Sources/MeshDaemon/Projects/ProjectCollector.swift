@@ -2,7 +2,9 @@ internal import Logging
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshGateway
 internal import MeshRuntime
+internal import MeshServing
 internal import MeshWorkers
 
 /// Scales earlier versions to zero, and deletes the versions and definitions that nothing needs any more.
@@ -77,11 +79,33 @@ struct ProjectCollector {
         let project = try Project(name, in: table)
         var changed: [ActorDefinition] = []
         for version in project.history where version.workers > 0 && !version.isStaged {
-            let plan = try await self.service.installer.plan(of: project.release(version.name))
+            let plan = try await self.placeablePlan(of: version, in: project)
             changed += try plan.workers(of: version, in: project, isActive: project.isActive(version, in: table))
                 .filter { table[$0.name]?.definition != $0 }
         }
         if !changed.isEmpty { _ = try await self.service.write(project, with: changed, seenIn: table) }
+    }
+
+    /// A worker of an earlier version that no node qualifies for follows the current version's `requires` from then on.
+    private func placeablePlan(of version: Project.Version, in project: Project) async throws -> ReleasePlan {
+        var plan = try await self.service.installer.plan(of: project.release(version.name))
+        guard let current = project.current else { return plan }
+        let latest = try await self.service.installer.plan(of: project.release(current)).source.workers
+        for (index, worker) in plan.source.workers.enumerated() {
+            guard var spec = worker.spec.object, let own = spec["requires"],
+                let successor = latest.first(where: { $0.name == worker.name }) ?? latest.first,
+                successor.spec["requires"] != own
+            else { continue }
+            let name = project.release(version.name, worker: index).description
+            guard let stored = self.runtime.definition(named: "worker/" + name)?.json else { continue }
+            if stored["spec"]?["requires"] == own {
+                let state = try await self.service.definitions.serving.explain(name).state
+                guard state == "unplaceable" else { continue }
+            }
+            spec["requires"] = successor.spec["requires"]
+            plan.source.workers[index].spec = .object(spec)
+        }
+        return plan
     }
 
     private func garbage(of project: Project, in table: MeshCore.DefinitionTable) async throws

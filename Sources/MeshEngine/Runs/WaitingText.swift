@@ -33,6 +33,10 @@ struct WaitingText {
             return text + (open.isParked ? " (parked)" : "")
         }
         guard open.claim != nil || open.isParked else {
+            if open.needsWorker, let release = self.run.record.release {
+                return
+                    "a worker of \(release.project)@\(release.version) with a free slot ('meshnode models explain \(release)')"
+            }
             if open.waitsForVersion, self.run.record.attempts > 0, let version = self.run.record.code?.name {
                 return
                     "a worker of \(self.run.record.agent) at version \(version) with a free slot ('meshnode workers')"

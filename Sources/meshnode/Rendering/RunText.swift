@@ -14,7 +14,7 @@ struct RunText {
     var color = Terminal.hasColor
 
     func list(_ runs: [RunView]) -> String {
-        let hasVersions = runs.contains { $0.version != nil }
+        let hasVersions = runs.contains { $0.deploy ?? $0.version != nil }
         let hasLabels = runs.contains { $0.labels?.isEmpty == false }
         var columns: [Table.Column] = [
             .left("RUN"), .flexible("AGENT", min: 8), Table.Column.flexible("SESSION", min: 7).dispensable(1),
@@ -36,7 +36,7 @@ struct RunText {
                 Human.duration(seconds: max(0, self.now - span.lowerBound) / 1_000), Self.length(of: span),
                 Self.tokens(run.usage),
             ]
-            if hasVersions { cells.append(run.version ?? "-") }
+            if hasVersions { cells.append(run.deploy ?? run.version ?? "-") }
             if hasLabels { cells.append(Human.labels(run.labels ?? [:])) }
             if hasProgress { cells.append(Human.text(summary.joined(separator: "; "))) }
             table.add(cells, styles: [3: Self.style(of: run)])
