@@ -172,7 +172,10 @@ class RunPage(Browser, ShopCase):
         run, _ = self.start("shop", "lamp"), self.start("shop", "desk")
         call = self.get(f"/v1/runs/{run}")["steps"][-1]
         self.assertEqual(self.logs(run, 1), [("info", f"meshnode.agents.shop: run {run} of shop: ordered lamp")])
-        self.assertEqual(self.logs(call["child"], 2), [("error", "bank: declined lamp"), ("error", "<b>twice</b>")])
+        lines = self.logs(call["child"], 3)
+        self.assertCountEqual(
+            lines, [("info", "printed lamp"), ("error", "bank: declined lamp"), ("error", "<b>twice</b>")]
+        )
         printed = r"(?s)WARNING +serving +WARNING:early.*INFO +serving +error pages.*INFO +serving +printed lamp"
         self.assertRegex(self.cli("logs"), printed)
         self.assertIn("no run", self.node.command("logs", "--run", "0" * 32).stderr)
@@ -183,7 +186,7 @@ class RunPage(Browser, ShopCase):
 
         self.sign_in()
         self.visit(f"runs/{call['child']}")
-        expect(self.page.locator(".logline")).to_have_text(["bank: declined lamp", "<b>twice</b>"])
+        expect(self.page.locator(".logline")).to_have_text([text for _, text in lines])
         self.visit(f"runs/{run}")
         expect(self.page.locator(".logline")).to_contain_text(["ordered lamp"])
         self.button("Fork").click()

@@ -73,7 +73,7 @@ struct LogsCommand: DataDirectoryCommand {
             repeat {
                 do {
                     let isFirst = !reader.hasRead
-                    let records = try await reader.read(try await self.members(node))
+                    let records = try await reader.read(try await self.members(node, namesAbsent: isFirst))
                     if isFirst, records.isEmpty { try await self.refuseUnknownRun(node) }
                     for record in records { try self.show(record) }
                 } catch let failure as CommandFailure where self.follow && reader.hasRead && failure.isAbsence {
@@ -93,11 +93,17 @@ struct LogsCommand: DataDirectoryCommand {
     }
 
     /// Who is asked; nil is the node itself.
-    private func members(_ node: NodeAPI) async throws -> [String?] {
+    private func members(_ node: NodeAPI, namesAbsent: Bool) async throws -> [String?] {
         // An actor or a run may be anywhere.
         guard self.asksAll else { return [self.member] }
         struct Members: Decodable { var members: [MemberView] }
         let view = try await node.decoded(Members.self, "/v1/members").value
+        let absent = view.members.filter { $0.state == "dead" || $0.state == "left" }.map(\.name)
+        if namesAbsent, self.runID != nil, !absent.isEmpty {
+            warn(
+                printable(
+                    "any lines on these members are missing, since they are away: " + absent.joined(separator: ", ")))
+        }
         return view.members.filter { $0.state == "alive" || $0.state == "suspect" }.map(\.id)
     }
 
@@ -110,7 +116,10 @@ struct LogsCommand: DataDirectoryCommand {
     private func show(_ record: EventRecord) throws {
         try self.output.showNext(JSON.encode(record)) {
             let origin = self.asksAll ? "\(record.node ?? "?")  " : ""
-            printLine(printable(origin + record.logText))
+            var shown = record
+            // These are the same in each of a run's lines.
+            if self.runID != nil, record.part == "serving" { shown.fields = nil }
+            printLine(printable(origin + shown.logText))
         }
     }
 

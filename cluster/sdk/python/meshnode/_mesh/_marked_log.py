@@ -5,10 +5,36 @@ from __future__ import annotations
 import logging
 import os
 import sys
+from typing import Any, TextIO
 
 from .._run._context import current_context
 
 _LEVELS = ["debug", "debug", "info", "warning", "error", "critical"]
+
+
+def _current_run() -> str | None:
+    # Reading `context.run_id` would count as a use of the id by the agent's code.
+    context = current_context.get()
+    return context._execution.frame.get("run") if context else None
+
+
+class _MarkedOutput:
+    """Standard output, in which the lines that a run prints name that run."""
+
+    def __init__(self, inner: TextIO) -> None:
+        self._inner, self._is_in_line = inner, False
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._inner, name)
+
+    def write(self, text: str) -> int:
+        marked = text
+        if text and (run := _current_run()):
+            mark = f"<info {run}> "
+            marked = ("" if self._is_in_line else mark) + text[:-1].replace("\n", "\n" + mark) + text[-1]
+        if self._inner.write(marked):
+            self._is_in_line = not text.endswith("\n")
+        return len(text)
 
 
 class _Marking(logging.Formatter):
@@ -17,20 +43,21 @@ class _Marking(logging.Formatter):
         self._inner = inner
 
     def format(self, record: logging.LogRecord) -> str:
-        context = current_context.get()
-        # Reading `context.run_id` would count as a use of the id by the agent's code.
-        run = context._execution.frame.get("run") if context else getattr(record, "run_id", None)
+        run = _current_run() or getattr(record, "run_id", None)
         mark = _LEVELS[min(record.levelno // 10, 5)] + (f" {run}" if run else "")
         return "\n".join(f"<{mark}> {line}" for line in self._inner.format(record).split("\n"))
 
 
 def mark_log_lines() -> None:
-    """Marks what the root logger writes to the standard streams, if the node asks for it."""
+    """Marks what runs print, and what the root logger writes to the standard streams, if the node asks for it."""
     if os.environ.get("MESHNODE_WORKER_LOG") != "marked":
         return
     if not (log := logging.getLogger("meshnode")).hasHandlers():
         logging.basicConfig(format="%(name)s: %(message)s")
         log.setLevel(logging.INFO)
+    if sys.stdout is sys.__stdout__:
+        sys.stdout = _MarkedOutput(sys.stdout)
+    streams = sys.__stdout__, sys.stderr
     for handler in logging.getLogger().handlers:
-        if getattr(handler, "stream", None) in (sys.stdout, sys.stderr) and not isinstance(handler.formatter, _Marking):
+        if getattr(handler, "stream", None) in streams and not isinstance(handler.formatter, _Marking):
             handler.setFormatter(_Marking(handler.formatter or logging.Formatter()))
