@@ -47,7 +47,14 @@ final class OpenAPIRoutes: RouteGroup {
     private static func document(for routes: [Described]) throws -> JSONValue {
         // The C string is a constant with a terminator.
         let text = unsafe String(cString: meshnode_openapi_yaml())
-        var document = try DocumentParser.parse(Array(text.utf8)).first?.document.decode(JSONValue.self).object ?? [:]
+        // The whole has more values than the parser takes at once, and the components share no alias with the rest.
+        let lines = text.utf8.split(separator: 0x0A, omittingEmptySubsequences: false)
+        let cut = lines.first { $0.elementsEqual("components:".utf8) }?.startIndex ?? text.endIndex
+        func parse(_ part: Substring) throws -> JSONObject {
+            try DocumentParser.parse(Array(part.utf8)).first?.document.decode(JSONValue.self).object ?? [:]
+        }
+        var document = try parse(text[..<cut])
+        document["components"] = try parse(text[cut...])["components"]
         var paths = (document["paths"]?.object?.dictionary ?? [:]).mapValues { $0.object ?? [:] }
         var undocumented: [JSONValue] = []
         // A path that ends with an empty segment is another spelling of the one without it.
