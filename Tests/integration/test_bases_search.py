@@ -30,7 +30,8 @@ class Search(WithBases, AgentCase):
     def begin(self, seed, bug):
         self.mesh = self.enterContext(Mesh())
         self.clock, self.ahead = WrongClock(self.mesh), 0
-        self.node = self.mesh.create("alpha", environment={**self.clock.environment, "MESHLOCAL_PLANTED": bug})
+        environment = {**self.clock.environment, "MESHLOCAL_PLANTED": bug, "MESHLOCAL_PARTITIONS": "8"}
+        self.node = self.mesh.create("alpha", environment=environment)
         self.nodes = [self.node]
         self.mesh.wait_replicas()
         self.name, self.chance = self.coder(), random.Random(seed)

@@ -43,11 +43,10 @@ class AllReplicas(Counting, SandboxCase):
         self.assert_fetches_nothing(agent)
 
 
-class SomeReplicas(Counting, SandboxCase):
-    node_names = ("alpha", "beta", "gamma", "delta", "epsilon")
-
+class NoReplicas(Counting, SandboxCase):
     def test_a_search_reads_what_the_node_has_unpacked(self):
-        agent = self.coder()
+        self.nodes.append(self.mesh.join("desk", "--no-replicas", "--tag", "pool=desk"))
+        agent = self.coder(requires='label("pool") == "desk"')
         self.put(agent, self.texts)
         self.assert_fetches_nothing(agent, shell("true"))
 
