@@ -251,8 +251,9 @@ class RunCosts(AgentCase):
         tool = {"name": "workspace", "type": "builtin"}
         agent = self.calling_agent(tool, lambda number: Call("write", {"path": "notes", "content": str(number)}))
         forwarded = functools.partial(metric_sum, self.nodes, FORWARDED)
-        # A run asks once whether its store has room.
-        self.assert_least(1, forwarded, lambda: self.ask(agent, "9"))
+        # A run with a workspace asks once whether its store has room.
+        self.assert_least(1, forwarded, lambda: self.ask(agent, "4"))
+        agent = self.agent(self.model(["done"]))
         for node in self.nodes:
             path = f"/v1/agents/{agent}"
             prefix = node.wait_until(
