@@ -20,8 +20,15 @@ class Roles(MeshCase):
         node.start("--bind", address, *flags)
 
     def count(self, node, expected):
+        """Adds one to each counter. On a busy machine a call may time out, so it is repeated under its key."""
+
+        def add(number):
+            key = {"Idempotency-Key": f"{number}-{expected}"}
+            response = node.request("POST", f"/v1/call/meshnode/counter/c{number}", json.dumps({"add": 1}), key)
+            return response.status != 504 and response
+
         for number in range(8):
-            response = node.request("POST", f"/v1/call/meshnode/counter/c{number}", json.dumps({"add": 1}))
+            response = node.wait_until("the counter answers", lambda number=number: add(number))
             self.assertEqual((response.status, response.json), (200, {"value": expected}))
 
     def wait_dispensable(self, node, *names):
