@@ -3392,8 +3392,7 @@ components:
       schema: {type: string, maxLength: 80}
       description: >-
         A client that makes its own random Idempotency-Key for a run of this agent puts this text before it. This node then leads the run,
-        or the leader of its session executes it, which halves its network round trips.
-        Keep the latest value for each agent, from reading the agent or from a start with a key, and use
+        which halves its network round trips. Keep the latest value for each agent, from reading the agent or from a start with a key, and use
         none after such a response without one. A repeated request keeps its whole key, and a key that a user chose gets no prefix.
   parameters:
     Encoding: {name: encoding, in: query, schema: {type: string}, description: 'The encoding of text that is not Unicode, such as gbk.'}

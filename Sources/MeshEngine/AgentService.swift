@@ -81,9 +81,6 @@ public struct AgentService: Sendable {
         if let id = start.id { return id }
         guard let key = start.idempotencyKey else { return self.nearbyID(for: start) }
         let id = scoped(digest(agent, key), to: self.caller.id)
-        if start.session != nil, key.contains(KeyPrefix.sessionMark), let session = self.sessionPath(of: start) {
-            return self.engine.mesh.placement.id(like: id, beside: session)
-        }
         return KeyPrefix.place(id, ofKey: key, in: self.engine.mesh.placement)
     }
 

@@ -260,14 +260,14 @@ class RunCosts(AgentCase):
                 "a prefix", lambda node=node, path=path: node.request("GET", path).headers.get(HEADER)
             )
 
-            def turn(key=None, node=node, prefix=prefix) -> str:
-                headers = {"Idempotency-Key": key or prefix + uuid.uuid4().hex}
-                return self.post_run(agent, {"input": "0", "session": "s"}, headers=headers, node=node)["id"]
+            def turn(session="s", node=node, **options):
+                return self.post_run(agent, {"input": "0", "session": session}, node=node, **options)
 
             self.assert_least(0, forwarded, turn)
-            key, before = prefix + uuid.uuid4().hex, len(self.conversation(agent, "s"))
-            self.assertEqual(len({turn(key, each) for each in self.nodes}), 1)
+            headers, before = {"Idempotency-Key": prefix + uuid.uuid4().hex}, len(self.conversation(agent, "s"))
+            self.assertEqual(len({turn(node=each, headers=headers)["id"] for each in self.nodes}), 1)
             self.assertEqual(len(self.conversation(agent, "s")), before + 2)
+            turn("other", headers=headers, status=409)
 
     def test_children_on_other_nodes_keep_their_order_and_every_kind_of_end(self) -> None:
         parent, far = AgentMesh(data=self.nodes[0].data), AgentMesh(data=self.nodes[1].data)

@@ -39,8 +39,6 @@ extension AgentService {
             case let partitions = self.engine.dispatcher.partitionsToSuggest(for: agent), !partitions.isEmpty,
             self.engine.executor.isHome(of: agent)
         else { return nil }
-        // A worker's runs stay near their worker.
-        let followsSession = self.engine.mesh.supports(.joinedCommits) && self.engine.agent(agent)?.model != nil
-        return KeyPrefix.naming(partitions).map { followsSession ? $0 + KeyPrefix.sessionMark : $0 }
+        return KeyPrefix.naming(partitions)
     }
 }
