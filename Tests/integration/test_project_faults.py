@@ -1,6 +1,7 @@
 """Deploys good, incompatible and broken versions and rolls back under load, while nodes and the command are killed.
 
-DEPLOY_SEED chooses the order, the victims and the moments. With MESHLOCAL_PLANTED=current_callees, the test must fail.
+DEPLOY_SEED chooses the order, the victims and the moments. DEPLOY_ROUNDS shortens it.
+With MESHLOCAL_PLANTED=current_callees, the test must fail.
 """
 
 import collections
@@ -19,6 +20,7 @@ from support import PATIENCE, wait_until
 
 SEED = int(os.environ.get("DEPLOY_SEED", "1"))
 CHANGES, FAULTS = ("good", "incompatible", "broken", "rollback"), ("none", "node", "command")
+ROUNDS = int(os.environ.get("DEPLOY_ROUNDS", len(CHANGES) * len(FAULTS)))
 
 
 class Faults(ProjectCase):
@@ -91,7 +93,7 @@ class Faults(ProjectCase):
         with concurrent.futures.ThreadPoolExecutor() as pool:
             load, tag = pool.submit(self.load, stop), "first"
             try:
-                for number, (kind, fault) in enumerate([("good", "none"), *chance.sample(plan, len(plan))]):
+                for number, (kind, fault) in enumerate([("incompatible", "none"), *chance.sample(plan, ROUNDS)]):
                     tag = f"v{number}" if kind == "incompatible" else tag
                     self.change(kind, fault, tag, chance)
             finally:
@@ -116,10 +118,12 @@ class Faults(ProjectCase):
             self.assertIn(charges[item], (0, 1) if "outcome_unknown" in json.dumps(view["steps"]) else (1,), view)
         print(len(self.started), "runs on", len(self.tags), "versions")
 
+        deployed = [each for each in self.deploys().values() if each["deployed"]]
+
         def is_tidy():
             workers = [each["workers"] for each in self.deploys().values()]
             directories = {path.name[-12:] for node in self.nodes for path in node.data.glob("deploys/code/*")}
-            return workers == [2, 0, 0, 0, 0] and directories <= set(self.deploys())
+            return workers == [2, 0, 0, 0, 0][: len(deployed)] and directories <= set(self.deploys())
 
         wait_until("five versions are left, and only the current one runs", is_tidy, 2 * PATIENCE, poll=1)
 
