@@ -37,7 +37,7 @@ async def order(item: str, ctx: Context) -> str:
         await ctx.ask_human("Ship it?", bool)
     return "RELEASE" + await ctx.call(pay, item)
 
-@mesh.agent(name + "-watch")
+@mesh.agent(name + "-watch", background=True)
 async def watch() -> None:
     try:
         await asyncio.Event().wait()
