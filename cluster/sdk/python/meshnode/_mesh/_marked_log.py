@@ -55,8 +55,8 @@ def mark_log_lines() -> None:
     if not (log := logging.getLogger("meshnode")).hasHandlers():
         logging.basicConfig(format="%(name)s: %(message)s")
         log.setLevel(logging.INFO)
-    if sys.stdout is sys.__stdout__:
-        sys.stdout = _MarkedOutput(sys.stdout)
+    if sys.__stdout__ is not None and sys.stdout is sys.__stdout__:
+        sys.stdout = _MarkedOutput(sys.__stdout__)
     streams = sys.__stdout__, sys.stderr
     for handler in logging.getLogger().handlers:
         if getattr(handler, "stream", None) in streams and not isinstance(handler.formatter, _Marking):
