@@ -342,14 +342,22 @@ package struct Daemon: Sendable {
 
     /// Until every member is upgraded, a node can go back to the release before.
     private func raiseFormat() async throws {
+        // A disk that is full for a moment must not end the daemon.
+        func record(_ format: DataDirectory.Format) async throws {
+            let deadline = ContinuousClock.now + .seconds(60)
+            while ContinuousClock.now < deadline, (try? self.directory.record(format)) == nil {
+                try await Task.sleep(for: .milliseconds(100))
+            }
+            try self.directory.record(format)
+        }
         while !self.runtime.usesPartitionKeys { try await Task.sleep(for: .milliseconds(100)) }
-        try self.directory.record(.partitionKeys)
+        try await record(.partitionKeys)
         while !self.runtime.usesThirdRunFormat { try await Task.sleep(for: .milliseconds(100)) }
-        try self.directory.record(.thirdRunFormat)
+        try await record(.thirdRunFormat)
         while !self.runtime.usesFourthRunFormat { try await Task.sleep(for: .milliseconds(100)) }
-        try self.directory.record(.fourthRunFormat)
+        try await record(.fourthRunFormat)
         while !self.runtime.usesFifthRunFormat { try await Task.sleep(for: .milliseconds(100)) }
-        try self.directory.record(.fifthRunFormat)
+        try await record(.fifthRunFormat)
     }
 
     /// Where a reload looks for a token that is new.
