@@ -55,11 +55,15 @@ public struct Scenario: Sendable {
     public var capabilities = 2
     public var mutation: Mutation?
 
+    /// Replays a seed that was found with another size than the profile has.
+    public var datagramBytesMax: Int?
+
     public init() {}
 
     public var configuration: Membership.Configuration {
         var configuration = self.profile.configuration
         configuration.lifeguard = self.lifeguard
+        configuration.datagramBytesMax = self.datagramBytesMax ?? configuration.datagramBytesMax
         self.mutation?.spoil(&configuration)
         return configuration
     }

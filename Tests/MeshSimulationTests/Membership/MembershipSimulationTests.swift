@@ -66,7 +66,10 @@ struct MembershipSimulationTests {
 
     @Test("agrees although a late datagram tells a wiped node of a member that has died")
     func lateNews() {
-        let report = self.run(1_798_575_614_048) { ($0.faults, $0.duration) = (.swarm, .seconds(300)) }
+        let report = self.run(1_798_575_614_048) {
+            ($0.faults, $0.duration) = (.swarm, .seconds(300))
+            $0.datagramBytesMax = 1336
+        }
         #expect(report.violation == nil)
         #expect(report.virtualTime > .seconds(300), "the news must arrive so late that the run goes on")
     }
