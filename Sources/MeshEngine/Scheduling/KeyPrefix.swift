@@ -5,13 +5,11 @@ internal import MeshStore
 /// The start of an idempotency key that names partitions. The key's run lies in one of them.
 ///
 /// A client puts it before its own random keys, so that the node that executes their runs also leads them. The id
-/// depends on the request alone, so a repeat finds its run wherever the leaders are by then. This is a stored format.
+/// depends on the key alone, so a repeat finds its run wherever the leaders are by then. This is a stored format.
 enum KeyPrefix {
     /// The random digits make it unlikely that a key of 0.2.0 begins like this. Such a key would get a second run.
     private static let marker = "near-7c41e9b05d2a-"
     private static let partitionsMax = 8
-    /// Ends a prefix whose runs lie beside their sessions, if they have any. It needs `MeshFeature.joinedCommits`.
-    static let sessionMark = "s3f86d1c7a95e-"
 
     /// Names a few of the partitions, at random. Nil if there are none.
     static func naming(_ partitions: [Partition]) -> String? {
