@@ -4,7 +4,8 @@ extension Round {
     /// Keeps or stops a replica whose replacement is ready.
     mutating func retire(_ replica: Ledger.Replica, of deployment: Deployment, _ reason: String) {
         guard deployment.kind == .worker, self.survey.keepsReplicas else { return self.stop(replica, reason) }
-        guard let code = self.code(onlyIn: replica) else { return }
+        // A kept replica cannot stand in for this one: it may stop by a count from before this one's last run began.
+        guard let code = self.code(onlyIn: replica, among: self.live(replica.key)) else { return }
         if code.isEmpty { self.stop(replica, reason) } else { self.apply(.keep(id: replica.id)) }
     }
 
@@ -12,7 +13,8 @@ extension Round {
         for replica in self.ledger.replicas(of: deployment.key) where replica.isKept == true {
             if self.isDraining(replica.node) { self.stop(replica, "its node is being drained") }
             guard self.activity(of: replica)?.isRetired == true, let open = self.survey.openRuns,
-                let code = self.code(onlyIn: replica), code.isDisjoint(with: open.keys)
+                let code = self.code(onlyIn: replica, among: self.ledger.replicas(of: replica.key)),
+                code.isDisjoint(with: open.keys)
             else { continue }
             self.stop(replica, "no open run needs it any more")
         }
@@ -23,8 +25,8 @@ extension Round {
     }
 
     /// Nil if its node has not answered.
-    private func code(onlyIn replica: Ledger.Replica) -> Set<AgentCode>? {
-        let others = self.ledger.replicas(of: replica.key).filter { $0.id != replica.id }
+    private func code(onlyIn replica: Ledger.Replica, among all: [Ledger.Replica]) -> Set<AgentCode>? {
+        let others = all.filter { $0.id != replica.id }
         return self.activity(of: replica)?.code?.subtracting(self.code(of: others))
     }
 
