@@ -134,7 +134,7 @@ let programs: [Target] = [
             logging, tls,
         ] + nio, linking: daemonRuntime,
         resources: [.embedInCode("Commands/start_worker.py"), .embedInCode("Commands/watch_input.py")]),
-    program("meshlibbench", ["MeshActors", "Mesh"]),
+    program("meshlibbench", ["MeshActors", "Mesh"], path: "Tests/meshlibbench"),
     tests("Mesh", ["Mesh", logging, lifecycle]),
     .executableTarget(
         name: "conformance", dependencies: ["Mesh", logging, lifecycle, signals], path: "Tests/conformance/swift",
@@ -153,7 +153,7 @@ let programs: [Target] = [
         [
             "MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshAPI", "CSodium", "CMallocCounter",
             arguments, logging,
-        ] + nio),
+        ] + nio, path: "Tests/meshbench"),
     tests(
         "MeshGateway",
         [
@@ -220,24 +220,29 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio-ssl", .upToNextMinor(from: "2.37.6")),
     ],
     targets: [
-        .systemLibrary(name: "CSodium", pkgConfig: "libsodium", providers: [.apt(["libsodium-dev"])]),
-        .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
-        .systemLibrary(name: "CLZ4Frame", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
-        .systemLibrary(name: "CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
-        .systemLibrary(name: "CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
-        .systemLibrary(name: "CLibcrypto", providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(name: "CEditLine", providers: [.apt(["libedit-dev"])]),
-        .systemLibrary(name: "CRocksDB", pkgConfig: "rocksdb", providers: [.apt(["librocksdb-dev"])]),
+        .systemLibrary(
+            name: "CSodium", path: "Sources/C/CSodium", pkgConfig: "libsodium", providers: [.apt(["libsodium-dev"])]),
+        .systemLibrary(name: "CLZ4", path: "Sources/C/CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
+        .systemLibrary(
+            name: "CLZ4Frame", path: "Sources/C/CLZ4Frame", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
+        .systemLibrary(
+            name: "CYAML", path: "Sources/C/CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
+        .systemLibrary(
+            name: "CPCRE2", path: "Sources/C/CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
+        .systemLibrary(name: "CLibcrypto", path: "Sources/C/CLibcrypto", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CEditLine", path: "Sources/C/CEditLine", providers: [.apt(["libedit-dev"])]),
+        .systemLibrary(
+            name: "CRocksDB", path: "Sources/C/CRocksDB", pkgConfig: "rocksdb", providers: [.apt(["librocksdb-dev"])]),
         // Types of NVIDIA's management library, which is opened at run time.
-        .systemLibrary(name: "CNVML"),
+        .systemLibrary(name: "CNVML", path: "Sources/C/CNVML"),
         // What of Linux Swift's Glibc module does not show: sendmmsg for batches of datagrams, adjtimex.
-        .target(name: "CDatagrams"),
+        .target(name: "CDatagrams", path: "Sources/C/CDatagrams"),
         // The OpenAPI document, the dashboard's files and the project templates, as C strings.
-        .target(name: "COpenAPI", exclude: ["openapi.yaml"]),
-        .target(name: "CDashboard"),
-        .target(name: "CTemplates"),
+        .target(name: "COpenAPI", path: "Sources/C/COpenAPI", exclude: ["openapi.yaml"]),
+        .target(name: "CDashboard", path: "Sources/C/CDashboard"),
+        .target(name: "CTemplates", path: "Sources/C/CTemplates"),
         // Counts allocations, for meshbench.
-        .target(name: "CMallocCounter"),
+        .target(name: "CMallocCounter", path: "Sources/C/CMallocCounter"),
 
         module("MeshCore", collections),
         module("MeshSupport"),
