@@ -29,7 +29,7 @@ extension Agent {
                         var listed = try await toolbox.listed(in: run, skills: spec.skills)
                         listed.workspace = workspace
                         if let skills = listed.skills {
-                            try Turn(of: run).note(skills: skills.skills.mapValues(\.instructions))
+                            try SessionRun(of: run).note(skills: skills.skills.mapValues(\.instructions))
                         }
                         if let workspace, listed.followsGuidance {
                             listed.guidance = try await Guidance.text(

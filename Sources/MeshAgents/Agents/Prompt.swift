@@ -50,12 +50,13 @@ struct Prompt {
     }
 
     private func session(in run: RunContext) async throws -> Transcript {
-        let turn = try Turn(of: run)
-        var transcript = try await turn.transcript(self.spec.memory.window) { messages, key in
+        let sessionRun = try SessionRun(of: run)
+        var transcript = try await sessionRun.transcript(self.spec.memory.window) { messages, key in
             try await self.spec.guardrails.filter(&messages, key: key, in: run)
         }
         if case .summary(let kept, let after) = self.spec.memory.strategy {
-            try await ContextManager(self.model, in: turn).summarize(&transcript, keeping: kept, above: after, in: run)
+            try await ContextManager(self.model, in: sessionRun).summarize(
+                &transcript, keeping: kept, above: after, in: run)
         }
         return transcript
     }
@@ -73,7 +74,7 @@ struct Prompt {
         let fix = "name it in the input_schema of \(run.agent) to allow that"
         // A child cannot tell the token's value from its caller's, and the token must not remove its caller's either.
         guard run.host.node?.isChild != true else { throw AgentError(.invalidContext, problem, hint: fix) }
-        try await Turn(of: run).warn("\(problem), so the variable is undefined; \(fix)")
+        try await SessionRun(of: run).warn("\(problem), so the variable is undefined; \(fix)")
         return members.filter { !names.contains($0.key) }
     }
 

@@ -128,7 +128,7 @@ struct Toolbox: Boxable, Sendable {
                 }
             }
         }
-        if tool.once { (try? Turn(of: run))?.noteOnce(at: key) }
+        if tool.once { (try? SessionRun(of: run))?.noteOnce(at: key) }
         switch tool.action {
         case .external(let given):
             let external: any ExternalTool = (given as? WebhookTool)?.acting(for: run.endUser?.name) ?? given
@@ -217,7 +217,8 @@ struct Toolbox: Boxable, Sendable {
             prompt, schema: ["type": "boolean"],
             timeout: tool.approvalTimeout, approvers: tool.approvers, approving: approved, key: key + "/approval")
         guard answer.input != true else {
-            guard self.isLent, try await !Turn(of: run).hasAsked(prompt, of: tool.approvers, at: key + "/approval")
+            guard self.isLent,
+                try await !SessionRun(of: run).hasAsked(prompt, of: tool.approvers, at: key + "/approval")
             else { return }
             throw AgentError(
                 .rejected, "the approval of \(tool.name) was not asked of its approvers", hint: "call it again")

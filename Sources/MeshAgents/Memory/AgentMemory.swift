@@ -96,7 +96,7 @@ struct AgentMemory: Sendable {
     private func conversation(before run: RunContext) async throws -> [ChatMessage] {
         let count = min(SearchQuery.exchangesMax, self.spec.exchangesMax)
         let usesSession = count > 0 && ClientRequest(in: run.variables)?.hasHistory != true
-        let kept = usesSession ? try await Turn(of: run).talk(ofLast: count) : []
+        let kept = usesSession ? try await SessionRun(of: run).talk(ofLast: count) : []
         return kept + SuppliedConversation(in: run.variables).last(exchanges: count)
     }
 
@@ -137,7 +137,7 @@ struct AgentMemory: Sendable {
 
     private func recordEpisode(_ type: String, _ input: String, _ output: String, in run: RunContext) async throws {
         guard self.spec.episodic != nil else { return }
-        let tools = try Turn(of: run).calledTools
+        let tools = try SessionRun(of: run).calledTools
         try await Self.optionalStep("episode", in: run) {
             let episode = Episode(
                 run: run.id, session: run.session, user: run.endUser?.name, time: wallTime(wallClock()), type: type,

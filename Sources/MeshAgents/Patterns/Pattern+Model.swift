@@ -18,8 +18,8 @@ extension Pattern {
         _ role: String, _ dialog: inout Transcript, tools: [ToolDescription] = [], requiresTool: Bool = false,
         schema: JSONValue? = nil, streams: Bool, steers: Bool = false, in run: RunContext
     ) async throws -> RunContext.Recorded<Reply> {
-        let turn = try Turn(of: run)
-        var manager = ContextManager(self.model, in: turn)
+        let sessionRun = try SessionRun(of: run)
+        var manager = ContextManager(self.model, in: sessionRun)
         manager.mayRecall = self.toolbox.permitsRecall && !self.client.requiresCall
         manager.isSupplied = SuppliedConversation.exists(in: run.variables)
         if let truncation = self.client.truncation {
@@ -50,7 +50,7 @@ extension Pattern {
             if reply.calls != nil, self.isGuarded { reply.isGuarded = true }
             return reply
         }
-        turn.replay(recorded.value, of: recorded.key, in: &dialog)
+        sessionRun.replay(recorded.value, of: recorded.key, in: &dialog)
         return recorded
     }
 

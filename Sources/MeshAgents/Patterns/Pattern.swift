@@ -43,7 +43,7 @@ struct Pattern: Sendable {
         let question = ChatMessage(.user, task, files: run.files)
         // A run that ends in calls of the caller's tools leaves its session to the run that gets the results.
         let converses = !self.client.tools.isEmpty || self.client.turnCount > 0
-        if converses { try Turn(of: run).leaveConversationToCaller() } else { run.remember(question) }
+        if converses { try SessionRun(of: run).leaveConversationToCaller() } else { run.remember(question) }
         let prompt = try await Prompt(
             spec: self.spec, model: self.model, schema: self.schema, usesSession: self.client.hasHistory != true,
             toolbox: self.toolbox

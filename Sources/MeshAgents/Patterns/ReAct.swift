@@ -38,23 +38,23 @@ extension Pattern {
         guard reply.recall == true, call.name == RecallTool.name else {
             return try await self.result(of: call, key: key, in: run)
         }
-        let turn = try Turn(of: run)
-        turn.note(call, at: key)
-        let result = try await RecallTool(over: dialog, model: self.model, in: turn).result(of: call, key: key)
-        turn.note(call, result: result, at: key)
+        let sessionRun = try SessionRun(of: run)
+        sessionRun.note(call, at: key)
+        let result = try await RecallTool(over: dialog, model: self.model, in: sessionRun).result(of: call, key: key)
+        sessionRun.note(call, result: result, at: key)
         return result
     }
 
     /// Calls one of the agent's tools.
     func result(of call: ToolCall, key: String, in run: RunContext) async throws -> ChatMessage {
-        let turn = try Turn(of: run)
-        turn.note(call, at: key)
+        let sessionRun = try SessionRun(of: run)
+        sessionRun.note(call, at: key)
         let text = try await self.toolbox.result(of: call, key: key, in: run)
         let name = self.toolbox.unwrapped(call).name
         let usesWorkspace = self.toolbox.tools.contains { $0.name == name && $0.usesWorkspace }
         let files = self.toolbox.files(ofCallAt: key, usesWorkspace: usesWorkspace, in: run)
         let result = ChatMessage(.tool, text, toolCallID: call.id, toolName: call.name, files: files)
-        turn.note(call, result: result, at: key)
+        sessionRun.note(call, result: result, at: key)
         return result
     }
 

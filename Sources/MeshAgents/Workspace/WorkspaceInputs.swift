@@ -34,7 +34,7 @@ struct WorkspaceInputs: Sendable {
             }
             guard let change else { continue }
             self.notes[blob] = (self.notes[blob].map { $0 + " " } ?? "") + "An input guardrail has \(change) \(shown)."
-            await (try Turn(of: run)).warn(
+            await (try SessionRun(of: run)).warn(
                 "an input guardrail has \(change) \(shown), so tools do not get the original")
         }
     }

@@ -13,7 +13,7 @@ extension Attempt: NodeRun {
     /// The agent that a case evaluates takes the case's run for its caller.
     private var isEvaluated: Bool { self.record.tags?.evaluation?.run.map { $0 == self.record.parent?.run } ?? false }
 
-    private var sessionPath: ActorPath? { Turn(self).path }
+    private var sessionPath: ActorPath? { SessionRun(self).path }
 
     /// Nil unless the run is evaluated on a case.
     func caseConversation() async throws -> [ChatMessage]? {
@@ -24,7 +24,7 @@ extension Attempt: NodeRun {
     package func conversation(lastExchanges count: Int) async throws -> [ChatMessage] {
         if let given = try await self.caseConversation() { return given.lastExchanges(count) }
         // Not a step: these entries cannot change while the run holds the session. A canceled run still replays them.
-        return try await Task { try await Turn(self).messages(ofLast: count) }.value
+        return try await Task { try await SessionRun(self).messages(ofLast: count) }.value
     }
 
     package func remember(_ message: ChatMessage) { self.state.withLock { $0.turn.remembered.append(message) } }

@@ -209,7 +209,7 @@ package final class Attempt: Sendable {
                     end.findings = end.findings ?? Findings()
                     end.findings?.account = account
                 }
-                let entries = try await Turn(self).entry(for: &end).map { [$0] } ?? []
+                let entries = try await SessionRun(self).entry(for: &end).map { [$0] } ?? []
                 let next = end.status == .completed ? self.state.withLock { $0.next } : nil
                 let caller = end.status == .completed && next == nil ? self.inbox.caller.withLock { $0 } : nil
                 if caller != nil { end.isHandedOver = true }

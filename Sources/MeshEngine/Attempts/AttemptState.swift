@@ -115,7 +115,7 @@ struct AttemptState {
 
     // MARK: The conversation and the files
 
-    var turn = Turn.Notes()
+    var turn = SessionRun.Notes()
     /// The conversation of the run's case after the agent's input rules.
     var filteredHistory: [ChatMessage]?
     var files: [FileChange] = []

@@ -37,7 +37,7 @@ struct RecordedValues {
     func historyWithCalls() async throws -> RunHistory {
         var history = self.attempt.history
         var bytes = 0
-        let notes = Turn(self.attempt).notes
+        let notes = SessionRun(self.attempt).notes
         guard notes.style != .remembered else { return history }
         let steps = history.steps.values.filter { step in
             step.end?.isAbridged == true && step.start.call.flatMap { notes.calls[$0.id]?.result } == nil

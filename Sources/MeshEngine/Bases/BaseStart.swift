@@ -23,7 +23,7 @@ struct BaseStart {
     func perform() async throws {
         let bases = try AgentBases(of: self.attempt.agent, using: self.attempt.actors)
         let record = self.attempt.record
-        guard let gate = Turn(self.attempt).path else {
+        guard let gate = SessionRun(self.attempt).path else {
             guard let base = try await bases.baseOfNewWorkspace(named: record.tags?.base) else { return }
             let files = try await bases.files(of: base, in: self.attempt.history.ownStore)
             try await self.attempt.commit(.beginWorkspace(attempt: self.attempt.number, SnapshotHold(files)))

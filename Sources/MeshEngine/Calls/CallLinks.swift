@@ -49,7 +49,7 @@ extension Attempt {
     }
 }
 
-extension Turn {
+extension SessionRun {
     /// The call under this key is an effect, also if a child executes it.
     package func noteOnce(at key: String) {
         self.attempt.state.withLock { state in

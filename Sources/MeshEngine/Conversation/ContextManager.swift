@@ -31,7 +31,7 @@ package struct ContextManager: Sendable {
     private static let indexEntryBytes = 100
 
     private let model: any ChatModel
-    private let turn: Turn
+    private let sessionRun: SessionRun
     /// The caller lets the node execute the tool `recall`.
     package var mayRecall = false
     package var overflow = Overflow.summarize
@@ -40,7 +40,9 @@ package struct ContextManager: Sendable {
     /// Nil unless the model's steps take steering messages.
     package var steering: SteeringCheck?
 
-    package init(_ model: any ChatModel, in turn: Turn) { (self.model, self.turn) = (model, turn) }
+    package init(_ model: any ChatModel, in sessionRun: SessionRun) {
+        (self.model, self.sessionRun) = (model, sessionRun)
+    }
 
     /// The body of a model step. The request gets its messages from the transcript, which is cut as often as needed.
     package func ask(_ template: ChatRequest, about transcript: inout Transcript, in step: ModelStep) async throws
@@ -53,25 +55,25 @@ package struct ContextManager: Sendable {
             )
         }
         var template = template
-        template.providerKey = try await self.turn.attempt.providerKey()
-        template.cacheKey = self.turn.cacheKey
+        template.providerKey = try await self.sessionRun.attempt.providerKey()
+        template.cacheKey = self.sessionRun.cacheKey
         transcript.executedStep = step.key
-        transcript.skills = self.turn.notes.skills
-        transcript.omit(self.turn.sharedOmissions.filter { transcript.session.contains($0.place.exchange) })
+        transcript.skills = self.sessionRun.notes.skills
+        transcript.omit(self.sessionRun.sharedOmissions.filter { transcript.session.contains($0.place.exchange) })
         var steered: [String] = []
-        if let check = self.steering { steered = try await Steering(self.turn).take(into: &transcript, check) }
+        if let check = self.steering { steered = try await Steering(self.sessionRun).take(into: &transcript, check) }
         for tool in transcript.repeatedTools {
-            await self.turn.warn(
+            await self.sessionRun.warn(
                 "the model keeps calling '\(tool.prefix(64))' with the same arguments and the same result")
         }
-        let earlierCut = self.turn.notes.cut
+        let earlierCut = self.sessionRun.notes.cut
         do {
             var result = try await self.askUntilItFits(template, about: &transcript, in: step)
             if !steered.isEmpty { result.reply.steered = steered }
             return result
         } catch {
             let wasInVain = (error as? AgentError)?.has(.modelContextLength) == true
-            self.turn.note { notes in
+            self.sessionRun.note { notes in
                 // A worker may go on with another chat, which must then get the messages.
                 notes.steered.subtract(steered)
                 // Such cuts have left out all that they could, so the next turn must not start from them.
@@ -84,9 +86,9 @@ package struct ContextManager: Sendable {
     private func askUntilItFits(_ template: ChatRequest, about transcript: inout Transcript, in step: ModelStep)
         async throws -> (answer: ChatReply, reply: ModelStep.Reply)
     {
-        var cuts = self.turn.replayCuts(below: step.key, in: &transcript)
+        var cuts = self.sessionRun.replayCuts(below: step.key, in: &transcript)
         let mayRecall =
-            self.mayRecall && self.turn.isUpgraded && 1..<Self.toolsMax ~= template.tools.count
+            self.mayRecall && self.sessionRun.isUpgraded && 1..<Self.toolsMax ~= template.tools.count
             && !template.tools.contains { $0.name == RecallTool.name }
         let learned = transcript.refusedWeight.map { Self.room(afterRefusalOf: $0) }
         var view = Transcript.View(room: self.model.room(for: template) ?? learned, mayRecall: mayRecall)
@@ -94,25 +96,25 @@ package struct ContextManager: Sendable {
         var refusal: AgentError?
         for _ in 0...Self.refusalsMax {
             if let need = Self.need(of: transcript, template, in: view, wasRefused: refusal != nil) {
-                let key = Turn.key(ofCut: cuts, below: step.key)
+                let key = SessionRun.key(ofCut: cuts, below: step.key)
                 try await self.cut(&transcript, template, in: view, as: need, key: key)
                 cuts += 1
             }
             if let cut = transcript.cut(unloadingSkillsFor: template, in: view, wasRefused: refusal != nil) {
-                try await self.unloadSkills(in: &transcript, as: cut, key: Turn.key(ofCut: cuts, below: step.key))
+                try await self.unloadSkills(in: &transcript, as: cut, key: SessionRun.key(ofCut: cuts, below: step.key))
                 cuts += 1
             }
             transcript.isCutNew = cuts > 0
             let weight = transcript.request(template, in: view).weight
             if let refusal, weight >= transcript.refusedWeight ?? 0 { throw refusal }
             do {
-                let (request, answer, repair) = try await self.turn.ask(
+                let (request, answer, repair) = try await self.sessionRun.ask(
                     self.model, template, about: transcript, in: view, step)
                 var reply = try ModelStep.Reply(checking: answer)
-                if let repair { self.turn.apply(repair, to: &transcript) }
-                if self.turn.recordsRepairs { reply.repair = repair } else { reply.reasoning?.binding = nil }
+                if let repair { self.sessionRun.apply(repair, to: &transcript) }
+                if self.sessionRun.recordsRepairs { reply.repair = repair } else { reply.reasoning?.binding = nil }
                 reply.calls = reply.calls.map {
-                    transcript.withUniqueIDs($0, step: step.key, run: self.turn.attempt.id)
+                    transcript.withUniqueIDs($0, step: step.key, run: self.sessionRun.attempt.id)
                 }
                 if request.tools.count > template.tools.count, reply.calls != nil { reply.recall = true }
                 return (answer, reply)
@@ -164,7 +166,7 @@ package struct ContextManager: Sendable {
         _ transcript: inout Transcript, _ template: ChatRequest, in view: Transcript.View, as need: Need, key: String
     ) async throws {
         let given = transcript
-        let made = try await self.turn.record(cutOf: given, key: key) { step in
+        let made = try await self.sessionRun.record(cutOf: given, key: key) { step in
             let reused = await self.reusableCut(of: given)
             let before = reused.map(given.applying) ?? given
             let due = reused == nil ? need : Self.need(of: before, template, in: view, wasRefused: need.wasRefused)
@@ -178,38 +180,38 @@ package struct ContextManager: Sendable {
                 cut.summary = summary ?? cut.summary
             }
             cut.summary = Self.summary(cut.summary, within: bytesMax)
-            let effects = covered.last?.place.exchange == before.position ? try await self.turn.effects() : []
+            let effects = covered.last?.place.exchange == before.position ? try await self.sessionRun.effects() : []
             cut.list(
                 Transcript.lines(for: covered, effects: effects),
                 bytesMax: min(Transcript.indexBytesMax, need.free * Transcript.Share.index / 100))
             if !cut.summary.isEmpty {
-                self.suppliedCuts(for: given)?.keep(cut, for: given, madeBy: self.turn.attempt)
+                self.suppliedCuts(for: given)?.keep(cut, for: given, madeBy: self.sessionRun.attempt)
             }
             return cut
         }
-        if let made { self.turn.apply(made, to: &transcript) }
+        if let made { self.sessionRun.apply(made, to: &transcript) }
     }
 
     /// Nil if the conversation is not wholly the caller's. A session stores its own cuts.
     private func suppliedCuts(for transcript: Transcript) -> SuppliedCuts? {
-        self.isSupplied && transcript.session.isEmpty ? self.turn.attempt.service.engine.suppliedCuts : nil
+        self.isSupplied && transcript.session.isEmpty ? self.sessionRun.attempt.service.engine.suppliedCuts : nil
     }
 
     /// The cut that an earlier request of the same conversation has paid for, if it goes beyond the current one.
     private func reusableCut(of transcript: Transcript) async -> Cut? {
-        guard let cut = await self.suppliedCuts(for: transcript)?.latest(for: transcript, in: self.turn.attempt),
+        guard let cut = await self.suppliedCuts(for: transcript)?.latest(for: transcript, in: self.sessionRun.attempt),
             transcript.cut?.precedes(cut) != false
         else { return nil }
         return cut
     }
 
     private func unloadSkills(in transcript: inout Transcript, as cut: Cut, key: String) async throws {
-        guard let made = try await self.turn.record(cutOf: transcript, key: key, { _ in cut }) else { return }
+        guard let made = try await self.sessionRun.record(cutOf: transcript, key: key, { _ in cut }) else { return }
         let kept = made.index.compactMap(\.skill)
         for name in transcript.cut?.index.compactMap(\.skill) ?? [] where !kept.contains(name) {
-            await self.turn.warn("the skill '\(name)' no longer fits the model's context, so it is left out")
+            await self.sessionRun.warn("the skill '\(name)' no longer fits the model's context, so it is left out")
         }
-        self.turn.apply(made, to: &transcript)
+        self.sessionRun.apply(made, to: &transcript)
     }
 
     /// The strategy `summary`: once more than `limit` exchanges are shown, all but the last `kept` become a summary.
@@ -227,7 +229,7 @@ package struct ContextManager: Sendable {
         guard !summary.isEmpty else { return }
         cut.summary = summary
         cut.list(Transcript.lines(for: covered, effects: []), bytesMax: Transcript.indexBytesMax / 2)
-        self.turn.apply(cut, to: &transcript)
+        self.sessionRun.apply(cut, to: &transcript)
         run.remember(ChatMessage(.system, summary))
     }
 
@@ -249,7 +251,7 @@ package struct ContextManager: Sendable {
             exactly. Leave out general knowledge.
             """
         var request = ChatRequest(messages: [])
-        (request.role, request.providerKey) = ("summarizer", try await self.turn.attempt.providerKey())
+        (request.role, request.providerKey) = ("summarizer", try await self.sessionRun.attempt.providerKey())
         let known = self.model.room(for: request) ?? room
         var inputMax = known.map { $0 * Self.summaryInput.share / 100 } ?? Self.summaryInput.bytes
         var problem = "it was empty"

@@ -20,9 +20,9 @@ struct ExchangeBuilder {
     private static let listedBytesMax = 1_000
 
     private let history: RunHistory
-    private let notes: Turn.Notes
+    private let notes: SessionRun.Notes
 
-    init(_ history: RunHistory, _ notes: Turn.Notes) {
+    init(_ history: RunHistory, _ notes: SessionRun.Notes) {
         self.history = history
         self.notes = notes
     }

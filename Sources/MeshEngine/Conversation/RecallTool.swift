@@ -34,13 +34,13 @@ package struct RecallTool: Sendable {
     private static let skippedMatchesMax = 10_000
 
     private let transcript: Transcript
-    private let turn: Turn
+    private let sessionRun: SessionRun
     private let view: Transcript.View
 
-    package init(over transcript: Transcript, model: any ChatModel, in turn: Turn) {
+    package init(over transcript: Transcript, model: any ChatModel, in sessionRun: SessionRun) {
         let room = model.room(for: ChatRequest(messages: [])) ?? transcript.refusedWeight
         self.transcript = transcript
-        self.turn = turn
+        self.sessionRun = sessionRun
         self.view = Transcript.View(room: room, mayRecall: true)
     }
 
@@ -49,7 +49,7 @@ package struct RecallTool: Sendable {
 
     /// Executes the call as a step.
     package func result(of call: ToolCall, key: String) async throws -> ChatMessage {
-        let end = try await self.turn.attempt.executeBeside(StepStart(key: key, kind: .recall)) { _ in
+        let end = try await self.sessionRun.attempt.executeBeside(StepStart(key: key, kind: .recall)) { _ in
             let arguments = (try? JSON.decode(JSONValue.self, from: call.arguments.utf8)) ?? .null
             StepActivity.current?.note(input: arguments)
             return .string(try await self.answer(arguments))
@@ -162,7 +162,7 @@ package struct RecallTool: Sendable {
         var range = transcript.session
         let supplied = transcript.earlier.filter { $0.place.exchange >= range.upperBound }
         guard passages(supplied + transcript.own).reversed().allSatisfy(body), !range.isEmpty,
-            let conversation = try await self.turn.conversation()
+            let conversation = try await self.sessionRun.conversation()
         else { return }
         while !range.isEmpty {
             let batch = range.suffix(Self.exchangesPerRead)

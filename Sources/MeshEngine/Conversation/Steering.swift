@@ -23,10 +23,10 @@ struct Steering {
     /// The turn's end sends a message to each of them. Further ones wait for the next turn.
     static let runsMax = 32
 
-    private let turn: Turn
-    private var attempt: Attempt { self.turn.attempt }
+    private let sessionRun: SessionRun
+    private var attempt: Attempt { self.sessionRun.attempt }
 
-    init(_ turn: Turn) { self.turn = turn }
+    init(_ sessionRun: SessionRun) { self.sessionRun = sessionRun }
 
     /// Nil unless the step has recorded a steering message.
     static func message(of step: RunHistory.Step) -> ExchangeMessage? {
@@ -46,7 +46,7 @@ struct Steering {
 
     /// Returns the ids of the runs whose messages the transcript has got.
     func take(into transcript: inout Transcript, _ check: ContextManager.SteeringCheck) async throws -> [String] {
-        guard let path = self.turn.path, self.turn.isUpgraded else { return [] }
+        guard let path = self.sessionRun.path, self.sessionRun.isUpgraded else { return [] }
         let queue = try await self.attempt.actors.call(path, GateActor.Command.readQueue, as: [String].self).answer
         // A fork adds nothing to its session, so it would lose the messages.
         for run in queue.prefix(Self.runsMax) where self.attempt.record.isAside != true {
@@ -58,10 +58,12 @@ struct Steering {
         // An earlier attempt, or the run that this one retries, may have recorded messages that no model has answered.
         let steps = self.attempt.history.steps.values
         let recorded = steps.filter { $0.start.kind == .steer }.sorted { $0.index < $1.index }.compactMap(Self.message)
-        var runs = recorded.compactMap(\.run).filter { !self.turn.notes.steered.contains($0) }
+        var runs = recorded.compactMap(\.run).filter { !self.sessionRun.notes.steered.contains($0) }
         guard !runs.isEmpty else { return [] }
         let answered = Set(steps.flatMap { $0.reply?.steered ?? [] })
-        self.turn.note { notes in runs = runs.filter { notes.steered.insert($0).inserted && !answered.contains($0) } }
+        self.sessionRun.note { notes in
+            runs = runs.filter { notes.steered.insert($0).inserted && !answered.contains($0) }
+        }
         self.replay(runs, in: &transcript)
         return runs
     }
@@ -80,7 +82,7 @@ struct Steering {
             _ = try await actors.call(SystemPath.run(run), RunActor.Command.refused(error), as: Ignored.self)
             return true
         }
-        let join = RunActor.Command.join(turn: self.attempt.id)
+        let join = RunActor.Command.join(sessionRun: self.attempt.id)
         guard try await actors.call(SystemPath.run(run), join, as: Bool.self).answer else { return false }
         let message = Message(text: text, time: record.created)
         let end = try await self.attempt.executeBeside(StepStart(key: key, kind: .steer)) { _ in

@@ -300,14 +300,14 @@ struct Executor: MeshService {
             let loaded = Result { try self.engine.catalog.load(launch.definition) }
             if let agent = try? loaded.get() {
                 let style = launch.definition.kind == WorkerRegistry.kind ? .chats : agent.exchangeStyle
-                Turn(attempt).note {
+                SessionRun(attempt).note {
                     $0.style = style
                     $0.checksInput = agent.checksInput
                     $0.hasWorkspace = agent.hasWorkspace
                 }
             } else {
                 // A definition that this node cannot load may have input guardrails.
-                Turn(attempt).note { $0.checksInput = launch.definition.kind == "Agent" }
+                SessionRun(attempt).note { $0.checksInput = launch.definition.kind == "Agent" }
             }
             release = try await attempt.run { run in
                 let agent = try loaded.get()

@@ -9,13 +9,13 @@ extension WorkerExecution {
     private static let toolsMax = 128
 
     func chat(_ frame: WorkerFrame.Chat, key: String) async throws -> NodeFrame.Answer? {
-        let turn = Turn(self.attempt)
+        let sessionRun = SessionRun(self.attempt)
         var chat = try self.chats.withLock { try $0.take(continuedBy: frame) }
         chat.add(self.attempt.state.withLock { $0.calls.accounts })
         for (key, call, result) in chat.latestResults where chat.usesHistory {
-            turn.note(call, result: result, at: key)
+            sessionRun.note(call, result: result, at: key)
         }
-        if chat.usesHistory { turn.note { $0.chatKeys.insert(key) } }
+        if chat.usesHistory { sessionRun.note { $0.chatKeys.insert(key) } }
         let end = try await self.attempt.execute(StepStart(frame, key: key), mode: .lazy) { step in
             JSONValue(encoding: try await self.reply(to: frame, in: &chat, as: step))
         }
@@ -23,7 +23,7 @@ extension WorkerExecution {
         if let result = end.result, let reply = try? JSON.decode(ModelStep.Reply.self, from: result.bytes),
             reply.calls != nil || frame.schema != nil
         {
-            for (index, call) in (reply.calls ?? []).enumerated() { turn.note(call, at: "\(key)/\(index)") }
+            for (index, call) in (reply.calls ?? []).enumerated() { sessionRun.note(call, at: "\(key)/\(index)") }
             self.chats.withLock { [chat] in $0.keep(chat, after: reply, at: key) }
         }
         return NodeFrame.Answer(end)
@@ -98,7 +98,7 @@ extension WorkerExecution {
         self.chats.withLock { $0.lent[frame.agent] = lent }
         // The skills are an aid here: a call that needs them reports why they are missing.
         if let skills = try? await tools.get().instructions(ofSkills: lent.skills, in: self.run) {
-            Turn(self.attempt).note(skills: skills)
+            SessionRun(self.attempt).note(skills: skills)
         }
         return value
     }
@@ -110,10 +110,10 @@ extension WorkerExecution {
             named: frame.model)
         let model = self.chats.withLock { $0.fileSource }?.loadingFiles(for: named, in: self.run) ?? named
         let request = try Self.request(for: frame)
-        let turn = Turn(self.attempt)
+        let sessionRun = SessionRun(self.attempt)
         let streams = frame.stream == true
         var transcript = try await self.transcript(of: &chat, like: frame, model: model)
-        var manager = ContextManager(model, in: turn)
+        var manager = ContextManager(model, in: sessionRun)
         manager.mayRecall = frame.recall == true
         manager.isSupplied = self.usesSuppliedHistory
         if frame.steer == true, chat.usesHistory { manager.steering = { input, _ in input } }
@@ -123,7 +123,7 @@ extension WorkerExecution {
         }
         var reply = try await manager.ask(request, about: &transcript, in: call).reply
         chat.transcript = transcript
-        if chat.usesHistory, reply.calls != nil, turn.isUpgraded { reply.usesHistory = true }
+        if chat.usesHistory, reply.calls != nil, sessionRun.isUpgraded { reply.usesHistory = true }
         return reply
     }
 
@@ -131,7 +131,7 @@ extension WorkerExecution {
     private func transcript(of chat: inout WorkerChat, like frame: WorkerFrame.Chat, model: any ChatModel) async throws
         -> Transcript
     {
-        let turn = Turn(self.attempt)
+        let sessionRun = SessionRun(self.attempt)
         var transcript: Transcript
         if let known = chat.transcript {
             transcript = known
@@ -139,12 +139,13 @@ extension WorkerExecution {
             transcript = try await self.begin(chat, like: frame)
         }
         for round in exchange(&chat.rounds, with: []) {
-            turn.replay(round.reply, of: round.key, in: &transcript)
+            sessionRun.replay(round.reply, of: round.key, in: &transcript)
             var messages = try round.following.map(round.message)
             let calls = round.reply.recall == true ? messages.first?.toolCalls ?? [] : []
             for (index, call) in calls.enumerated() where call.name == RecallTool.name {
                 let key = "\(round.key)/\(index)"
-                let result = try await RecallTool(over: transcript, model: model, in: turn).result(of: call, key: key)
+                let result = try await RecallTool(over: transcript, model: model, in: sessionRun).result(
+                    of: call, key: key)
                 messages.insert(result, at: min(index + 1, messages.count))
             }
             transcript.append(messages)
@@ -160,7 +161,7 @@ extension WorkerExecution {
         if count > 0, self.usesSuppliedHistory {
             transcript.supply(try await self.history(lastExchanges: count))
         } else if count > 0 {
-            transcript = try await Turn(self.attempt).transcript(
+            transcript = try await SessionRun(self.attempt).transcript(
                 frame.movesInBlocks == true ? .blocks(count) : .exact(count))
         }
         transcript.system = count == 0 ? instructions : self.instructions(after: instructions)

@@ -176,7 +176,7 @@ package final class WorkerExecution: Sendable {
             state.replay.check = replay
             state.replay.awaitsUndo = start.undo != nil
         }
-        start.conversation = Turn(self.attempt).isUpgraded ? true : nil
+        start.conversation = SessionRun(self.attempt).isUpgraded ? true : nil
         start.diagnostics = self.channel.hasDiagnostics ? true : nil
         start.ephemeral = self.isEphemeral
         start.files = self.attempt.frameFiles

@@ -229,7 +229,7 @@ extension Workspace.State {
     /// From the attempt's history, as it was last read.
     init(of attempt: Attempt, inputs: [ChatFile]) async throws {
         let history = attempt.history
-        let gate = Turn(attempt).path
+        let gate = SessionRun(attempt).path
         let changes = RecordedFiles(of: history).changes
         var table = FileTable()
         if let gate, history.record.workspace == nil, changes.isEmpty {

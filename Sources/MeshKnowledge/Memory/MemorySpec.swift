@@ -63,7 +63,7 @@ package struct MemorySpec: Sendable {
 
     package var exchangesMax: Int { self.turnsMax.map { ($0 + 1) / 2 } ?? Self.exchangesDefault }
 
-    package var window: Turn.Window {
+    package var window: SessionRun.Window {
         switch self.strategy {
         case .summary(let kept, let after): .summarized(kept: kept, above: after)
         case .slidingWindow where self.turnsMax == nil: .blocks(self.exchangesMax)

@@ -35,7 +35,7 @@ final class ConversationChecks: @unchecked Sendable {
 
     /// Called within the step of a tool that the node executes.
     func toolBegins() {
-        guard let step = WaitingStep.current, Turn(step.attempt).notes.style == .rounds,
+        guard let step = WaitingStep.current, SessionRun(step.attempt).notes.style == .rounds,
             let state = self.scenario.world.partitions.actors[SystemPath.run(step.attempt.id)]
         else { return }
         var hasStart = false

@@ -2,7 +2,7 @@ internal import MeshAPI
 internal import MeshRuns
 
 // The effects of the exchanges that have left a window. Each run hands their list on to the next, in its cut.
-extension Turn {
+extension SessionRun {
     /// A cut that leaves out nothing from `first` on, and lists the effects before it.
     ///
     /// - Parameter window: the exchanges from `first` on, with their messages.

@@ -4,7 +4,7 @@ internal import MeshStore
 internal import Synchronization
 
 // How a turn repairs a request that a provider has refused, and hands the repair to its session.
-extension Turn {
+extension SessionRun {
     /// A run whose first request was refused, and the state of its session then.
     private struct RefusedStart {
         var conversation: String

@@ -4,7 +4,7 @@ internal import MeshStore
 internal import Synchronization
 
 // What an attempt hands to the session, and to the runs that have steered it, when it finishes the run.
-extension Turn {
+extension SessionRun {
     /// The size limit for the files that one run adds to its session. The session keeps only the names of further ones.
     private static let fileBytesMax = 64 << 20
     /// A longer output reaches each steering run as a blob, since all of them get it in one turn.

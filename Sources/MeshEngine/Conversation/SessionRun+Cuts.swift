@@ -3,7 +3,7 @@ internal import MeshRuns
 internal import Synchronization
 
 // How a turn records its cuts, and finds them again.
-extension Turn {
+extension SessionRun {
     static func key(ofCut number: Int, below key: String) -> String { "\(key)/cut#\(number)" }
 
     /// Brings the transcript to where a recorded model step had it.

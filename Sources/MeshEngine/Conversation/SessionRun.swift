@@ -16,8 +16,8 @@ package enum ExchangeStyle: Sendable {
     case chats
 }
 
-/// A run as a turn of its session: what it reads of the conversation, and what it notes for its own exchange.
-package struct Turn: Sendable {
+/// A run as a part of its session: what it reads of the conversation, and what it notes for its own exchange.
+package struct SessionRun: Sendable {
     /// What an attempt knows beyond the journal. `ExchangeBuilder` can do without all of it.
     struct Notes: Sendable {
         var style = ExchangeStyle.remembered
@@ -53,7 +53,7 @@ package struct Turn: Sendable {
     /// Rewrites messages that have not passed the input guardrails. It gets the start of the keys for its steps.
     package typealias Filter = (inout [ChatMessage], _ key: String) async throws -> Void
 
-    /// How many exchanges beyond its window a turn searches for the last cut.
+    /// How many exchanges beyond its window a run searches for the last cut.
     static let cutSearchMax = 256
 
     let attempt: Attempt
