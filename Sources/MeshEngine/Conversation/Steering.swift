@@ -82,7 +82,7 @@ struct Steering {
             _ = try await actors.call(SystemPath.run(run), RunActor.Command.refused(error), as: Ignored.self)
             return true
         }
-        let join = RunActor.Command.join(sessionRun: self.attempt.id)
+        let join = RunActor.Command.join(turn: self.attempt.id)
         guard try await actors.call(SystemPath.run(run), join, as: Bool.self).answer else { return false }
         let message = Message(text: text, time: record.created)
         let end = try await self.attempt.executeBeside(StepStart(key: key, kind: .steer)) { _ in
