@@ -10,8 +10,8 @@ from support import ROOT
 SCRIPT = ROOT / "cluster/templates/analyst/skills/sales-report/revenue.py"
 
 
-def report(data):
-    command = [sys.executable, "-X", "utf8", SCRIPT, "/dev/stdin", "region"]
+def report(data, *options):
+    command = [sys.executable, "-X", "utf8", SCRIPT, "/dev/stdin", "region", *options]
     return subprocess.run(command, input=data, capture_output=True, timeout=60, check=False)
 
 
@@ -28,6 +28,31 @@ class SalesReport(unittest.TestCase):
         for price, revenue in {".99": "7.92", "0,125": "1.00", "5E-02": "0.40", "1000,125": "8,001.00"}.items():
             self.assertIn(f"| A | {revenue} |", report(f"region;units;price\nA;8;{price}".encode()).stdout.decode())
 
+    def test_a_formatted_number_is_read(self):
+        prices = {"$1,200.50": "1,200.50", "1.200,50 €": "1,200.50", "1\xa0200": "1,200.00", "($5)": "-5.00"}
+        for price, revenue in prices.items():
+            self.assertIn(f"| A | {revenue} |", report(f"region;units;price\nA;1;{price}".encode()).stdout.decode())
+
+    def test_the_column_or_the_option_decides_the_decimal_mark(self):
+        data = b"region;units;price\nA;1;1.200\n"
+        self.assertIn(b"| A | 1,200.00 |", report(data + b"B;1;4,50").stdout)
+        self.assertIn(b"| A | 1.20 |", report(data + b"B;1;4.50").stdout)
+        self.assertIn(b"| A | 1,200.00 |", report(data, "--decimal", "comma").stdout)
+
+    def test_titles_and_totals_are_left_out(self):
+        head = "sep=;\nSales, 2026\n\nregion;units;price\n;pieces;$\n"
+        body = "A;2;5\na.;3;5\nA Total;5;10\nB;1;7\nSubtotal;1;7\nGrand Total;6;\nExported in 2026\n"
+        result = report((head + body).encode())
+        self.assertEqual(result.stdout.decode().splitlines()[2:], ["| A | 25.00 |", "| B | 7.00 |"])
+        for line in (8, 10, 11):
+            self.assertIn(f"line {line} is a row of totals", result.stderr.decode())
+
+    def test_a_row_that_only_resembles_totals_is_counted_with_a_note(self):
+        for row, expected in {b"Total,2,4": b"| Total | 8.00 |", b"All,3,4": b"| All | 12.00 |"}.items():
+            result = report(b"region,units,price\n" + b"A,1,4\n" * 3 + row)
+            self.assertIn(expected, result.stdout)
+            self.assertIn(b"line 5 is counted as a sale", result.stderr)
+
     def test_a_doubtful_file_is_refused_with_the_cause(self):
         causes = {
             b"PK\3\4\0": b"save it as CSV",
@@ -35,6 +60,10 @@ class SalesReport(unittest.TestCase):
             b"region;units;price\nA;1;1.200": b"line 2 has '1.200'",
             b'region,units,price\nA,1,"1,200"': b"line 2 has '1,200'",
             b"region,units,price\nA,1,4,50": b"line 2 has 4 columns",
+            b"": b"the file is empty",
+            b"region,units,price\n": b"no sales",
+            b"region,units,price\nA,1,$4\nA,1,4 EUR": b"mixes $ and EUR",
+            b"Sales\n\nregion,units,price\nA,NaN,4": b"line 4 has 'NaN' as its units",
             b"region,units,price\nA,,4": b"line 2 has ''",
         }
         for data, cause in causes.items():
