@@ -8,19 +8,35 @@ struct Meshnode: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "meshnode",
         abstract: "Runs AI agents and other durable actors on a mesh of machines.",
+        discussion: """
+            Write an agent, try it on this machine, and deploy it to a running mesh:
+
+              meshnode new project hello && cd hello    # then put your key into .env
+              meshnode dev
+              meshnode run hello "Where is order 7?"    # in a second terminal
+              meshnode deploy --node https://node-a:7950
+            """,
         version: version,
         subcommands: [ReadGPUsCommand.self, GuardCommand.self],
         groupedSubcommands: [
             CommandGroup(
                 name: "Everyday",
                 subcommands: [
-                    DevCommand.self, RunCommand.self, ChatCommand.self, AgentsCommand.self, RunsCommand.self,
-                    SessionsCommand.self, FilesCommand.self, EvalCommand.self, RAGCommand.self, MCPCommand.self,
-                    DeployCommand.self, DeploysCommand.self, RollbackCommand.self, UndeployCommand.self,
-                    ApplyCommand.self, GetCommand.self, DeleteCommand.self, StatusCommand.self,
-                    LogsCommand.self, ModelsCommand.self, WorkerCommand.self, WorkersCommand.self,
-                    NewCommand.self, FlowCommand.self, CostCommand.self, UsersCommand.self, SecretsCommand.self,
-                    QueueCommand.self,
+                    NewCommand.self, DevCommand.self, RunCommand.self, ChatCommand.self, RunsCommand.self,
+                    DeployCommand.self, StatusCommand.self, LogsCommand.self,
+                ]),
+            CommandGroup(
+                name: "Agent",
+                subcommands: [
+                    AgentsCommand.self, SessionsCommand.self, FilesCommand.self, EvalCommand.self, RAGCommand.self,
+                    MCPCommand.self, FlowCommand.self, QueueCommand.self, CostCommand.self, UsersCommand.self,
+                ]),
+            CommandGroup(
+                name: "Deployment",
+                subcommands: [
+                    DeploysCommand.self, RollbackCommand.self, UndeployCommand.self, ApplyCommand.self,
+                    GetCommand.self, DeleteCommand.self, SecretsCommand.self, ModelsCommand.self, WorkerCommand.self,
+                    WorkersCommand.self,
                 ]),
             CommandGroup(
                 name: "Actor",

@@ -334,3 +334,4 @@ class Dev(DirectoryCase):
         headings = [line for line in text.splitlines() if line.endswith("SUBCOMMANDS:")]
         self.assertEqual(headings[0], "EVERYDAY SUBCOMMANDS:")
         self.assertLess(text.index("\n  dev "), text.index("\n  start "))
+        self.assertLess(text.index("meshnode new project"), text.index("USAGE:"))
