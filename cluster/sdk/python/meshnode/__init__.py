@@ -52,7 +52,7 @@ from ._worker._reports import report_usage
 
 _keep_former_names()
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 
 __all__ = [
     "ActorContext",
