@@ -3597,7 +3597,7 @@ components:
          version: {type: [string, 'null']}, labels: {$ref: '#/components/schemas/Labels'}, priority: {type: integer},
          user: {type: [string, 'null']}, forked_from: {type: [string, 'null']}, retried_as: {type: string},
          continued_as: {type: string}, continued_from: {type: string}, undoing: {type: boolean}, rows: {type: integer},
-         joined: {type: string, description: "The turn that has taken its message. It ends with that turn's status and output, and has no usage."},
+         joined: {type: string, description: "The run that has taken its message. It ends with that run's status and output, and has no usage."},
          withheld: {type: boolean, description: The guardrails of a run above it keep its values from this caller.},
          discards: {type: array, items: {type: string}, description: The completed steps that a retry does not keep. Only in its answer.},
          stalled: {type: [object, 'null'], required: [step, reason], properties: {step: {type: [string, 'null']}, reason: {type: string},

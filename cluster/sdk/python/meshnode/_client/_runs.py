@@ -97,7 +97,7 @@ class RunInfo(BaseModel):
     forked_from: str | None = None
     retried_as: str | None = None
     joined: str | None = None
-    """The turn that has taken this run's message with `on_busy="steer"`. Only that run has chunks and usage."""
+    """The run that has taken this run's message with `on_busy="steer"`. Only that run has chunks and usage."""
     continued_from: str | None = None
     continued_as: str | None = None
     latest: str | None = None

@@ -31,9 +31,9 @@ export interface TokenOptions extends WaitOptions {
 }
 
 export interface CallOptions extends WaitOptions {
-  /** Runs of one session take turns, and share its history. */
+  /** Runs of one session execute one at a time, and share its history. */
   session?: string;
-  /** What a run does if its session is busy. With "steer", the running turn may take its message. */
+  /** What a run does if its session is busy. With "steer", the current run may take its message. */
   onBusy?: "queue" | "interrupt" | "reject" | "steer";
   /** The base that a new workspace begins with, instead of "default". */
   base?: string;
