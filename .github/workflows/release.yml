@@ -1,4 +1,5 @@
-# Builds and tests the packages and the image from a tag, and keeps them as artifacts. It publishes nothing.
+# Builds and tests the packages and the image from a tag, and attaches them to a release.
+# The wheels and the image go to registries only if the repository's variables say so: docs/internals/contributing.md#publishing
 name: release
 
 on:
@@ -49,9 +50,10 @@ jobs:
             cluster/collect-binary .build/release/meshnode cluster/.image
             chown -R --reference=. dist'
 
+      # The chart's workers need the SDK, which this target adds.
       - name: Build and test the image
         run: |
-          docker build --file cluster/Dockerfile --build-arg BINARY=host --target run --tag "$IMAGE" .
+          docker build --file cluster/Dockerfile --build-arg BINARY=host --target python --tag "$IMAGE" .
           docker run --detach --name node "$IMAGE"
           timeout 60 sh -c 'until docker exec node meshnode status; do sleep 1; done'
           docker exec node meshnode kv put greeting hello
@@ -64,3 +66,100 @@ jobs:
           name: meshnode-${{ matrix.arch }}
           path: dist/
           if-no-files-found: error
+
+  release:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: meshnode-*
+          path: built
+
+      # Both builds have the files that fit any processor. Those of x86-64 are kept.
+      - name: Gather the files
+        run: |
+          mkdir dist
+          cp built/meshnode-arm64/* dist/
+          cp built/meshnode-amd64/* dist/
+          cd dist
+          sha256sum LICENSES.txt meshnode* >SHA256SUMS
+
+      - uses: actions/upload-artifact@v4
+        with:
+          name: wheels
+          path: dist/*.whl
+          if-no-files-found: error
+          overwrite: true
+
+      # The release exists already if the tag was made on its page, or if this job is repeated.
+      - name: Attach them to the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          CHANGELOG: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.ref_name }}/docs/changelog.md
+        run: |
+          if gh release view "$GITHUB_REF_NAME" >/dev/null 2>&1; then
+            gh release upload "$GITHUB_REF_NAME" dist/* --clobber
+          else
+            gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --title "meshnode ${GITHUB_REF_NAME#v}" \
+              --notes "Read the [changelog]($CHANGELOG) before you upgrade."
+          fi
+
+  wheels:
+    needs: release
+    if: vars.PUBLISH_WHEELS == 'true'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: pypi
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: wheels
+          path: dist
+
+      - uses: pypa/gh-action-pypi-publish@release/v1
+        with:
+          skip-existing: true
+
+  image:
+    needs: release
+    if: vars.PUBLISH_IMAGE != ''
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    env:
+      REPOSITORY: ${{ vars.PUBLISH_IMAGE }}
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: meshnode-*
+          path: built
+
+      - name: Sign in to the registry
+        env:
+          REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
+          REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN }}
+        run: |
+          if [[ "$REPOSITORY" != *.*/* || -z "$REGISTRY_USER" || -z "$REGISTRY_TOKEN" ]]; then
+            echo "set PUBLISH_IMAGE to HOST/OWNER/NAME, and add the secrets REGISTRY_USER and REGISTRY_TOKEN" >&2
+            exit 1
+          fi
+          docker login "${REPOSITORY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_TOKEN"
+
+      - name: Push the tested images under one tag
+        run: |
+          version="${GITHUB_REF_NAME#v}"
+          for arch in amd64 arm64; do
+            docker load --input "built/meshnode-$arch/meshnode-image-$arch.tar.gz"
+            docker tag "meshnode:$version" "$REPOSITORY:$version-$arch"
+            docker push "$REPOSITORY:$version-$arch"
+          done
+          docker buildx imagetools create --tag "$REPOSITORY:$version" "$REPOSITORY:$version"-{amd64,arm64}
