@@ -55,6 +55,12 @@ class Templates(MeshCase):
         require_namespaces()
         self.check("analyst")
 
+    def test_coder_without_reaching_the_repository_that_its_user_has_chosen(self):
+        require_namespaces()
+        self.addCleanup((own := ScriptedServer(ModelHandler, [echo])).close)
+        self.check("coder", lambda text: text.replace("http://127.0.0.1:8741", own.url).replace("team/shop", "our/app"))
+        self.assertEqual(own.requests, [])
+
     def test_the_gallery_has_every_example_and_the_commands_of_every_template(self):
         gallery = GALLERY.read_text()
         self.assertEqual(sorted(re.findall(r"(?m)^\| \[`(\w+)`\]", gallery)), NAMES)

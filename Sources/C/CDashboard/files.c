@@ -89,6 +89,8 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../../Sources/MeshGateway/Dashboard/Files/markdown.js" suffix(,)
 0}}, {"mesh.js", (const unsigned char[]){
 #embed "../../../Sources/MeshGateway/Dashboard/Files/mesh.js" suffix(,)
+0}}, {"network.js", (const unsigned char[]){
+#embed "../../../Sources/MeshGateway/Dashboard/Files/network.js" suffix(,)
 0}}, {"pages.css", (const unsigned char[]){
 #embed "../../../Sources/MeshGateway/Dashboard/Files/pages.css" suffix(,)
 0}}, {"preview.js", (const unsigned char[]){
@@ -137,6 +139,8 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../../cluster/templates/batch/agent.yaml" suffix(,)
 0}}, {"template-chat-agent.yaml", (const unsigned char[]){
 #embed "../../../cluster/templates/chat/agent.yaml" suffix(,)
+0}}, {"template-coder-agent.yaml", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/agent.yaml" suffix(,)
 0}}, {"template-documents-agent.yaml", (const unsigned char[]){
 #embed "../../../cluster/templates/documents/agent.yaml" suffix(,)
 0}}, {"template-documents-pipeline.yaml", (const unsigned char[]){

@@ -57,6 +57,32 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../../cluster/templates/chat/static/view.js" suffix(,)
 0}}, {"chat/tests/test_notes.py", (const unsigned char[]){
 #embed "../../../cluster/templates/chat/tests/test_notes.py" suffix(,)
+0}}, {"coder/.env", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/.env" suffix(,)
+0}}, {"coder/README.md", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/README.md" suffix(,)
+0}}, {"coder/agent.yaml", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/agent.yaml" suffix(,)
+0}}, {"coder/pytest.ini", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/pytest.ini" suffix(,)
+0}}, {"coder/sample/fake_github.py", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/sample/fake_github.py" suffix(,)
+0}}, {"coder/sample/repository/.gitignore", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/sample/repository/.gitignore" suffix(,)
+0}}, {"coder/sample/repository/AGENTS.md", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/sample/repository/AGENTS.md" suffix(,)
+0}}, {"coder/sample/repository/cart.py", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/sample/repository/cart.py" suffix(,)
+0}}, {"coder/sample/repository/requirements.txt", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/sample/repository/requirements.txt" suffix(,)
+0}}, {"coder/sample/repository/test_cart.py", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/sample/repository/test_cart.py" suffix(,)
+0}}, {"coder/sample/sample_money.py", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/sample/sample_money.py" suffix(,)
+0}}, {"coder/sample/ticket.py", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/sample/ticket.py" suffix(,)
+0}}, {"coder/tests/test_coder.py", (const unsigned char[]){
+#embed "../../../cluster/templates/coder/tests/test_coder.py" suffix(,)
 0}}, {"common/tests/fake_model.py", (const unsigned char[]){
 #embed "../../../cluster/templates/common/tests/fake_model.py" suffix(,)
 0}}, {"common/tests/local_mesh.py", (const unsigned char[]){

@@ -3,7 +3,7 @@ internal import CTemplates
 
 /// A project in cluster/templates, for `meshnode new project --template`.
 enum BundledTemplate: String, CaseIterable, ExpressibleByArgument {
-    case support, chat, batch, documents, analyst
+    case support, chat, batch, documents, analyst, coder
 
     /// The directory with the files that every project gets.
     private static let common = "common"

@@ -67,6 +67,12 @@ const PROJECTS = new Map(Object.entries({
     note: "Its code needs a node with a sandbox. The project also has a skill, which a draft cannot hold.",
     edits: [{ path: ["spec", "skills"], remove: true }],
   },
+  coder: {
+    title: "A coder",
+    description: "Fixes the bug of a ticket, pushes a branch, and opens a pull request after an approval.",
+    note: "Replace the addresses in its tools with those of your repository. It also needs a node with a sandbox, the stored secrets "
+      + "git, github and tickets, and a clone of the repository as its base.",
+  },
 }));
 
 export const isTemplate = (name) => BLANKS.has(name) || PROJECTS.has(name);

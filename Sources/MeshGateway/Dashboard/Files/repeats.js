@@ -5,12 +5,13 @@ import { h, patch } from "./dom.js";
 import * as format from "./format.js";
 import { notice } from "./widgets.js";
 
-function describe({ repeats, repeats_if_changed: ifChanged, complete }) {
-  if (complete && !repeats.length && !ifChanged.length) return h("p.muted", "No completed step executes again.");
+function describe({ repeats, repeats_if_changed: ifChanged, staying_writes: writing = [], complete }) {
+  if (complete && !repeats.length && !ifChanged.length && !writing.length) return h("p.muted", "No completed step executes again.");
   const list = (title, keys) => keys.length > 0 && notice("warn", title, format.clip(keys.join(", "), 600));
   return [
     list("These completed steps execute again", repeats),
     list("These may execute again if the code has renamed or changed them", ifChanged),
+    list("The network writes of these steps stay in effect, and the new run does not know of them", writing),
     !complete && h("p.muted", "Steps that cannot be listed, such as those of an expired child, may also execute again."),
   ];
 }

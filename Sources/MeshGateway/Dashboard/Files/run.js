@@ -15,6 +15,7 @@ import { drawGraph, graphOf } from "./graph.js";
 import { showQuestions } from "./inbox.js";
 import { runLogs } from "./logs.js";
 import { markdown } from "./markdown.js";
+import { networkCard } from "./network.js";
 import { progress } from "./progress.js";
 import { Records } from "./records.js";
 import { StepViews, sourceList, traceback } from "./step.js";
@@ -228,6 +229,7 @@ export function runPage({ name: id, rest, query, caller, signal }) {
     patch(body,
       run.rows ? h("div.stack", failedRows(trace.runs.get(id) ?? run, showMoreRows)) : h("div.halves", card("Input", value(run.input)), outputCard()),
       h("div.stack", graph && flowCard(graph, run, steps, page)),
+      h("div.stack", networkCard(trace, run, views.reveal)),
       page && pager(page, turn),
       !isTold && card("Steps", waterfall.render(run)));
     patch(aboveFiles, isTold && [figures(run), contextCard(steps)]);

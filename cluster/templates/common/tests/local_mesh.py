@@ -9,7 +9,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -48,7 +48,8 @@ class LocalMesh:
 
 
 @contextlib.contextmanager
-def local_mesh() -> Iterator[LocalMesh]:
+def local_mesh(change: Callable[[str], str] = lambda text: text) -> Iterator[LocalMesh]:
+    """`change` rewrites the text of each definition in the copy."""
     with contextlib.ExitStack() as stack:
         scratch = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="meshnode-")))
         model = stack.enter_context(FakeModel())
@@ -58,6 +59,7 @@ def local_mesh() -> Iterator[LocalMesh]:
         directory, data, log = scratch / "project", scratch / "data", scratch / "dev.log"
         shutil.copytree(PROJECT, directory, ignore=shutil.ignore_patterns(".git", ".venv", "venv", "node_modules"))
         for definition in directory.glob("*.yaml"):
+            definition.write_text(change(definition.read_text()))
             use_model(definition, model.url)
 
         environment = {name: value for name, value in os.environ.items() if not name.startswith("MESHNODE_")}
