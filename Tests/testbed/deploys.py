@@ -29,6 +29,11 @@ TEMPLATES = {
         f"meshnode run analyst 'call run_code {REVENUE}' --session q1",
         r"North \| 14,500.00",
     ),
+    "coder": (
+        "meshnode files put sample/repository --agent coder --base default; "
+        """meshnode run coder 'call read {"path": "cart.py"}'""",
+        "def total",
+    ),
 }
 
 

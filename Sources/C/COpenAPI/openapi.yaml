@@ -3530,6 +3530,24 @@ components:
           type: object
           required: [input, by, comment]
           properties: {input: {}, by: {type: [string, 'null']}, comment: {type: [string, 'null']}, credential: {type: string}}
+        writes: {type: array, items: {$ref: '#/components/schemas/NetworkWrite'}}
+        network:
+          type: object
+          description: The other requests of the step's sandbox, once the step has ended.
+          required: [reads, refusals]
+          properties:
+            reads: {type: object, additionalProperties: {type: integer}, description: The number of requests by host.}
+            refusals: {type: array, items: {type: string}}
+    NetworkWrite:
+      type: object
+      description: A request of a sandbox that may have changed something on a server. It is recorded before it is sent.
+      required: [method, url, outcome]
+      properties:
+        method: {type: string}
+        url: {type: string}
+        branches: {type: array, items: {type: string}, description: 'The branches of a push, each with its new commit.'}
+        status: {type: integer, description: The HTTP status of the answer.}
+        outcome: {enum: [answered, pending, unknown]}
     StepCall:
       type: object
       description: The tool call of a model that the step serves.

@@ -54,6 +54,21 @@ export interface StepInfo {
   call?: ServedCall;
   /** Present if the step is a question that has been answered. */
   answer?: { input: unknown; by: string | null; comment: string | null };
+  /** Present if the step's sandbox has written to the network. */
+  writes?: NetworkWrite[];
+  /** The other requests of its sandbox, once the step has ended. `reads` counts them by host. */
+  network?: { reads: Record<string, number>; refusals: string[] };
+}
+
+/** A request of a sandbox that may have changed something on a server. It is recorded before it is sent. */
+export interface NetworkWrite {
+  method: string;
+  url: string;
+  /** The branches of a push, each with its new commit. */
+  branches?: string[];
+  /** The HTTP status of the answer. */
+  status?: number;
+  outcome: "answered" | "pending" | "unknown";
 }
 
 /** A step with its values, as far as the caller may read them. */
