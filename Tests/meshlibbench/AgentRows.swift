@@ -1,4 +1,5 @@
 internal import Mesh
+internal import MeshActors
 
 private struct AddOne: Agent {
     func execute(_ number: Int, in run: RunContext) -> Int { number + 1 }
@@ -25,6 +26,26 @@ private struct Counting: StreamingAgent {
     }
 }
 
+/// Runs an agent for each message. The peer's agents are actors, so a call must pass a mailbox here too.
+private struct AgentActor<Hosted: Agent<Int, Int>>: ActorBehavior {
+    let agent: Hosted
+    let system = AgentSystem()
+
+    func receive(_ input: Int, context: Context) async throws -> Int { try await self.system.ask(self.agent, input) }
+}
+
+/// Gives `measure` a function that calls the agent through a mailbox.
+private func behindMailbox(
+    _ agent: some Agent<Int, Int>,
+    measure: (_ call: @escaping @Sendable (Int) async throws -> Int) async throws -> Duration
+) async throws -> Duration {
+    let system = ActorSystem()
+    let host = try await system.spawn { AgentActor(agent: agent) }
+    let time = try await measure { try await host.ask($0) }
+    await system.shutdown()
+    return time
+}
+
 extension Row {
     private init(_ name: String, operations: Int, _ round: @escaping @Sendable (AgentSystem) async throws -> Int) {
         self.init(name: name, operations: operations) {
@@ -34,10 +55,14 @@ extension Row {
     }
 
     private init(_ name: String, asking agent: some Agent<Int, Int>, _ input: Int, times: Int, operations: Int) {
-        self.init(name, operations: operations) { system in
-            var total = 0
-            for _ in 0..<times { total += try await system.ask(agent, input) }
-            return total
+        self.init(name: name, operations: operations) {
+            try await behindMailbox(agent) { call in
+                try await timed(expecting: operations) {
+                    var total = 0
+                    for _ in 0..<times { total += try await call(input) }
+                    return total
+                }
+            }
         }
     }
 
@@ -49,8 +74,9 @@ extension Row {
     /// A percentile of the time that one call of an agent takes.
     static func agentAskLatency(percentile: Int) -> Row {
         Row(name: "agent-ask-p\(percentile)", operations: 1) {
-            let system = AgentSystem()
-            return try await latency(percentile: percentile) { try await system.ask(AddOne(), 0) }
+            try await behindMailbox(AddOne()) { call in
+                try await latency(percentile: percentile) { try await call(0) }
+            }
         }
     }
 
