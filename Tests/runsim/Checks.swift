@@ -157,7 +157,7 @@ final class Checks: @unchecked Sendable {
             case .began(let start): run.starts[start.key] = start
             case .ended(let end): self.ended(end, in: &run, id)
             case .finished(let end): run.end = end
-            case .asked, .settled, nil: break
+            case .asked, .settled, .wrote, nil: break
             }
         }
     }

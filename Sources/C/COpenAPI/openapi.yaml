@@ -580,6 +580,7 @@ paths:
                 properties:
                   repeats: {type: array, items: {type: string}}
                   repeats_if_changed: {type: array, items: {type: string}, description: These repeat only under another name or with other arguments.}
+                  staying_writes: {type: array, items: {type: string}, description: The steps that are not kept and whose network writes stay in effect.}
                   complete: {type: boolean, description: 'False if there are too many steps, or if a child cannot be read.'}
         default: *error
     post:

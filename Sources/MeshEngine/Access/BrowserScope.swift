@@ -75,8 +75,10 @@ extension JournalEntry {
         case .ended(var end):
             end.error = end.error.map(Self.shown)
             end.warnings = nil
+            end.network = nil
             if let question = history.question(at: end.key), question.isForEndUser != true { end.result = nil }
             return .ended(end)
+        case .wrote(let key, let write): return .wrote(step: key, write: write.concealed)
         case .finished(var end):
             end.error = end.error.map(Self.shown)
             return .finished(end)

@@ -29,6 +29,7 @@ package enum Concealment: Sendable {
             let kind = history.steps[end.key]?.start.kind
             guard kind != .question, self == .values || [.tool, .agent, .remoteAgent].contains(kind) else { break }
             end.error = end.error.map(Self.withoutText)
+            end.network = nil
             if self == .values {
                 end.result = nil
                 end.text = nil
@@ -37,6 +38,7 @@ package enum Concealment: Sendable {
                 end.changes = nil
             }
             return .ended(end)
+        case .wrote(let key, let write): return .wrote(step: key, write: write.concealed)
         case .accepted where self == .values: return .accepted(input: RawJSON.null, variables: nil)
         case .began(var start) where self == .values:
             start.arguments = nil

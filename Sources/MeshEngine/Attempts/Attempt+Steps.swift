@@ -43,6 +43,8 @@ extension Attempt {
         let known = try await self.knownStep(start)
         if let end = known?.end { return self.noted(try await self.values.whole(end)) }
         try await self.stopIfDryRun(at: start)
+        let afterWrites = self.errorForEarlierWrites(of: start, known: known)
+        let mode = afterWrites == nil ? mode : .once
         if mode == .once, self.service.engine.mesh.supports(.undoOnFailure) { start.markOnce() }
         if mode == .once { self.state.withLock { $0.mayHaveEffects = true } }
         let wasRetried = mode == .once && self.record.lineage?.hasBegun(start) == true
@@ -63,9 +65,10 @@ extension Attempt {
             if self.commits.overlapsStart(of: start) { return try await self.executeWhileBeginning(start, body) }
             let step = try await self.withLiveStep(start) { live in
                 try await self.begin(start, nil)
-                guard mode != .once || known == nil && !wasRetried else {
+                guard afterWrites == nil, mode != .once || known == nil && !wasRetried else {
                     return await self.observer.observe(start, of: self) {
-                        StepEnd(key: start.key, error: self.outcomeUnknown(start, wasRetried: wasRetried))
+                        StepEnd(
+                            key: start.key, error: afterWrites ?? self.outcomeUnknown(start, wasRetried: wasRetried))
                     }
                 }
                 return try await self.executeUnderLease(start, live, body)
@@ -146,7 +149,7 @@ extension Attempt {
     /// Returns once no other attempt can have taken the run, and none can for a moment.
     ///
     /// An accepted command proves that only until its lease ends, since the node may have been frozen meanwhile.
-    private func holdLease() async throws {
+    func holdLease() async throws {
         var lease = self.service.settings.lease
         while self.state.withLock({ $0.leaseEnd <= .now }) {
             guard self.record.open?.isScheduled == true else {
@@ -423,6 +426,7 @@ extension Attempt {
             end.error = Task.isCancelled ? .canceled : Secrets.redactor.redact(shown)
         }
         end.usage = step.usage
+        if kind == .tool { end.network = self.state.withLock { $0.networkUse.removeValue(forKey: step.key) } }
         if self.service.engine.mesh.supports(.positions) { end.progressEnd = live.progressEnd }
         // A worker's step keeps its writes even if it fails.
         end.files = end.files ?? step.files.withLock { $0 }

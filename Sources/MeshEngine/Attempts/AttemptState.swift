@@ -99,6 +99,8 @@ struct AttemptState {
     var heldEnd: JoinedCommits.HeldEnd?
     /// It has taken a step that may count in the account for its parent.
     var mayHaveEffects = false
+    /// By the keys of their steps, until these end.
+    var networkUse: [String: NetworkUse] = [:]
     /// The latest step that had text, and the latest one that was canceled with text.
     var lastText: StepEnd?
     var partialText: StepEnd?

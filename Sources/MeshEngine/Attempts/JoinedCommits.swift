@@ -71,12 +71,12 @@ struct JoinedCommits {
         if case .failure = await sending.result { self.attempt.abandon() }
     }
 
-    /// The outcome of a `once` step is lost with its end, and a large end needs a blob.
+    /// The outcome of a `once` step or a network write is lost with its end, and a large end needs a blob.
     private static func mayWait(_ step: Telemetry.Step) -> Bool {
         let end = step.end
         let values: [RawJSON?] = [end.result, end.record, end.changes]
         let bytes = values.reduce(end.text?.utf8.count ?? 0) { $0 + ($1?.bytes.count ?? 0) }
-        return step.start.once != true && end.error == nil && end.files == nil
+        return step.start.once != true && end.network == nil && end.error == nil && end.files == nil
             && bytes <= AgentLimits.inlineBytesMax / 2
     }
 

@@ -49,7 +49,7 @@ package struct CallEntry {
         return self.remoteTask.map { $0["state"] == "completed" } == false ? .unknown : .done
     }
 
-    /// Whether it is marked `once` or was approved, and has begun. The steps inside it count.
+    /// Whether it has begun, and is marked `once`, was approved or has written to the network. The steps inside it count.
     var isOwnEffect: Bool {
         self.steps.contains { $0.start.once == true || $0.isConsent && (self.main != nil || self.isWorkers) }
     }
@@ -81,6 +81,7 @@ package struct CallEntry {
         }
         if let error = self.mergeError { return "Error: \(error)" }
         guard let end = main.end, !main.wasStopped else {
+            if main.hasWritten { return "Error: \(main.interruption)" }
             if main.end?.account?.isEmpty == true {
                 return
                     "Error: \(main.start.name ?? "the agent") was stopped before it had begun any call that is marked "
@@ -104,9 +105,11 @@ package struct CallEntry {
         return files.isEmpty ? nil : files
     }
 
-    /// Adds what its children have done before they failed, unless the text has that already.
+    /// Adds what its children have done before they failed, and its network writes, unless the text has that already.
     func addingAccounts(to text: String) -> String {
-        let notes = self.steps.compactMap(\.accountNote).filter { !text.contains($0) }
+        let notes = self.steps.compactMap { $0.hasWritten ? $0.writes.note : $0.accountNote }.filter {
+            !text.contains($0)
+        }
         return ([text] + notes.map { "[\($0)]" }).joined(separator: "\n")
     }
 

@@ -51,6 +51,7 @@ extension EffectAccount {
         for step in history.orderedSteps where !undone.contains(step.start.key) {
             for call in byLastStep[step.start.key] ?? [] { self.add(call.request, result: call.result) }
             if let account = step.account { self.add(account) }
+            self.add(EffectAccount(lines: step.writes.map(\.brief), hasOthers: nil))
             guard step.start.once == true, !listed.contains(step.start.key) else { continue }
             let call = ToolCall(id: "", name: step.start.name ?? step.start.kind.rawValue, arguments: "")
             let isKnown = step.end?.isInterrupted == false
@@ -83,7 +84,7 @@ extension RunHistory {
 
 extension RunHistory.Step {
     /// Nil unless the step has started a child. One that has not completed and has given no account may have done anything.
-    var account: EffectAccount? {
+    package var account: EffectAccount? {
         guard self.start.kind == .agent, self.start.isWait == true else { return nil }
         return Self.account(in: self.end, at: self.start.key)
     }

@@ -102,7 +102,10 @@ extension String {
     var abridgedEffect: String {
         let count = self.utf8.count
         guard count > Self.effectBytes.start + Self.effectBytes.end else { return self }
-        return self.start(bytes: Self.effectBytes.start) + " … "
+        let short =
+            self.start(bytes: Self.effectBytes.start) + " … "
             + self.slice(bytes: count - Self.effectBytes.end..<count)
+        guard let writes = [NetworkWrite].note(in: self), !short.contains(writes) else { return short }
+        return writes + " … " + self.slice(bytes: count - Self.effectBytes.end..<count)
     }
 }

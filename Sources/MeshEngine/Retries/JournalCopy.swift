@@ -63,7 +63,7 @@ package struct JournalCopy {
 
     private func entries(for step: RunHistory.Step) async throws -> ([JournalEntry], [JournalEntry]) {
         var start = step.start
-        var ends = [JournalEntry]()
+        var ends = step.writes.map { JournalEntry.wrote(step: step.start.key, write: $0) }
         (start.ranOn, start.copy) = (step.node, start.copy ?? .exact)
         // The history has guessed the calls that an older journal does not name.
         if !self.actors.mesh.supports(.callRecords) { start.call = nil }

@@ -13,10 +13,12 @@ package enum JournalEntry: Codable, Sendable {
     /// A question of the run or of a descendant has opened, or some have closed.
     case asked(Question)
     case settled(questions: [String])
+    /// The sandbox of a step in progress is about to send a write, or has got its answer.
+    indirect case wrote(step: String, write: NetworkWrite)
     /// Always the last.
     case finished(RunEnd)
 
-    private enum CodingKeys: String, CodingKey { case accepted, attempt, began, ended, asked, settled, finished }
+    private enum CodingKeys: String, CodingKey { case accepted, attempt, began, ended, asked, settled, wrote, finished }
 }
 
 package struct AttemptStart: Codable, Sendable {
@@ -66,6 +68,8 @@ package struct StepEnd: Codable, Sendable {
     @Boxed package var effects: ChildEffects? = nil
     /// Only of a child. One that has completed without an effect has none.
     @Boxed package var account: EffectAccount? = nil
+    /// Only if its sandbox has used the network.
+    @Boxed var network: NetworkUse? = nil
     var at: UInt64 = 0
     /// Not stored: its reader has left out the values that `blob` would hold; see `ValueRoom`.
     package var isAbridged = false
@@ -85,7 +89,7 @@ package struct StepEnd: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case key, result, error, text, firstItem, progressEnd, usage, model, isTruncated, warnings, token, files, blob,
             findings, at
-        case undo, effects, record, changes, isUnpriced, account
+        case undo, effects, record, changes, isUnpriced, account, network
     }
 }
 

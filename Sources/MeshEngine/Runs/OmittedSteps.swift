@@ -13,7 +13,7 @@ struct OmittedSteps: Codable, Sendable {
 }
 
 extension RunView {
-    /// Keeps the first `limit` steps of each kind, name and state, and sums up the others.
+    /// Keeps the first `limit` steps of each kind, name and state, and all with network writes. It sums up the others.
     package func abridged(to limit: Int?) -> RunView {
         guard let limit, self.steps.count > limit else { return self }
         var view = self
@@ -25,7 +25,7 @@ extension RunView {
             let state = outcome ?? (step.ended == nil ? "open" : "completed")
             let group = "\(step.kind) \(step.name ?? "")"
             seen[state + group, default: 0] += 1
-            guard seen[state + group, default: 0] > limit else { return true }
+            guard seen[state + group, default: 0] > limit, step.writes == nil else { return true }
             var rest = omitted[group] ?? OmittedSteps(kind: step.kind, name: step.name)
             rest.counts[state, default: 0] += 1
             rest.usage = rest.usage + step.usage

@@ -56,6 +56,8 @@ package struct RunActor: CommandActor {
         case record(attempt: Int, ordinal: Int, start: StepStart, end: StepEnd, milliseconds: UInt64)
         /// Gives a run without a session the files of its base. It needs `MeshFeature.bases`.
         case beginWorkspace(attempt: Int, SnapshotHold)
+        /// Records a network write of a step in progress, or its answer. A run that is stopping declines a new write.
+        case write(attempt: Int, step: String, write: NetworkWrite)
         /// An `end` or a `record`, and the next command, whose verdict it answers. It needs `MeshFeature.joinedCommits`.
         case joined(end: Command, next: Command)
         case cancelWait(attempt: Int, key: String)
@@ -190,7 +192,7 @@ package struct RunActor: CommandActor {
         switch command {
         case .start(let request): turn = try RunMachine.start(request, turn, self.engine)
         case .claim, .renew, .release, .begin, .end, .record, .cancelWait, .awaitProvider, .returnSignal, .park,
-            .finish, .claimClosing, .beginWorkspace, .joined:
+            .finish, .claimClosing, .beginWorkspace, .write, .joined:
             turn.reply(Verdict.stale)
         case .admitted(let gate, _, _), .leftOut(let gate, _): turn.leave(Gate(path: gate, capacity: 1))
         case .indexed(let slot): turn.updateIndex(slot, nil)

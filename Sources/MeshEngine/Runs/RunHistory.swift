@@ -15,6 +15,8 @@ public struct RunHistory: Sendable {
         package var position: Int?
         /// The first end of a wait whose signal was given back. The function may have seen it.
         @Boxed package var received: StepEnd? = nil
+        /// Also those of an attempt that was interrupted.
+        var writes: [NetworkWrite] = []
 
         package var node: String { self.start.node ?? self.start.ranOn ?? self.attempt?.node ?? "" }
     }
@@ -90,7 +92,8 @@ public struct RunHistory: Sendable {
             {
                 self.forget(key)
             }
-            self.steps[start.key] = Step(start: start, index: self.count, attempt: self.attempt)
+            let writes = self.steps[start.key].flatMap { $0.end == nil ? $0.writes : nil } ?? []
+            self.steps[start.key] = Step(start: start, index: self.count, attempt: self.attempt, writes: writes)
             self.openSteps.append(start.key)
         case .ended(let end):
             if let first = self.steps[end.key]?.end {
@@ -111,6 +114,9 @@ public struct RunHistory: Sendable {
                 let steps = self.steps
                 self.guess.note(step, among: steps)
             }
+        case .wrote(let key, let write):
+            self.steps[key]?.writes.add(write)
+            self.steps[key]?.start.markOnce()
         case .asked(let question):
             self.questions.append(question)
             self.asked[question.id] = question
@@ -224,6 +230,7 @@ public struct RunHistory: Sendable {
         let answer = question.flatMap { _ in step.end?.result }.flatMap {
             try? JSON.decode(Answer.self, from: $0.bytes)
         }
+        let writes = step.writes.map { WriteView($0, isInProgress: self.openSteps.contains(step.start.key)) }
         // A step that was in progress when the run ended is never recorded.
         return StepView(
             key: step.start.key, kind: step.start.kind.rawValue, name: step.start.name, arguments: step.start.arguments,
@@ -232,7 +239,8 @@ public struct RunHistory: Sendable {
             usage: step.end?.usage ?? Usage(), unpriced: step.end?.isUnpriced, child: step.start.child,
             error: step.end == nil && self.end != nil ? .canceled : step.end?.error, question: question, answer: answer,
             truncated: step.end?.isTruncated, warnings: step.end?.warnings,
-            copied: step.start.copy.map { _ in true }, call: step.start.call)
+            copied: step.start.copy.map { _ in true }, call: step.start.call, writes: writes.isEmpty ? nil : writes,
+            network: step.end?.network)
     }
 
     /// In seconds since 1970.

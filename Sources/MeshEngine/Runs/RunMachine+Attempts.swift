@@ -76,6 +76,10 @@ extension RunMachine {
             if start.kind == .steer, end.error == nil { self.noteSteering(start.key) }
             // The next step would execute before it is begun, so this is where the attempt hears of a stop.
             if self.record.open?.stop != nil { return .declined }
+        case .write(let attempt, let key, let write) where self.isCurrent(attempt):
+            guard self.record.open?.claim?.steps.contains(key) == true else { return .stale }
+            guard write.status != nil || self.record.open?.stop == nil else { return .declined }
+            self.append(.wrote(step: key, write: write))
         case .cancelWait(let attempt, let key) where self.isCurrent(attempt):
             if let open = self.record.open, open.waits.byKey[key]?.child != nil, !open.waits.canceled.contains(key) {
                 self.record.open?.waits.canceled.append(key)

@@ -38,7 +38,7 @@ struct RunSummary: Codable, Sendable {
     var begun: StepCount?
     /// A first attempt that directly follows the input is not among them.
     var moves: [Move]?
-    /// A part of the journal is not enough to show its steps: they have guardrails, or have moved too often.
+    /// A part of the journal is not enough to show its steps: they have guardrails or network writes, or have moved too often.
     var needsWholeJournal: Bool?
     var hasFindings: Bool?
     @Boxed var end: End? = nil
@@ -64,6 +64,8 @@ struct RunSummary: Codable, Sendable {
             guard let findings = end.findings else { return }
             self.hasFindings = true
             self.bytes += (findings.attachments?.files ?? []).reduce(0) { $0 + $1.size }
+        // A step that begins again on a later page has the writes of its interrupted attempt.
+        case .wrote: (self.moves, self.needsWholeJournal) = (nil, true)
         case .accepted, .asked, .settled, .finished: break
         }
     }

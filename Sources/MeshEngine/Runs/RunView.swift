@@ -171,6 +171,9 @@ public struct StepView: Codable, Sendable {
     public var copied: Bool?
     /// Only if it serves a tool call of a model.
     package var call: CallLink?
+    /// These two only if its sandbox has used the network.
+    package var writes: [WriteView]?
+    package var network: NetworkUse?
 }
 
 extension RunView {

@@ -55,6 +55,8 @@ package struct StoredRuns {
         case RunMachine.webhooksKey where self.current.isOpen:
             let webhooks = (try? JSON.decode([RunWebhook].self, from: value)) ?? []
             if webhooks.contains(where: { $0.encrypted != nil }) { self.withWebhooks.add(id) }
+        case _ where value.starts(with: #"{"wrote":"#.utf8):
+            self.current.once.insert("commands that write to the network")
         default:
             guard value.starts(with: #"{"began":"#.utf8), value.holds(#""once":true"#),
                 case .began(let step)? = try? JSON.decode(JournalEntry.self, from: value), step.once == true

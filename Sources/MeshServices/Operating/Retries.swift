@@ -16,6 +16,7 @@ package struct Retries: CallerService {
         package var discards: [String]
     }
 
+    package static let writesWarning = "the earlier run has sent network writes that stay in effect"
     private static let trialWait = Duration.seconds(20)
 
     /// Starts a run that has the journal of this one up to a step.
@@ -76,7 +77,10 @@ package struct Retries: CallerService {
             id: retry, parent: parent, origin: takesOver ? history.record.lineage?.origin ?? history.id : nil,
             takesOver: takesOver, acceptsChanges: acceptsChanges, funding: funding)
         let discards: [String]
-        do { discards = try await self.start(copy, of: history, plan) } catch {
+        do {
+            discards = try await self.start(copy, of: history, plan)
+            if plan.mayLeaveWrites { try await self.warn(retry, ofWritesIn: history, plan) }
+        } catch {
             _ = try? await self.actors.call(SystemPath.run(retry), RunActor.Command.discard, as: Ignored.self)
             throw error
         }
@@ -84,6 +88,16 @@ package struct Retries: CallerService {
         let (run, command) = takesOver ? (history.id, handOver) : (retry, .takeOver)
         let hasBegun = try await self.actors.call(SystemPath.run(run), command, as: Bool.self).answer
         return hasBegun ? Retry(id: retry, discards: discards) : nil
+    }
+
+    /// Every reader of a run sees its warnings, so this one names steps and no URL.
+    private func warn(_ retry: String, ofWritesIn history: RunHistory, _ plan: RetryPlan) async throws {
+        guard let keys = try await RetryPreview(of: history, plan, in: self.service).stayingWrites else { return }
+        let warning = RunWarning(
+            at: keys.first,
+            "\(Self.writesWarning); 'meshnode runs show \(history.id)' lists them "
+                + "at \(StepKey.list(keys))")
+        _ = try await self.actors.call(SystemPath.run(retry), RunActor.Command.warn(warning), as: Ignored.self)
     }
 
     private struct Copy {

@@ -35,7 +35,7 @@ struct RetryLineage {
         self.lineage.steps?.acceptsDoubt = plan.isFork || plan.acceptsChanges
         let freed = run.steps.values.filter(plan.isUndone).map { Lineage.mark($0.start) }
         let once = plan.begun + run.displaced.map(\.start).filter { $0.once == true }
-        let begun = Set((inherited?.begun ?? []) + once.map(Lineage.mark)).subtracting(freed)
+        let begun = Set((inherited?.begun ?? []) + once.map(Lineage.mark) + plan.writeMarks).subtracting(freed)
         var children = inherited?.children ?? [:]
         for step in plan.unkept where step.start.kind == .agent && !plan.isFork {
             guard let child = try await self.lineage(ofChildAt: step, of: run, plan, through: actors) else { continue }

@@ -35,6 +35,22 @@ struct RetryPlan {
         (self.unkept + [self.repeatedRow].compactMap(\.self)).filter(\.isDiscardable).map(\.start.key)
     }
 
+    /// For `Lineage.begun`: the commands that have written to the network, and that no copy is sure to answer for.
+    var writeMarks: [String] {
+        let copies = self.kept.filter { $0.hasWritten && $0.start.copy == .optional }
+        let lost = self.isFork ? [] : self.unkept.filter { $0.hasWritten && !self.isUndone($0) }
+        return (copies + lost).map { Lineage.marks(ofWriting: $0.start).place }
+            + lost.map { Lineage.marks(ofWriting: $0.start).command }
+    }
+
+    /// Whether a step that is not copied, or a child that starts anew, may have written to the network.
+    var mayLeaveWrites: Bool {
+        let resumed = Set(self.children.map(\.start.key))
+        return (self.unkept + [self.repeatedRow].compactMap(\.self)).contains {
+            $0.hasWritten || $0.account?.isEmpty == false && !resumed.contains($0.start.key)
+        }
+    }
+
     /// Keeps nothing.
     init(restarting history: RunHistory) {
         self.undoneKeys = Self.undoneKeys(in: history)
@@ -106,6 +122,9 @@ struct RetryPlan {
             var step = step
             if !isRequested, marks[index] == nil, step.start.once == true, step.hasSucceeded {
                 marks[index] = .optional
+            }
+            if !isRequested, step.hasWritten, marks[index] == nil || step.end == nil {
+                (marks[index], step.end) = (.optional, step.endAfterWrites)
             }
             // A call that writes files has no effect outside the workspace.
             if !isRequested, marks[index] == nil, change == nil, let end = calls.endToKeep(of: step) {

@@ -12,6 +12,8 @@ package struct RetryPreview: Codable, Sendable {
     package private(set) var repeats: [String] = []
     /// These execute again only if the code now gives them another name or other arguments.
     package private(set) var repeatsIfChanged: [String] = []
+    /// The steps that the new run does not keep, and whose network writes stay in effect. Nil if there are none.
+    package private(set) var stayingWrites: [String]?
     /// False if there are too many steps, or if a child has expired, has continued or may not be read.
     package private(set) var isComplete = true
     private var childrenRead = 0
@@ -50,6 +52,9 @@ package struct RetryPreview: Codable, Sendable {
         _ step: RunHistory.Step, _ restart: Restart, below prefix: String, in service: AgentService
     ) async throws {
         let key = prefix + step.start.key
+        if step.hasWritten, restart != .ifChanged, self.stayingWrites?.count ?? 0 < Self.keysMax {
+            self.stayingWrites = (self.stayingWrites ?? []) + [key]
+        }
         let restart = restart == .exceptOnce && step.start.once == true ? .ifChanged : restart
         if step.isDiscardable {
             if self.repeats.count + self.repeatsIfChanged.count >= Self.keysMax {
@@ -83,6 +88,7 @@ package struct RetryPreview: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case repeats
         case repeatsIfChanged = "repeats_if_changed"
+        case stayingWrites = "staying_writes"
         case isComplete = "complete"
     }
 }

@@ -46,6 +46,10 @@ extension RetryPreview {
             parts.append("may repeat steps that cannot be listed, such as those of an expired child")
         }
         if parts.isEmpty { parts = ["would execute no completed step again"] }
+        if let keys = self.stayingWrites {
+            parts.append(
+                "would not know of the network writes of \(StepKey.list(keys, atMost: limit)), which stay in effect")
+        }
         return printable(subject + " " + parts.joined(separator: "; it "))
     }
 }

@@ -83,6 +83,10 @@ struct RunsRetryCommand: DataDirectoryCommand {
         if !others.isEmpty {
             notes.append("executes again if the code asks for it: " + StepKey.list(others))
         }
+        for step in old.steps where !keys.contains(step.key) {
+            notes += (step.writes ?? []).map { "stays in effect: \($0.text)" }
+        }
+        notes += (new.warnings ?? []).map(\.message).filter { $0.hasPrefix(Retries.writesWarning) }
         let isInterrupted = old.steps.contains { step in
             let hasNoOutcome = step.error.map { $0 == .canceled || $0.has(.outcomeUnknown) } ?? (step.ended == nil)
             return hasNoOutcome && step.child == nil && others.contains(step.key)

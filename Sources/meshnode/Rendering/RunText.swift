@@ -67,6 +67,7 @@ struct RunText {
             fields += (child.warnings ?? []).map { ("warning", "child \(child.id.prefix(12)): \($0.message)") }
         }
         fields += Set(run.steps.flatMap { $0.warnings ?? [] }).sorted().map { ("warning", $0) }
+        fields += NetworkText.fields(of: run, children: children)
         let files = run.files?.map { "\($0.name) (\($0.mediaType), \(Human.bytes($0.size)))" }
         let moreFiles = files.flatMap {
             $0.count > Self.filesMax ? ["and \($0.count - Self.filesMax) more; -o json lists all"] : nil

@@ -1,0 +1,47 @@
+internal import MeshAPI
+internal import MeshRuns
+internal import Synchronization
+
+// A step becomes a `once` step with its first write to the network. Unlike one, it is not tried again if it has failed.
+extension RunHistory.Step {
+    package var hasWritten: Bool { !self.writes.isEmpty }
+
+    /// What stands for the outcome of a command that was cut short after it had begun a write.
+    var interruption: AgentError {
+        AgentError(
+            .outcomeUnknown,
+            "[\(self.writes.note)] \(self.start.name ?? "the command") was interrupted, and was not executed again. "
+                + "Its changes to files went back, but its writes may have taken effect",
+            hint: "look at what the server has before you repeat a write")
+    }
+
+    /// The end that a retry copies instead of executing the step again.
+    package var endAfterWrites: StepEnd {
+        if let end = self.end, !self.wasStopped { return end }
+        return StepEnd(key: self.start.key, error: self.interruption, at: wallClock())
+    }
+}
+
+extension Lineage {
+    /// For `begun`: the place of a step that has written, and its command. A model that is asked again may keep either.
+    package static func marks(ofWriting step: StepStart) -> (place: String, command: String) {
+        ("w" + Self.mark(step), "c" + digest(step.name ?? "", step.digest ?? step.key).prefix(10))
+    }
+}
+
+extension Attempt {
+    /// Nil unless executing the step could repeat a write of an earlier attempt or run.
+    func errorForEarlierWrites(of start: StepStart, known: RunHistory.Step?) -> AgentError? {
+        if let known, known.hasWritten { return known.interruption }
+        guard start.kind == .tool, start.work == nil,
+            let begun = self.state.withLock({ $0.history.record.lineage?.begun }),
+            case let marks = Lineage.marks(ofWriting: start),
+            begun.contains(marks.place) || begun.contains(marks.command)
+        else { return nil }
+        return AgentError(
+            .outcomeUnknown,
+            "\(start.name ?? "the command") was not executed: this call has sent network writes in an earlier run, "
+                + "and they may have taken effect",
+            hint: "look at what the server has before you repeat a write")
+    }
+}
