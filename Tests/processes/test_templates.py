@@ -9,7 +9,7 @@ import unittest
 from sandbox_support import require_namespaces
 from scripted import ModelHandler, ScriptedServer, echo
 from support import MARK, PATIENCE, ROOT, MeshCase
-from template_support import NAMES, TEMPLATES, copy_template
+from template_support import NAMES, TEMPLATES, copy_template, with_stored_secrets
 from typescript_support import needs_typescript
 
 GALLERY = ROOT / "docs/guides/templates.md"
@@ -58,7 +58,12 @@ class Templates(MeshCase):
     def test_coder_without_reaching_the_repository_that_its_user_has_chosen(self):
         require_namespaces()
         self.addCleanup((own := ScriptedServer(ModelHandler, [echo])).close)
-        self.check("coder", lambda text: text.replace("http://127.0.0.1:8741", own.url).replace("team/shop", "our/app"))
+
+        def adopt(definition):
+            definition = definition.replace("http://127.0.0.1:8741", own.url).replace("team/shop", "our/app")
+            return with_stored_secrets(definition)
+
+        self.check("coder", adopt)
         self.assertEqual(own.requests, [])
 
     def test_the_gallery_has_every_example_and_the_commands_of_every_template(self):

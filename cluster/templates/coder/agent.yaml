@@ -1,4 +1,4 @@
-# 127.0.0.1:8741 is sample/fake_github.py. README.md says what to change for your own repository.
+# 127.0.0.1:8741 is sample/fake_github.py, which needs no credentials. README.md says how to use your own repository.
 apiVersion: meshnode/v1
 kind: Agent
 metadata: {name: coder}
@@ -23,7 +23,7 @@ spec:
   channels:
     # Anybody may be able to open an issue, so the agent waits until a member of the team labels it.
     - type: webhook
-      config: {secret: "${secret:tickets}"}
+      config: {secret: "${SAMPLE_TICKETS_SECRET}"}
       events: [issues]
       when: event.action == 'labeled' and event.label.name == 'agent'
       session: "issue-{{ event.issue.number }}"
@@ -35,17 +35,17 @@ spec:
       config:
         scratch: []
         environment: {PIP_INDEX_URL: "http://127.0.0.1:8741/simple"}
-        # The sandbox reaches only these addresses. The node adds the header, so no program there has the secret.
+        # The sandbox reaches only these addresses. The node adds `headers`, so no program there has their secrets.
         network:
           - url: http://127.0.0.1:8741/simple
           - url: http://127.0.0.1:8741/team/shop.git
             push: agent/*
-            headers: {Authorization: "Basic ${secret:git}"}
+            # headers: {Authorization: "Basic ${secret:git}"}
     - name: open_pull_request
       type: webhook
       description: Asks a person to review a branch that you have pushed, and opens a pull request if they approve.
       url: http://127.0.0.1:8741/repos/team/shop/pulls
-      api_key: "${secret:github}"
+      # api_key: "${secret:github}"
       requires_approval: true
       approval_timeout: 72h
       once: true

@@ -70,8 +70,7 @@ const PROJECTS = new Map(Object.entries({
   coder: {
     title: "A coder",
     description: "Fixes the bug of a ticket, pushes a branch, and opens a pull request after an approval.",
-    note: "Replace the addresses in its tools with those of your repository. It also needs a node with a sandbox, the stored secrets "
-      + "git, github and tickets, and a clone of the repository as its base.",
+    note: "Give it the addresses and the secrets of your repository. It needs a node with a sandbox, and a clone as its base.",
   },
 }));
 

@@ -1,6 +1,5 @@
 """Stands in for GitHub and for a package index. It forgets its branches and pull requests when it stops."""
 
-import base64
 import contextlib
 import io
 import json
@@ -14,8 +13,6 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 PORT = 8741
-TOKEN = "sample-github-token"
-GIT_LOGIN = base64.b64encode(f"x-access-token:{TOKEN}".encode()).decode()
 PACKAGE, RELEASE = "/simple/meshnode-sample-money/", "meshnode_sample_money-1.0"
 WHEEL = f"{RELEASE}-py3-none-any.whl"
 
@@ -35,7 +32,7 @@ def wheel() -> bytes:
 
 
 class FakeGitHub(ThreadingHTTPServer):
-    """Keeps the repository team/shop in `directory`. Anybody can read it, and a change needs the token."""
+    """Keeps the repository team/shop in `directory`. It asks for no credentials."""
 
     def __init__(self, directory: Path, port: int = 0) -> None:
         super().__init__(("127.0.0.1", port), Handler)
@@ -84,11 +81,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def serve(self) -> None:
         body = self.read_body()
-        is_pull_request = (self.command, self.path) == ("POST", "/repos/team/shop/pulls")
-        needed = f"Bearer {TOKEN}" if is_pull_request else f"Basic {GIT_LOGIN}"
-        if (is_pull_request or "git-receive-pack" in self.path) and self.headers["Authorization"] != needed:
-            self.respond(401, b'{"message": "Bad credentials"}', "application/json")
-        elif is_pull_request:
+        if (self.command, self.path) == ("POST", "/repos/team/shop/pulls"):
             status, answer = self.server.open_pull_request(json.loads(body))
             self.respond(status, json.dumps(answer).encode(), "application/json")
         elif self.path.startswith("/team/shop.git/"):

@@ -1,15 +1,17 @@
 """Run these tests with pytest. They start a temporary node, and need its sandbox and git, but no model."""
 
 import json
+import os
 import re
 import subprocess
 import threading
 from collections.abc import Iterator
 from pathlib import Path
+from unittest import mock
 
 import pytest
 import ticket
-from fake_github import GIT_LOGIN, TOKEN, FakeGitHub
+from fake_github import FakeGitHub
 from fake_model import Call
 from local_mesh import LocalMesh, local_mesh
 
@@ -35,15 +37,14 @@ def github(tmp_path_factory: pytest.TempPathFactory) -> Iterator[FakeGitHub]:
 @pytest.fixture(scope="module")
 def mesh(github: FakeGitHub) -> Iterator[LocalMesh]:
     def use_sample(definition: str) -> str:
-        """Replaces every server, so that the tests never reach your own repository."""
+        """Replaces every server and leaves out the stored secrets, so that the tests never reach your repository."""
+        definition = definition.replace("${secret:tickets}", "${SAMPLE_TICKETS_SECRET}")
+        definition = re.sub(r"(?m)^ *(headers|api_key): .*\$\{secret:.*\n", "", definition)
         definition = re.sub(r"https?://\S+\.git(?![\w.])", f"{github.url}/team/shop.git", definition)
         definition = re.sub(r"https?://\S+/pulls\b", f"{github.url}/repos/team/shop/pulls", definition)
         return re.sub(r"https?://[^/\s\"',}]+", github.url, definition)
 
-    with local_mesh(use_sample) as mesh:
-        for name, value in {"git": GIT_LOGIN, "github": TOKEN, "tickets": ticket.SECRET}.items():
-            (file := github.directory / name).write_text(value)
-            mesh.command("secrets", "set", name, "--host", github.url, "--file", str(file))
+    with mock.patch.dict(os.environ, SAMPLE_TICKETS_SECRET=ticket.SECRET), local_mesh(use_sample) as mesh:
         clone = str(github.directory / "clone")
         subprocess.run(["git", "-c", "http.proxy=", "clone", f"{github.url}/team/shop.git", clone], check=True)
         mesh.command("files", "put", clone, "--agent", "coder", "--base", "default")
