@@ -9,6 +9,8 @@ package enum PlantedBug: String, Sendable {
     case blindPut = "blind_put"
     case trustedPut = "trusted_put"
     case unheldBase = "unheld_base"
+    case repeatedWrite = "repeated_write"
+    case lateWriteRecord = "late_write_record"
 
     #if DEBUG
         // The text is copied at once, and nothing sets this variable.

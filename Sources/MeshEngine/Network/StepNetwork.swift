@@ -1,5 +1,6 @@
 internal import MeshAPI
 package import MeshRuns
+internal import MeshWorkspaces
 internal import Synchronization
 
 /// Keeps the account of what one step's sandbox sends.
@@ -89,7 +90,9 @@ package final class StepNetwork: Sendable {
     }
 
     private func commit(_ write: NetworkWrite) async throws {
-        try await self.attempt.commit(.write(attempt: self.attempt.number, step: self.key, write: write))
+        if write.status != nil || PlantedBug.current != .lateWriteRecord {
+            try await self.attempt.commit(.write(attempt: self.attempt.number, step: self.key, write: write))
+        }
         self.state.withLock { $0.writes.add(write) }
     }
 

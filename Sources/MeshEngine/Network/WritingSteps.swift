@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshRuns
+internal import MeshWorkspaces
 internal import Synchronization
 
 // A step becomes a `once` step with its first write to the network. Unlike one, it is not tried again if it has failed.
@@ -32,7 +33,7 @@ extension Lineage {
 extension Attempt {
     /// Nil unless executing the step could repeat a write of an earlier attempt or run.
     func errorForEarlierWrites(of start: StepStart, known: RunHistory.Step?) -> AgentError? {
-        if let known, known.hasWritten { return known.interruption }
+        if let known, known.hasWritten, PlantedBug.current != .repeatedWrite { return known.interruption }
         guard start.kind == .tool, start.work == nil,
             let begun = self.state.withLock({ $0.history.record.lineage?.begun }),
             case let marks = Lineage.marks(ofWriting: start),

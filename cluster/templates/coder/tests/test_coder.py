@@ -54,7 +54,7 @@ def mesh(github: FakeGitHub) -> Iterator[LocalMesh]:
 def test_a_ticket_becomes_a_pull_request_after_an_approval(mesh: LocalMesh, github: FakeGitHub) -> None:
     mesh.model.script(
         shell("git fetch && git switch --create agent/issue-1 origin/main"),
-        shell("python3 -m venv .venv && .venv/bin/pip install -r requirements.txt"),
+        shell(f"python3 -m venv .venv && .venv/bin/pip install --index-url {github.url}/simple -r requirements.txt"),
         Call("edit", path="cart.py", old_string="sum(price for", new_string="sum(price * quantity for"),
         shell(".venv/bin/python -m unittest && git commit --all --message 'Count quantities'"),
         shell("git push origin HEAD"),
