@@ -81,6 +81,11 @@ public struct AgentService: Sendable {
         if let id = start.id { return id }
         guard let key = start.idempotencyKey else { return self.nearbyID(for: start) }
         let id = scoped(digest(agent, key), to: self.caller.id)
+        if let name = SessionKey.session(namedBy: key),
+            let session = try? Self.path(ofSession: name, agent: start.agent, owner: self.caller.id)
+        {
+            return self.engine.mesh.placement.id(like: id, beside: session)
+        }
         return KeyPrefix.place(id, ofKey: key, in: self.engine.mesh.placement)
     }
 

@@ -114,8 +114,8 @@ final class Workload: Scenario, @unchecked Sendable {
         for _ in 0..<scheduler.draw(2...4) {
             let (agent, index, isCanceled) = self.programs.addRoot()
             if isCanceled { self.canceled.insert(index) }
-            // Every other key names its partitions.
-            let prefix = index.isMultiple(of: 2) ? "near-7c41e9b05d2a-1.3-" : ""
+            // Every other key names its partitions, and the others name the session.
+            let prefix = index.isMultiple(of: 2) ? "near-7c41e9b05d2a-1.3-" : SessionKey.prefix + "s/"
             let start = RunStart(
                 agent: agent, input: .integer(index), session: scheduler.chance(35) ? "s" : nil,
                 idempotencyKey: prefix + "\(index)")

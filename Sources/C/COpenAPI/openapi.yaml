@@ -54,7 +54,7 @@ paths:
       operationId: getAgent
       tags: [Runs]
       summary: Read an agent's description and schemas.
-      responses: {'200': {description: OK, headers: &keyPrefix {Meshnode-Key-Prefix: {$ref: '#/components/headers/KeyPrefix'}}, content: {application/json: {schema: {$ref: '#/components/schemas/Agent'}}}}, default: *error}
+      responses: {'200': {description: OK, headers: &keyPrefix {Meshnode-Key-Prefix: {$ref: '#/components/headers/KeyPrefix'}, Meshnode-Session-Key-Prefix: {$ref: '#/components/headers/SessionKeyPrefix'}}, content: {application/json: {schema: {$ref: '#/components/schemas/Agent'}}}}, default: *error}
   /v1/agents/{name}/run:
     parameters: [{$ref: '#/components/parameters/Name'}]
     post:
@@ -3395,6 +3395,11 @@ components:
         A client that makes its own random Idempotency-Key for a run of this agent puts this text before it. This node then leads the run,
         which halves its network round trips. Keep the latest value for each agent, from reading the agent or from a start with a key, and use
         none after such a response without one. A repeated request keeps its whole key, and a key that a user chose gets no prefix.
+    SessionKeyPrefix:
+      schema: {type: string, maxLength: 80}
+      description: >-
+        For a run in a session, such a client instead begins its key with this text, the percent-encoded name of the session and a slash,
+        if the whole key then fits into 128 characters. The session's leader then leads the run. The rules of Meshnode-Key-Prefix apply.
   parameters:
     Encoding: {name: encoding, in: query, schema: {type: string}, description: 'The encoding of text that is not Unicode, such as gbk.'}
     Steps: {name: steps, in: query, schema: {type: integer, minimum: 0}, description: 'Keep this many steps of each kind, name and state.'}

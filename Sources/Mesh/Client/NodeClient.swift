@@ -132,7 +132,7 @@ public final class NodeClient: Sendable {
             let contract = try? await node.send(.init("GET", "/v1/agents/\(agent)"), timeout: .seconds(1))
             if let contract { self.prefixes.note(contract, about: agent) }
         }
-        let key = key ?? (self.prefixes[agent] ?? "") + UUID().uuidString
+        let key = key ?? (self.prefixes[agent, session: body["session"]?.string] ?? "") + UUID().uuidString
         let request = NodeAPI.Request(
             post: .object(body), to: "/v1/agents/\(agent)/run",
             headers: [("Prefer", "respond-async"), try Self.idempotency(key)])

@@ -22,7 +22,7 @@ public struct AgentRoutes: RouteGroup {
         routes.add(.get, "/v1/agents/{name}", label: "agents", teams: .scoped, access: .read, on: self.engine) {
             let service = $0.agents(self.engine)
             var response = Response.json(try service.agent($0["name"]))
-            response.headers[.keyPrefix] = service.keyPrefix(for: $0["name"])
+            Self.suggestKeys(for: $0["name"], of: service, in: &response)
             return response
         }
         routes.add(
@@ -33,9 +33,14 @@ public struct AgentRoutes: RouteGroup {
             var call = try RunCall($0, for: service)
             if let scope = service.caller.browser { try call.confine(to: scope) }
             var response = try await Self.run(call, service)
-            if call.start.idempotencyKey != nil { response.headers[.keyPrefix] = service.keyPrefix(for: $0["name"]) }
+            if call.start.idempotencyKey != nil { Self.suggestKeys(for: $0["name"], of: service, in: &response) }
             return response
         }
+    }
+
+    private static func suggestKeys(for agent: String, of service: AgentService, in response: inout Response) {
+        response.headers[.keyPrefix] = service.keyPrefix(for: agent)
+        response.headers[.sessionKeyPrefix] = service.sessionKeyPrefix(for: agent)
     }
 
     private func list(_ request: RoutedRequest) throws -> Response {

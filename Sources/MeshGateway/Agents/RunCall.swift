@@ -195,4 +195,5 @@ struct RunCall: Sendable {
 extension HTTPField.Name {
     static let prefer = Self("Prefer") ?? .eTag
     static let keyPrefix = Self("Meshnode-Key-Prefix") ?? .eTag
+    static let sessionKeyPrefix = Self("Meshnode-Session-Key-Prefix") ?? .eTag
 }

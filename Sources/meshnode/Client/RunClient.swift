@@ -38,11 +38,14 @@ struct RunClient: Sendable {
     }
 
     /// An idempotency key for a run of an agent whose contract was read.
-    func newKey(for agent: String) -> String { (self.prefixes[agent] ?? "") + UUID().uuidString }
+    func newKey(for agent: String, session: String? = nil) -> String {
+        (self.prefixes[agent, session: session] ?? "") + UUID().uuidString
+    }
 
     /// The key makes it safe to ask the next node when one does not answer.
     func start(_ agent: String, body: JSONValue, key: String?) async throws -> (run: RunView, json: [UInt8]) {
-        let headers = [("Prefer", "respond-async"), ("Idempotency-Key", key ?? self.newKey(for: agent))]
+        let key = key ?? self.newKey(for: agent, session: body["session"]?.string)
+        let headers = [("Prefer", "respond-async"), ("Idempotency-Key", key)]
         let answer = try await self.post(JSON.encode(body), to: "/v1/agents/\(percentEncoded(agent))/run", headers)
         self.prefixes.note(answer, about: agent)
         return (try JSON.decode(from: answer.body), answer.body)

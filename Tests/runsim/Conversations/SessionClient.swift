@@ -39,6 +39,8 @@ final class SessionClient: @unchecked Sendable {
     func send(_ text: String, _ onBusy: RunStart.OnBusy) async throws -> String {
         var start = RunStart(
             agent: self.agent, input: .string(text), session: Self.session, idempotencyKey: digest(text))
+        // Half of the runs lie beside their session.
+        if digest(text) < "8" { start.idempotencyKey = "\(SessionKey.prefix)\(Self.session)/\(digest(text))" }
         start.onBusy = onBusy
         return try await self.request { [start] in try await $0.start(start) }
     }

@@ -177,6 +177,15 @@ test("the client's own keys begin with the prefix that the node suggested last",
   assert.deepEqual(keys, ["*", "mine", "near-2-*", "*"]);
 });
 
+test("the client's own keys name their session if the node suggests that and the name fits", async () => {
+  const headers = { "Meshnode-Key-Prefix": "near-1-", "Meshnode-Session-Key-Prefix": "in-" };
+  const sessions = ["a", "ann/é", "x".repeat(93), undefined];
+  const { client, proxy } = await through(sessions.map(() => ({ status: 202, body: '{"id":"1"}', headers })));
+  for (const session of sessions) await client.start("same", 1, { session });
+  const keys = proxy.requests.map(({ headers }) => headers["idempotency-key"]?.replace(/[0-9a-f]{32}$/, "*"));
+  assert.deepEqual(keys, ["*", "in-ann%2F%C3%A9/*", "near-1-*", "near-1-*"]);
+});
+
 test("events continue after an id", async () => {
   const run = await mesh.start(words, null);
   await run.result();

@@ -21,6 +21,7 @@ from .._values._input_files import Files, with_files
 from .._values._targets import Target, agent_name, output_type
 from .._values._usage import Budget, OnBusy, run_options, start_options
 from ._documents import Documents
+from ._key_prefixes import KeyPrefixes
 from ._runs import Question, Run, chunks_of, outcome
 from ._schedules import Schedules
 from ._sessions import Sessions
@@ -45,8 +46,7 @@ class Client(Schedules, Sessions, Documents):
             find_nodes(url, data, token, ca_file, namespace)  # Reports a malformed URL where it was written.
         self._transport = Transport(lambda: find_nodes(url, data, token, ca_file, namespace))
         self._contracts: dict[str, tuple[float, AgentContract]] = {}
-        self._key_prefixes: dict[str, str] = {}
-        """By agent: what the node last suggested for our own idempotency keys, so that it leads their runs."""
+        self._key_prefixes = KeyPrefixes()
 
     @property
     def url(self) -> str:
@@ -82,7 +82,7 @@ class Client(Schedules, Sessions, Documents):
         """
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy, base)
         path, body = await self._prepare(name, "call", payload, options, files)
-        headers = self._run_headers(name, delivery, idempotency_key)
+        headers = self._run_headers(name, session, delivery, idempotency_key)
         try:
             response = await self._transport.request(
                 "POST", path, body, headers=headers, timeout=timeout, repeatable=delivery == "durable"
@@ -126,7 +126,7 @@ class Client(Schedules, Sessions, Documents):
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy, base)
         path, body = await self._prepare(name, "stream", payload, options, files)
         root: list[str] = []
-        headers = self._run_headers(name, delivery, idempotency_key)
+        headers = self._run_headers(name, session, delivery, idempotency_key)
         events = self._transport.events(
             path,
             body,
@@ -181,7 +181,7 @@ class Client(Schedules, Sessions, Documents):
         posting = {"webhook": webhook, "webhook_secret": webhook_secret}
         options |= {field: value for field, value in posting.items() if value is not None}
         path, body = await self._prepare(name, "send", payload, options, files)
-        headers = {**self._run_headers(name, "durable", idempotency_key), "Prefer": "respond-async"}
+        headers = {**self._run_headers(name, session, "durable", idempotency_key), "Prefer": "respond-async"}
         try:
             response = await self._transport.request("POST", path, body, headers=headers, timeout=timeout)
         except MeshError as error:
@@ -289,11 +289,11 @@ class Client(Schedules, Sessions, Documents):
             body = await asyncio.to_thread(with_files, body, files)
         return f"/v1/agents/{segment(name)}/run", body
 
-    def _run_headers(self, agent: Target, delivery: Delivery, idempotency_key: str | None) -> dict[str, str]:
-        return _headers(delivery, idempotency_key, self._key_prefixes.get(agent_name(agent), ""))
+    def _run_headers(self, agent: Target, session: str | None, delivery: Delivery, key: str | None) -> dict[str, str]:
+        return _headers(delivery, key, self._key_prefixes.of(agent_name(agent), session))
 
     def _note_key_prefix(self, agent: Target, response: Response) -> None:
-        self._key_prefixes[agent_name(agent)] = response.headers.get("Meshnode-Key-Prefix", "")
+        self._key_prefixes.note(agent_name(agent), response.headers)
 
     async def _checked_contract(self, name: str, verb: Literal["call", "stream", "send", "subscribe"]) -> AgentContract:
         """A recent contract that allows the verb. Only a fresh one can refuse it."""

@@ -7,6 +7,7 @@ import { Base, pathOfBases } from "./base.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
 import { idempotencyKey } from "./keys.ts";
 import { KVStore } from "./kv.ts";
+import { KeyPrefixes } from "./prefixes.ts";
 import { chunksOf, outcome, pathOf, Run, type StreamOptions } from "./run.ts";
 import { Session } from "./session.ts";
 import { Store } from "./store.ts";
@@ -111,8 +112,7 @@ export class Client {
   readonly kv: KVStore;
   readonly #transport: Transport;
   readonly #store: Store;
-  /** By an agent's path: the start of a key that makes the client's node lead the run, which saves round trips. */
-  readonly #prefixes = new Map<string, string>();
+  readonly #prefixes = new KeyPrefixes();
 
   constructor(options: ClientOptions = {}) {
     checkOptions(options, "url token data caFile namespace", "a client");
@@ -296,8 +296,9 @@ export class Client {
       fields.push(`"${name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)}":${encode(value, name)}`);
     }
     if (options.files !== undefined) fields.push(`"files":${JSON.stringify(await encodeFiles(options.files))}`);
-    const headers = { "Idempotency-Key": idempotencyKey(options.idempotencyKey, this.#prefixes.get(path)) };
-    const onHeaders = (answer: Headers) => this.#prefixes.set(path, answer.get("Meshnode-Key-Prefix") ?? "");
+    const prefix = this.#prefixes.of(path, options.session);
+    const headers = { "Idempotency-Key": idempotencyKey(options.idempotencyKey, prefix) };
+    const onHeaders = (answer: Headers) => this.#prefixes.note(path, answer);
     return { method: "POST", path, body: `{${fields.join(",")}}`, headers, onHeaders };
   }
 }
