@@ -2,7 +2,11 @@ internal import MeshCore
 
 extension SnapshotDraft {
     /// Adds the members of an archive below a directory. Returns them in their order.
-    package func add(_ archive: TarReader, below top: WorkPath?) async throws -> [(path: WorkPath, entry: FileEntry)] {
+    ///
+    /// With `keepsTimes`, an entry stays as it was last saved if the member differs only in its time.
+    package func add(_ archive: TarReader, below top: WorkPath?, keepsTimes: Bool = false) async throws -> [(
+        path: WorkPath, entry: FileEntry
+    )] {
         func place(_ text: String) throws -> WorkPath? {
             try WorkPath.parse(text).flatMap { path in try WorkPath.parse((top?.text ?? ".") + "/" + path.text) }
         }
@@ -43,7 +47,8 @@ extension SnapshotDraft {
                 guard size <= Manifest.bytesMax - bytes else { throw Self.tooLarge }
                 content = try await self.store(for: path, size: size) { try await archive.read($0) }
             }
-            let entry = FileEntry(content, mode: member.mode, modified: member.modified)
+            var entry = FileEntry(content, mode: member.mode, modified: member.modified)
+            if keepsTimes, let old = self.base[path], FileEntry.isSame(old, entry) { entry = old }
             self.set(path, to: entry)
             try self.checkLimits()
             added.append((path, entry))

@@ -43,7 +43,7 @@ package struct FileTable: Codable, Sendable {
     /// The files that were put, without the changes of runs.
     package var origin: Snapshot?
     /// The name of the base that they began with.
-    var base: String?
+    package var base: String?
 
     private enum CodingKeys: String, CodingKey { case files, volume, snapshot, origin, base }
 

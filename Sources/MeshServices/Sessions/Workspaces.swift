@@ -81,8 +81,10 @@ package struct Workspaces: CallerService {
             throw MeshError(.conflict, "the session's files have changed meanwhile", hint: "put the files again")
         }
         func store(in draft: SnapshotDraft, origin: Snapshot, base: String?) async throws -> Put {
+            // The times of another clone would make the session store the base's whole list of files again.
             let added = try await self.add(
-                Self.archive(from: upload), to: draft, origin: origin, below: top, replaces: replaces)
+                Self.archive(from: upload), to: draft, origin: origin, below: top, replaces: replaces,
+                keepsTimes: base != nil || table.base != nil)
             var files = SnapshotHold(draft.base)
             files.base = base
             let command = GateActor.Command.putFiles(
@@ -115,7 +117,8 @@ package struct Workspaces: CallerService {
 
     /// Saves the members in the draft, and returns the session's new origin.
     private func add(
-        _ archive: TarReader, to draft: SnapshotDraft, origin earlier: Snapshot, below top: WorkPath?, replaces: Bool
+        _ archive: TarReader, to draft: SnapshotDraft, origin earlier: Snapshot, below top: WorkPath?, replaces: Bool,
+        keepsTimes: Bool
     ) async throws -> (put: Put, origin: Manifest) {
         // What a diff compares with gets the same files, and none of the changes of runs.
         var origin = draft
@@ -125,7 +128,7 @@ package struct Workspaces: CallerService {
         var put = Put()
         do {
             if replaces { for each in [draft, origin] { each.remove(top) } }
-            for (path, entry) in try await draft.add(archive, below: top) {
+            for (path, entry) in try await draft.add(archive, below: top, keepsTimes: keepsTimes) {
                 if origin !== draft { origin.set(path, to: entry) }
                 if !entry.isDirectory {
                     put.files += 1
