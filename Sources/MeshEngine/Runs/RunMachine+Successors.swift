@@ -3,6 +3,7 @@ internal import MeshCore
 internal import MeshRuns
 internal import MeshStore
 package import MeshWorkers
+internal import MeshWorkspaces
 
 /// What a retry starts with besides its request. A stored format, like `JournalEntry`.
 package struct RunFork: Codable, Sendable {
@@ -28,10 +29,12 @@ package struct RunFork: Codable, Sendable {
     /// See `RunRecord`.
     package var history: Int?
     package var isAside: Bool?
+    /// Those of the request's `workspace`, which the earlier run may be the last to hold. It needs `MeshFeature.bases`.
+    package var packs: [String]?
 
     package init(code: WorkerVersion? = nil) { self.code = code }
 
-    private enum CodingKeys: String, CodingKey { case code, children, history, isAside }
+    private enum CodingKeys: String, CodingKey { case code, children, history, isAside, packs }
 }
 
 extension RunRecord {
@@ -48,6 +51,10 @@ extension RunMachine {
 
     /// The turn's entry has the signals that it must receive again.
     mutating func hold(for fork: RunFork) {
+        var fork = fork
+        if let packs = fork.packs.take(), let store = self.record.workspace?.store {
+            self.turn.hold(packs, in: store, as: self.turn.runID)
+        }
         self.record.copiedCode = fork.code
         self.record.history = fork.history
         self.record.isAside = fork.isAside

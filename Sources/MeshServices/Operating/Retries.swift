@@ -250,6 +250,9 @@ package struct Retries: CallerService {
         let isAnswered = record.open != nil || record.status == .completed || record.lineage?.next != nil
         fork.history = record.open.flatMap { $0.gates.admitted > 0 ? $0.gates.history : nil } ?? record.history
         fork.isAside = record.isAside ?? (isAnswered && !copy.takesOver ? true : nil)
+        if let files = request.workspace, self.engine.mesh.supports(.bases) {
+            fork.packs = try await self.actors.manifest(ifStored: files)?.packs.sorted()
+        }
         request.fork = fork
         let (admission, _): (RunActor.Admission, _) = try await self.actors.call(
             run: copy.id, .start(request), entries: signals)
