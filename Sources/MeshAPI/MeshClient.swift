@@ -24,6 +24,8 @@ public protocol MeshClient: Sendable {
     func definition(named name: String) -> ActorDefinition?
     /// The current definitions whose handler is `.named` with this kind, sorted by name.
     func definitions(ofKind kind: String) -> [ActorDefinition]
+    /// Whether this node may have been away while a definition was applied on all running members.
+    var mayLackDefinitions: Bool { get }
 
     /// Whether every member understands `TurnAnswer.partitionChanges`. Once true, it stays true.
     var usesPartitionKeys: Bool { get }
@@ -46,6 +48,7 @@ extension MeshClient {
     public var usesFourthRunFormat: Bool { self.usesThirdRunFormat }
     public var usesFifthRunFormat: Bool { self.usesFourthRunFormat }
     public var isDurable: Bool { true }
+    public var mayLackDefinitions: Bool { false }
     public func takesOnlyAskedWork(_ node: NodeID) -> Bool { false }
     public var administration: (any ActorAdministration)? { nil }
 }

@@ -81,7 +81,7 @@ final class GossipedDefinitions: DefinitionRegistry {
     func take(_ entries: [AppliedDefinition], telling news: [AppliedDefinition]) async {
         self.merge(entries)
         await self.storage.commit(StorageBatch())
-        await self.spread(news)
+        await self.spread(news, to: self.directory.placeable, within: Self.spreadTimeout)
     }
 
     func compare(with log: DefinitionTable) -> [AppliedDefinition] {
@@ -95,19 +95,22 @@ final class GossipedDefinitions: DefinitionRegistry {
 
     // MARK: with other members
 
-    /// Tells every member and waits a moment for those that answer, so that whoever applied a definition can use it
-    /// anywhere. Those that do not answer learn of it at the next comparison.
-    private func spread(_ entries: [AppliedDefinition]) async {
-        guard !entries.isEmpty else { return }
-        let deadline = MonotonicClock.now + Self.spreadTimeout
-        await withTaskGroup(of: Void.self) { group in
-            for peer in self.directory.placeable where peer != self.directory.localID {
+    /// Tells the members and waits a moment for those that answer, so that whoever applied a definition can use it
+    /// anywhere. Returns those that do not answer, which learn of it at the next comparison.
+    @discardableResult
+    func spread(_ entries: [AppliedDefinition], to members: [NodeID], within timeout: Duration) async -> [NodeID] {
+        guard !entries.isEmpty else { return [] }
+        let deadline = MonotonicClock.now + timeout
+        return await withTaskGroup(of: [NodeID].self) { group in
+            for peer in members where peer != self.directory.localID {
                 group.addTask {
-                    _ = await self.requests.perform(to: peer, deadline: deadline) { number in
+                    let answer = await self.requests.perform(to: peer, deadline: deadline) { number in
                         self.push(entries, to: peer, correlation: number)
                     }
+                    return if case .acknowledged = answer { [] } else { [peer] }
                 }
             }
+            return await group.reduce(into: []) { $0 += $1 }
         }
     }
 

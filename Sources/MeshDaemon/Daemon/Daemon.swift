@@ -323,7 +323,7 @@ package struct Daemon: Sendable {
                 AgentRoutes(agents), SessionRoutes(agents, tools), RunRoutes(agents), FileRoutes(agents),
                 WorkerRoutes(agents, workers), WorkspaceRoutes(agents, mesh: self.mesh.cluster.description),
                 BaseRoutes(agents, mesh: self.mesh.cluster.description) { [runtime = self.runtime] in
-                    _ = try await runtime.apply([$0])
+                    try await runtime.applyEverywhere($0)
                 },
                 OpenAIRoutes(agents, served: self.serving), ServingRoutes(self.serving), RecoveryRoutes(service),
                 WorkflowRoutes(agents) { _ = try await definitions.apply(definitions.read($0)) },

@@ -23,14 +23,14 @@ package struct AgentBases: Sendable {
 
     // MARK: The mark
 
-    /// Whether the agent has ever had a base. A hidden definition says so, and spares the runs of other agents a read.
-    static func isMarked(_ agent: String, in mesh: any MeshClient) -> Bool {
-        mesh.definition(named: Self.markKey(of: agent)) != nil
+    /// A hidden definition marks the agents that have had a base, and spares the runs of other agents a read.
+    static func mayExist(of agent: String, in mesh: any MeshClient) -> Bool {
+        if mesh.definition(named: Self.markKey(of: agent)) != nil { return true }
+        return mesh.mayLackDefinitions && mesh.supports(.bases) && SystemPath.isSegment(agent)
     }
 
-    /// What must be applied before the agent gets a base. Nil if it has been.
-    package func missingMark() throws -> ActorDefinition? {
-        guard !Self.isMarked(self.agent, in: self.actors.mesh) else { return nil }
+    /// What the members must have before the agent gets a base.
+    package func mark() throws -> ActorDefinition {
         let key = Self.markKey(of: self.agent)
         return ActorDefinition(
             name: key, path: try PathPattern("/meshnode/" + key), handler: .named(kind: MeshMark.kind, spec: []),
@@ -55,7 +55,8 @@ package struct AgentBases: Sendable {
 
     /// The base with which a session's workspace must begin now. Nil if it has begun, or if it begins empty.
     package func base(named name: String?, forSessionAt gate: ActorPath) async throws -> Base? {
-        guard name != nil || Self.isMarked(self.agent, in: self.actors.mesh) else { return nil }
+        guard name != nil || self.actors.mesh.supports(.bases) || Self.mayExist(of: self.agent, in: self.actors.mesh)
+        else { return nil }
         let table = try await FileTable.read(at: gate, using: self.actors)
         if table.isEmpty { return try await self.baseOfNewWorkspace(named: name) }
         guard let name, name != table.base else { return nil }

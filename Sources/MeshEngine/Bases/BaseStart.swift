@@ -11,7 +11,7 @@ struct BaseStart {
     /// Nil if the run cannot need a base. A retry, and a child that shares its parent's files, have a workspace already.
     init?(of attempt: Attempt, executing agent: Agent) {
         guard agent.takesBases, !attempt.service.settings.isEphemeral, case let record = attempt.record,
-            record.tags?.base != nil || AgentBases.isMarked(attempt.agent, in: attempt.actors.mesh),
+            record.tags?.base != nil || AgentBases.mayExist(of: attempt.agent, in: attempt.actors.mesh),
             record.workspace == nil, attempt.history.steps.isEmpty, !attempt.isStopping
         else { return nil }
         // A team's draft may have the name of an agent that the team cannot call.

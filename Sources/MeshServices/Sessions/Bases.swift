@@ -26,7 +26,7 @@ package struct BaseView: Codable, Sendable {
 
 /// The bases of one agent, for a caller who may use that agent. The routes leave changes to the agent's admins.
 package struct Bases: CallerService {
-    /// Applies a hidden definition.
+    /// Applies a hidden definition on all running members.
     package typealias Marker = @Sendable (ActorDefinition) async throws -> Void
 
     package let service: AgentService
@@ -129,7 +129,7 @@ package struct Bases: CallerService {
     /// `body` gets a draft of the base's current files, so only new chunks are stored.
     private func change(_ name: String, _ body: (SnapshotDraft) async throws -> Void) async throws -> BaseView {
         let old = try await self.predecessor(of: name)
-        if let mark = try self.stored.missingMark() { try await self.mark(mark) }
+        if old == nil { try await self.mark(self.stored.mark()) }
         let snapshot = old?.snapshot ?? Snapshot(emptyIn: String(randomID().prefix(16)))
         let files = try await Manifest(loading: snapshot, using: self.actors)
         let draft = SnapshotDraft(files, using: self.actors, isOfBase: true)
