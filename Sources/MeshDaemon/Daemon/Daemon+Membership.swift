@@ -29,7 +29,7 @@ extension Daemon {
         // The remembered members may have moved, and those that stopped before this node are not remembered.
         async let greeted: Void = self.network.greet(self.mesh.plan == .resume ? seeds : [])
         if !seeds.isEmpty, self.mesh.plan == .join {
-            try await self.network.join(seeds: seeds)
+            try await self.network.join(seeds: seeds) { try self.checkMayJoin(seedSpeaking: $0) }
             let id = JSONValue.string(self.mesh.identity.id.description)
             self.audit.note(AuditEntry(.memberJoined, self.configuration.name, details: ["id": id]))
             try await self.catchUp(workers, remembered: 0)
@@ -81,10 +81,11 @@ extension Daemon {
                     self.runtime.membersChanged()
                     // Whose activations run there begin them elsewhere: that need not wait for the next look.
                     // Nor may a new member without replicas get ordinary work until then.
-                    let declinesReplicas = member?.description.tags.contains(ReplicaRole.requestTag) == true
+                    let declinesReplicas = member?.description.declinesReplicas == true
                     if change.to == .dead || change.to == .left || declinesReplicas {
                         self.runtime.membersChanged(await self.network.members().map { MeshMember($0, at: .now()) })
                     }
+                    if change.from == .dead, change.to == .alive { self.runtime.updateDefinitions(of: change.id) }
                     whenChanged.yield()
                     guard let member else { continue }
                     self.note(change, of: member)
@@ -130,7 +131,7 @@ extension Daemon {
             try? await Task.sleep(for: .milliseconds(200))
             let members = await self.network.members()
             guard self.state.phase == .ready, self.mesh.plan != .create,
-                self.state.unmet(besides: members.map(\.description.id)).isEmpty
+                self.state.unmet(besides: members.map(\.description.id)).allSatisfy(\.declinesReplicas)
             else { continue }
             self.runtime.membersChanged(members.map { MeshMember($0, at: .now()) })
             do {

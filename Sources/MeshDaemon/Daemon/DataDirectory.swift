@@ -15,6 +15,7 @@ internal import MeshTransport
 /// | `sealing.keys`   | what decrypts stored credentials, for keys that were removed       | 0600 |
 /// | `admin.token`    | bearer token of the HTTP API                                       | 0600 |
 /// | `members`        | who was in the mesh, for a restart without `--join`                | 0600 |
+/// | `members.lent`   | those of them that ran with `--no-replicas`                        | 0600 |
 /// | `time`           | a recent time of the mesh, in milliseconds since 1970              | 0600 |
 /// | `founder`        | this node made its mesh, and its partitions are still to begin     | 0600 |
 /// | `unusable`       | why no daemon may start here: a copy, or an unfinished restore     | 0600 |
@@ -33,6 +34,7 @@ package struct DataDirectory: Sendable {
 
     private enum Name: String {
         case lock, boot, members, keyring, founder, time
+        case lentMembers = "members.lent"
         case nodeKey = "node.key"
         case meshToken = "mesh.token"
     }
@@ -119,6 +121,17 @@ package struct DataDirectory: Sendable {
 
     func rememberedMembers() throws -> [UInt8]? { try FileIO.read(self.file(.members), limit: 16 << 20) }
     func remember(members: [UInt8]) throws { try FileIO.replace(self.file(.members), with: members) }
+
+    /// Ids. They are not in `members`, which 0.4 must still read after a rollback.
+    var lentMembers: Set<String> {
+        let text = try? Self.text(self.file(.lentMembers), limit: 16 << 20)
+        return Set((text ?? "").split(separator: "\n").map(String.init))
+    }
+
+    func remember(lentMembers ids: Set<String>) throws {
+        guard ids != self.lentMembers else { return }
+        try FileIO.replace(self.file(.lentMembers), with: Array(ids.sorted().joined(separator: "\n").utf8))
+    }
 
     /// Nil if the file is missing or damaged.
     var savedTime: Int64? {

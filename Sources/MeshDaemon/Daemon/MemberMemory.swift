@@ -27,7 +27,14 @@ actor MemberMemory {
 
     nonisolated func load() throws -> [MemberDescription] {
         guard let bytes = try self.directory.rememberedMembers() else { return [] }
-        do { return try MembersFile.decode(bytes).filter { $0.id != self.network.localID } } catch {
+        let lent = self.directory.lentMembers
+        do {
+            return try MembersFile.decode(bytes).filter { $0.id != self.network.localID }.map { member in
+                var member = member
+                if lent.contains(member.id.description) { member.tags = [ReplicaRole.requestTag] }
+                return member
+            }
+        } catch {
             // It only makes rejoining quicker: seeds and the others' own tries are still there.
             self.logger.warning(
                 "the file of known members is damaged and is ignored", metadata: ["error": "\(error)"])
@@ -63,7 +70,11 @@ actor MemberMemory {
         self.written = number
         let known = members.filter { $0.state != .left || $0.description.id == self.network.localID }.map(\.description)
         let unmet = self.state.unmet(besides: members.map(\.description.id))
-        do { try self.directory.remember(members: MembersFile.encode(known + unmet)) } catch {
+        let all = known + unmet
+        do {
+            try self.directory.remember(lentMembers: Set(all.filter(\.declinesReplicas).map(\.id.description)))
+            try self.directory.remember(members: MembersFile.encode(all))
+        } catch {
             self.logger.warning("cannot save the list of known members", metadata: ["error": "\(error)"])
         }
         return members.count

@@ -194,7 +194,7 @@ struct NodeService: NodeControl {
         // It matters who can be asked now, and not a second ago.
         let members = await self.network.members()
         self.runtime.membersChanged(members.map { MeshMember($0, at: .now()) })
-        let unmet = self.state.unmet(besides: members.map(\.description.id))
+        let unmet = self.state.unmet(besides: members.map(\.description.id)).filter { !$0.declinesReplicas }
         try await self.runtime.found(isForced: isForced, unmet: unmet.map(\.name))
     }
 

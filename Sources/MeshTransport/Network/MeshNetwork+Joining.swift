@@ -4,6 +4,9 @@ internal import NIOCore
 internal import Synchronization
 
 extension MeshNetwork {
+    /// Gets the protocols that a seed speaks, and throws to end the join before the seed learns of this node.
+    public typealias SeedCheck = @Sendable (ClosedRange<UInt8>) throws -> Void
+
     private static let retryMin = 0.5
     private static let retryMax = 30.0
     /// From an open stream to being known to each other.
@@ -12,11 +15,11 @@ extension MeshNetwork {
     /// Tries the seeds, every address of each, until one has told who is in the mesh or a member came by itself; waits
     /// longer after each round, for as long as it takes. Throws when a seed answers that it wants nothing of this node,
     /// which no retry fixes, and when the task is cancelled.
-    public func join(seeds: [HostAndPort]) async throws {
+    public func join(seeds: [HostAndPort], check: SeedCheck? = nil) async throws {
         var wait = Self.retryMin
         while true {
             try Task.checkCancellation()
-            let (refusal, failures) = try await self.tryOnce(seeds)
+            let (refusal, failures) = try await self.tryOnce(seeds, check: check)
             guard let failures else { return }
             if let refusal { throw refusal }
             // Jitter, so that nodes started together do not knock together.
@@ -49,11 +52,13 @@ extension MeshNetwork {
     }
 
     /// `failures` is nil when this node is in.
-    private func tryOnce(_ seeds: [HostAndPort]) async throws -> (refusal: TransportError?, failures: [String]?) {
+    private func tryOnce(_ seeds: [HostAndPort], check: SeedCheck?) async throws -> (
+        refusal: TransportError?, failures: [String]?
+    ) {
         var failures: [String] = []
         var refusal: TransportError?
         for seed in seeds {
-            switch try await self.knock(at: seed) {
+            switch try await self.knock(at: seed, check: check) {
             case .met: return (nil, nil)
             case .missed(let reasons, let isFinal):
                 failures += reasons
@@ -104,7 +109,7 @@ extension MeshNetwork {
         case missed([String], refusal: TransportError?)
     }
 
-    private func knock(at seed: HostAndPort) async throws -> Knock {
+    private func knock(at seed: HostAndPort, check: SeedCheck? = nil) async throws -> Knock {
         let endpoints: [Endpoint]
         do { endpoints = try await Resolver.resolve(seed) } catch {
             return .missed([error.description], refusal: nil)
@@ -112,7 +117,7 @@ extension MeshNetwork {
         var failures: [String] = []
         var refusal: TransportError?
         for endpoint in endpoints {
-            do { return .met(try await self.enter(through: endpoint)) } catch let failure as DialFailure {
+            do { return .met(try await self.enter(through: endpoint, check: check)) } catch let failure as DialFailure {
                 failures.append("\(seed)\(endpoints.count > 1 ? " at \(endpoint.address)" : ""): \(failure.text)")
                 if case .refused(.unknownKey) = failure, self.noteStranger(at: endpoint) { continue }
                 if case .refused(let reason) = failure, reason.isFinal {
@@ -161,10 +166,18 @@ extension MeshNetwork {
     }
 
     /// Who answered there, once each knows the other.
-    private func enter(through endpoint: Endpoint) async throws -> NodeID {
+    private func enter(through endpoint: Endpoint, check: SeedCheck?) async throws -> NodeID {
         let promise = self.makePromise(of: NodeID.self)
         let isRunning = self.onStreams { streams in
-            streams.connect(to: endpoint) { promise.completeWith($0.mapError { $0 as any Error }) }
+            streams.connect(to: endpoint) { result in
+                do {
+                    let seed = try result.get()
+                    if let protocols = streams.open[seed]?.peer?.hello.protocols { try check?(protocols) }
+                    promise.succeed(seed)
+                } catch {
+                    promise.fail(error)
+                }
+            }
         }
         if !isRunning { promise.fail(DialFailure.ended) }
         let seed = try await promise.futureResult.get()
