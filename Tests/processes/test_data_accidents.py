@@ -25,6 +25,14 @@ class Accidents(NodeCase):
             self.cli("backup", file, *flags)
             self.assertEqual(file.read_bytes().startswith(b"meshback"), bool(flags))
 
+    def test_a_backup_touches_no_other_file(self):
+        other = self.save("nightly.partial", b"notes")
+        self.cli("backup", file := other.with_suffix(""))
+        self.cli("backup", "--verify", file)
+        self.refuse(self.mesh.command("backup", file, "--data", self.mesh.folder), 3)
+        self.assertEqual((other.read_bytes(), sorted(file.parent.glob("nightly*"))), (b"notes", [file, other]))
+        self.assertEqual(file.stat().st_mode & 0o777, 0o600)
+
     def test_a_restore_that_could_not_begin_blocks_the_start_and_can_be_repeated(self):
         self.call("/meshnode/counter/a", {"add": 7})
         self.cli("backup", backup := self.save("backup", b""))

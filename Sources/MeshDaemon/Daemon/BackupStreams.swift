@@ -72,6 +72,8 @@ package enum BackupOutput {
     package typealias Producer = (_ write: ([UInt8]) throws -> Void) async throws -> Void
 
     private static let pipeTimeout = Duration.seconds(120)
+    /// `O_TMPFILE`, which Swift's Glibc module lacks.
+    private static let unnamedFile = 0o20_000_000 | O_DIRECTORY
 
     /// - Parameter force: also replaces a file that is no backup.
     package static func write(to path: String, force: Bool, _ produce: Producer) async throws {
@@ -119,15 +121,24 @@ package enum BackupOutput {
                 .conflict, "\(path) exists, and cannot be read as a backup",
                 hint: "give the name of a new file, or pass --force to replace it")
         }
-        let temporary = path + ".partial"
-        let descriptor = unsafe open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0o600)
+        // No other file has this name, not even that of a second backup to the same path.
+        let temporary = "\(path).\(String(UInt32.random(in: 1 << 28 ... .max), radix: 16)).partial"
+        // Where the file system can, the file has no name until it is complete, so a killed command leaves nothing.
+        let directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+        let unnamed = unsafe open(directory, O_WRONLY | Self.unnamedFile | O_CLOEXEC, 0o600)
+        let descriptor = unsafe unnamed >= 0 ? unnamed : open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
-            throw fileFailure("write", temporary, fix: "name a file in a directory that exists and is writable")
+            throw fileFailure("write", path, fix: "name a file in a directory that exists and is writable")
         }
         defer { close(descriptor) }
         do {
-            try await produce { try FileIO.writeAll($0, to: descriptor, path: temporary) }
-            guard fsync(descriptor) == 0 else { throw fileFailure("sync", temporary) }
+            try await produce { try FileIO.writeAll($0, to: descriptor, path: path) }
+            guard fsync(descriptor) == 0 else { throw fileFailure("sync", path) }
+            if unnamed >= 0,
+                unsafe linkat(AT_FDCWD, "/proc/self/fd/\(unnamed)", AT_FDCWD, temporary, AT_SYMLINK_FOLLOW) != 0
+            {
+                throw fileFailure("write", path)
+            }
             guard unsafe rename(temporary, path) == 0 else { throw fileFailure("replace", path) }
         } catch {
             _ = unsafe unlink(temporary)
