@@ -72,6 +72,10 @@ final class PackWriter {
     private let suffix: String
     /// Packs of one chunk lie in this actor's partition.
     var neighbor: ActorPath?
+    /// Whether it has been given any content of a file.
+    private(set) var hasContent = false
+    /// See `ActorClient.forRemoval`.
+    var isForRemoval = false
 
     init(_ actors: ActorClient, lender: String? = nil) {
         self.actors = actors
@@ -84,6 +88,7 @@ final class PackWriter {
     }
 
     func add(_ bytes: [UInt8], digest: String = "") async throws -> Piece {
+        if !digest.isEmpty { self.hasContent = true }
         let isSmall = bytes.count <= Self.smallBytesMax || digest.isEmpty
         // Most steps change little, and releasing a pack costs a message for each chunk that it may have.
         var chunks = isSmall ? 1 : Self.chunksUsual
@@ -114,7 +119,8 @@ final class PackWriter {
     private func close(_ isSmall: Bool) async throws {
         guard let pack = self.open.removeValue(forKey: isSmall) else { return }
         self.written.append(pack.id)
-        try await self.actors.write(pack.bytes, to: Piece.blob(ofPack: pack.id))
+        let actors = self.isForRemoval ? self.actors.forRemoval : self.actors
+        try await actors.write(pack.bytes, to: Piece.blob(ofPack: pack.id))
     }
 }
 

@@ -118,10 +118,16 @@ package final class SnapshotDraft {
         }
     }
 
+    /// Whether its changes leave fewer entries, and store no new content.
+    package var onlyRemoves: Bool { self.count < self.base.count && !self.writer.hasContent }
+
+    /// A node that is low on disk takes it if it `onlyRemoves`, or if it `followsRemoval` in another draft.
     @discardableResult
-    package func save() async throws -> Manifest {
+    package func save(followsRemoval: Bool = false) async throws -> Manifest {
         guard !self.changes.isEmpty else { return self.base }
         try self.checkLimits()
+        self.writer.isForRemoval = followsRemoval || self.onlyRemoves
+        defer { self.writer.isForRemoval = false }
         if self.base.packs.count > Self.packsMax { try await self.emptySmallestPacks() }
         var buckets = self.base.buckets
         for (index, changes) in Dictionary(grouping: self.changes, by: { Manifest.bucket(of: $0.key) }) {

@@ -5,11 +5,13 @@ import re
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+from base_support import WithBases
 from disks import MIB, SmallDisk, unavailable
 from fault_support import apply_flows, flow, metric
 from memory_support import MemoryCase
 from sandbox_support import RUN_CODE, cached, obey, require_namespaces, rounds, shell
 from support import Mesh
+from workspace_support import of_session, write
 
 WHY_NOT = unavailable()
 # The reserve of a small disk is 32 MiB, and accepted runs may use half of it.
@@ -20,7 +22,7 @@ REFUSED = 'meshnode_messages_refused_total{code="overloaded"}'
 
 
 @unittest.skipIf(WHY_NOT, f"NOT TESTED HERE: {WHY_NOT}")
-class LowDisk(MemoryCase):
+class LowDisk(WithBases, MemoryCase):
     @classmethod
     def setUpClass(cls):
         cls.mesh = Mesh()
@@ -136,6 +138,27 @@ class LowDisk(MemoryCase):
         self.assertEqual(failures, [])
         self.get(f"/v1/runs/{large}", status=404)
         self.runs("label=batch=old", 0)
+
+    def test_single_files_of_workspaces_and_bases_are_deleted_with_the_last_of_the_reserve(self):
+        agent, files = self.coder(), {"a": "1", "b": "2", "c": "3"}
+        for session in "s", "rewound":
+            self.put(agent, files, session)
+            self.ask(agent, rounds(write("own", "4")), session=session)
+        self.put(agent, {"later": "5"}, "rewound")
+        self.put_base(agent, files)
+        self.fill(VERY_LOW)
+
+        self.put(agent, {}, path="a", replace="true")
+        self.assertEqual(self.files(of_session(agent)), {"b": "2", "c": "3", "own": "4"})
+        self.put(agent, {"b": "new"}, replace="true", status=429)
+        self.put(agent, {"b": "2"}, replace="true")
+        self.put(agent, {"empty": ""}, status=429)
+        self.assertEqual(self.files(of_session(agent)), {"b": "2"})
+        self.put_base(agent, {}, path="a", replace="true")
+        self.assertEqual(self.base_files(agent), {"b": "2", "c": "3"})
+        self.request("DELETE", f"/v1/agents/{agent}/bases/default", status=204)
+        self.request("POST", f"/v1/agents/{agent}/sessions/rewound/rewind", {"before": "0.0"})
+        self.assertEqual(self.files(of_session(agent, "rewound")), files)
 
     def test_an_idle_workspace_leaves_the_cache_before_work_is_refused(self):
         require_namespaces()

@@ -51,7 +51,10 @@ struct BaseActor: CommandActor {
 
     func isRead(_ command: Command) -> Bool { if case .list = command { true } else { false } }
 
-    func demand(of command: Command) -> MessageDemand { if case .set = command { .progress } else { .nothing } }
+    /// Replacing a base may delete files. Any new content has been accepted already, as chunks.
+    func demand(of command: Command) -> MessageDemand {
+        if case .set(_, _, .none) = command { .progress } else { .nothing }
+    }
 
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         var bases: [String: Base] = try turn.load(Self.key) ?? [:]

@@ -136,6 +136,8 @@ package struct GateActor: CommandActor {
     package func demand(of command: Command) -> MessageDemand {
         switch command {
         case .clear, .rewind, .openVolume, .expireIfIdle: .nothing
+        // It may delete files. Any new content has been accepted already, as chunks.
+        case .putFiles(_, _, .some, _, _): .nothing
         case .writeFiles(let changes): changes.allSatisfy { $0.content == nil } ? .nothing : .newWork
         default: .progress
         }

@@ -56,6 +56,6 @@ extension Sessions {
         }
         // If the two together are too large, the diff begins anew.
         guard (try? draft.checkLimits()) != nil else { return restored }
-        return try await draft.save().snapshot == stored ? nil : SnapshotHold(draft.base)
+        return try await draft.save(followsRemoval: true).snapshot == stored ? nil : SnapshotHold(draft.base)
     }
 }

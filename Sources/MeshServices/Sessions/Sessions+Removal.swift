@@ -92,7 +92,7 @@ extension Sessions {
         try await memory.forget(runs: runs, ofSession: name, at: agent, user: conversation.gate.user)
         try await self.forget(self.descendants(of: Array(runs)), in: memory)
         kept.messages = kept.messages.numbered(in: conversation.count)
-        let (entry, body) = try await kept.stored(using: self.actors)
+        let (entry, body) = try await kept.stored(using: self.actors.forRemoval)
         var change = EntryChange(body: body)
         change.releases = releases.sorted()
         change.opening = kept.opening

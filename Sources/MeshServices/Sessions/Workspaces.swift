@@ -135,10 +135,11 @@ package struct Workspaces: CallerService {
                     put.bytes += entry.size
                 }
             }
+            let onlyRemoves = draft.onlyRemoves
             try await draft.save()
             // If the two together are too large, the diff begins anew.
             if (try? origin.checkLimits()) == nil { origin = draft }
-            try await origin.save()
+            try await origin.save(followsRemoval: onlyRemoves)
         } catch {
             draft.discard()
             throw error

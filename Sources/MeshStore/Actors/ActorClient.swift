@@ -18,6 +18,7 @@ package struct ActorClient: Sendable {
     /// For one command, with its repeats.
     package let timeout: Duration
     private var isPersistent = false
+    private(set) var isForRemoval = false
 
     package init(mesh: any MeshClient, timeout: Duration = .seconds(30)) { (self.mesh, self.timeout) = (mesh, timeout) }
 
@@ -25,6 +26,13 @@ package struct ActorClient: Sendable {
     package var persistent: ActorClient {
         var client = ActorClient(mesh: self.mesh, timeout: .seconds(600))
         client.isPersistent = true
+        return client
+    }
+
+    /// For the blobs that say what is left after a deletion. A node that is low on disk still takes them.
+    package var forRemoval: ActorClient {
+        var client = self
+        client.isForRemoval = true
         return client
     }
 

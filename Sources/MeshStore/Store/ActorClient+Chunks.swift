@@ -25,7 +25,8 @@ extension ActorClient {
     }
 
     func put(_ bytes: ArraySlice<UInt8>, at index: Int, of blob: Blob) async throws {
-        var message = ChunkActor.Verb.put.message(count: blob.chunkCount)
+        let verb: ChunkActor.Verb = self.isForRemoval && self.mesh.usesFifthRunFormat ? .putForRemoval : .put
+        var message = verb.message(count: blob.chunkCount)
         message += bytes
         // The log would have a durable message beside the state that it becomes. The reply to an ephemeral one also
         // waits for the commit of that state. A leader of 0.4.0 would take it even on a full disk.

@@ -13,6 +13,8 @@ package struct ChunkActor: InlineActor {
         case claim = 3
         case release = 4
         case remove = 5
+        /// A `put` that is never refused. It needs protocol 11.
+        case putForRemoval = 6
 
         func message(count: Int = 0) -> [UInt8] {
             [self.rawValue, UInt8(truncatingIfNeeded: count >> 8), UInt8(truncatingIfNeeded: count)]
@@ -51,7 +53,7 @@ package struct ChunkActor: InlineActor {
         }
         switch verb {
         case .read: return TurnAnswer(state[Self.key] ?? [])
-        case .put:
+        case .put, .putForRemoval:
             guard state.isEmpty else { return TurnAnswer([]) }
             state[Self.key] = Array(body.dropFirst(3))
             return path.segments[3] == "0" ? schedule(.release, after: self.unclaimedLife) : TurnAnswer([])
