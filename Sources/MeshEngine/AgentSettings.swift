@@ -1,6 +1,6 @@
 package import MeshCore
 package import MeshRuns
-internal import MeshStore
+package import MeshStore
 
 /// A node's settings for runs.
 public struct AgentSettings: Sendable {
@@ -57,7 +57,7 @@ public struct AgentSettings: Sendable {
     public var recordsArguments = false
     /// The runs exist in memory only, and execute at most once.
     var isEphemeral = false
-    var chunks = ChunkActor()
+    package var chunks = ChunkActor()
 
     public init() {}
 }

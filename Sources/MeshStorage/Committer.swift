@@ -215,7 +215,9 @@ final class Committer {
         }
         guard hasChanged else { return }
         guard self.database.backgroundErrors == 0 else {
-            endProcess(because: "cannot flush or compact the database \(self.database.path); its LOG file says why")
+            // A write reports the cause. RocksDB takes one after a background error only if that was a full disk.
+            demand { () throws(StorageError) in try self.database.write(WriteBatch(self.database.families)) }
+            endProcess(because: "cannot flush or compact the database \(self.database.path): No space left on device")
         }
         self.flushNowAndThen()
     }
@@ -250,6 +252,7 @@ final class Committer {
             self.filed.others = flush.record
         }
         self.journal.release(through: min(self.filed.states, self.filed.others))
+        if StorageFlaw.current == .earlyRelease { self.journal.release(through: self.journal.last) }
     }
 
     private func sweepNowAndThen(_ now: ContinuousClock.Instant) {

@@ -42,7 +42,7 @@ internal import MeshCore
         unsafe rocksdb_options_set_disable_auto_compactions(options, isForReading ? 1 : 0)
         unsafe rocksdb_options_set_block_based_table_factory(options, byKey)
         unsafe Self.limitMemory(options, buffers: buffers)
-        unsafe Self.limitCompactions(options, reserve: reserve)
+        if StorageFlaw.current != .wholeCompactions { unsafe Self.limitCompactions(options, reserve: reserve) }
         unsafe Self.keepDiaryShort(options)
         unsafe rocksdb_options_set_create_if_missing(options, 1)
         unsafe rocksdb_options_set_create_missing_column_families(options, 1)

@@ -8,20 +8,21 @@ import http.client
 import json
 import os
 import random
-import shutil
 import threading
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
-from disks import MIB, small_node, unavailable
+from disks import MIB, small_node, times_down, unavailable, wait_back
 from support import MeshCase
 
 WHY_NOT = unavailable()
 SEED = int(os.environ.get("DISK_SEED", "1"))
 DISK_MIB = 480
-# Large values are kept for two minutes after their deletion.
-PATIENCE = 400
+# A debug build obeys these. A release build keeps large values for two minutes after their deletion.
+QUICK = {"MESHLOCAL_PARTITIONS": "16", "MESHLOCAL_BLOB_GRACE": "3"}
+PATIENCE = 240
 
 
 def content(name, size):
@@ -31,7 +32,9 @@ def content(name, size):
 class Clients:
     """Knows what was acknowledged. Each request is repeated until it has a definite answer."""
 
-    def __init__(self, node, seed):
+    def __init__(self, node, seed, crowded=None):
+        """`crowded` is a node whose disk another program fills."""
+        self.crowded = crowded
         self.node, self.random = node, random.Random(seed)
         self.stored, self.deleted, self.count = {}, set(), 0
         self.restarting = threading.Lock()
@@ -40,16 +43,16 @@ class Clients:
     def live(self):
         return sum(self.stored.values())
 
-    def kill(self, meanwhile=lambda: None):
+    def kill(self):
         with self.restarting:
             self.check_running()
             self.node.kill()
-            meanwhile()
             self.node.start()
 
     def check_running(self):
         for node in self.node.mesh.nodes:
             assert node.running, f"{node.name} has ended: {node.tail()}\n{(node.data / 'db/LOG').read_text()[-1500:]}"
+            assert node is self.crowded or not times_down(node), f"{node.name} has filled its disk: {node.tail()}"
 
     def request(self, method, name, body=None):
         def answer():
@@ -121,6 +124,10 @@ class Clients:
 
 @unittest.skipIf(WHY_NOT, f"NOT TESTED HERE: {WHY_NOT}")
 class SmallDisks(MeshCase):
+    def setUp(self):
+        self.enterContext(mock.patch.dict(os.environ, QUICK))
+        super().setUp()
+
     def wait_freed(self, clients, disk, share, kills):
         live, free = clients.live, disk.free
         clients.delete_share(share, kills)
@@ -139,8 +146,9 @@ class SmallDisks(MeshCase):
         wait_for(0.8)
         print(f"{live // MIB} MiB stored and {free // MIB} free, then {clients.live // MIB} and {disk.free // MIB}")
 
-    def test_filling_and_emptying_loses_nothing(self):
+    def search(self, bug=""):
         disk, node = small_node(self, "alpha", DISK_MIB)
+        node.environment["MESHLOCAL_PLANTED"] = bug
         clients = Clients(node.start(), SEED)
         for share, kills in (0.5, 0), (0.9, 2):
             clients.fill(0.85 * DISK_MIB * MIB, kill_chance=0.12)
@@ -150,15 +158,14 @@ class SmallDisks(MeshCase):
         self.succeed(self.mesh.command("data", "verify", "--data", node.data))
         print(node.starts - 1, "kills")
 
-    def test_the_search_finds_a_planted_loss(self):
-        node, copy = self.mesh.create("alpha"), self.mesh.folder / "copy"
-        clients = Clients(node, SEED)
-        clients.put_some()
-        clients.kill(lambda: shutil.copytree(node.data, copy, ignore=shutil.ignore_patterns("*.sock")))
-        clients.put_some()
-        clients.verify()
-        clients.kill(lambda: shutil.rmtree(node.data) or copy.rename(node.data))
-        self.assertRaisesRegex(AssertionError, "is lost", clients.verify)
+    def test_filling_and_emptying_loses_nothing(self):
+        self.search()
+
+    def test_the_search_finds_a_journal_that_is_released_too_early(self):
+        self.assertRaisesRegex(AssertionError, "is lost|is damaged", self.search, "early_release")
+
+    def test_the_search_finds_compactions_that_outgrow_the_reserve(self):
+        self.assertRaisesRegex(AssertionError, "takes only|has filled", self.search, "whole_compactions")
 
     def test_space_comes_back_with_less_room_than_the_remaining_data_takes(self):
         disk, alpha = small_node(self, "alpha", 160)
@@ -181,11 +188,43 @@ class SmallDisks(MeshCase):
         for number in range(0, 850, 17):
             self.assertEqual(call(number, {"read": True}).json["value"], value(number) if number % 2 else None)
 
-    def test_leaders_with_room_do_not_fill_a_follower(self):
+    def three_nodes(self):
         disk, alpha = small_node(self, "alpha", 120)
-        self.mesh.keep_token(alpha.start())
-        beta, gamma = self.mesh.join("beta"), self.mesh.join("gamma")
+        beta, gamma = self.mesh.create("beta"), self.mesh.node("gamma")
+        for node in alpha, gamma:
+            node.start("--join", beta.address, "--token-file", self.mesh.token_file)
         self.mesh.wait_replicas([alpha, beta, gamma], seconds=PATIENCE)
+        return disk, alpha, beta, gamma
+
+    def test_a_follower_outlasts_a_file_that_fills_its_disk(self):
+        disk, alpha, beta, gamma = self.three_nodes()
+        self.mesh.token_file.unlink()
+        clients = Clients(beta, SEED, crowded=alpha)
+
+        def write():
+            clients.count += 1
+            return clients.put(str(clients.count), clients.random.randrange(MIB // 2))
+
+        for free in 0, clients.random.randrange(8 * MIB), clients.random.randrange(8 * MIB):
+            before = times_down(alpha)
+            disk.fill(until=free)
+            alpha.wait_until("it is down", lambda before=before: write() and times_down(alpha) > before, poll=0.3)
+            beta.wait_until("the mesh goes on", write)
+            clients.delete_share(0.5, kills=0)
+            disk.empty()
+            wait_back(alpha)
+            self.mesh.wait_members(3)
+            self.mesh.wait_replicas()
+        gamma.kill()
+        self.mesh.nodes.remove(gamma)
+        clients.node = alpha
+        alpha.wait_until("it is part of a quorum", write)
+        clients.verify()
+        self.assertEqual(alpha.stop(), 0)
+        self.succeed(self.mesh.command("data", "verify", "--data", alpha.data))
+
+    def test_leaders_with_room_do_not_fill_a_follower(self):
+        disk, alpha, beta, gamma = self.three_nodes()
         clients = Clients(beta, SEED)
 
         def refusal():

@@ -68,3 +68,19 @@ def small_node(case, name, mib):
     # The directory as it is seen from here; the node's command line names its own.
     node.data = disk.inside
     return disk, node
+
+
+def times_down(node):
+    """How often its process has begun to wait for free space."""
+    return node.log.read_text().count("the node is down until it has free space")
+
+
+def wait_back(node):
+    def is_ready():
+        assert node.running, f"{node.name} has ended: {node.tail()}"
+        try:
+            return node.request("GET", "/readyz").status == 200
+        except OSError:
+            return False
+
+    node.wait_until("it is back", is_ready, poll=0.2)

@@ -27,6 +27,12 @@ extension Daemon {
             actors: ActorClient(mesh: self.runtime))
         self.runtime.install(MeshExtension(services: [self.encryption]))
         var settings = AgentSettings()
+        #if DEBUG
+            // The tests of a small disk would spend most of their time waiting for deleted values to go.
+            if let seconds = Int(ProcessInfo.processInfo.environment["MESHLOCAL_BLOB_GRACE"] ?? "") {
+                settings.chunks = ChunkActor(grace: .seconds(seconds))
+            }
+        #endif
         settings.retention = self.configuration.runRetention
         settings.sessionRetention = self.configuration.sessionRetention
         settings.recordsArguments = ProcessInfo.processInfo.environment["MESHNODE_RECORD_ARGUMENTS"] == "1"
