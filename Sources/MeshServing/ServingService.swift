@@ -6,6 +6,7 @@ public import MeshModels
 internal import MeshRuns
 internal import MeshWorkers
 internal import NIOCore
+internal import NIOPosix
 internal import Synchronization
 
 /// Keeps the replicas of models and workers running, and routes requests to models.
@@ -40,6 +41,7 @@ public final class ServingService: Sendable {
     private let ledgerDue: Signal
     private let queueBegan: Signal
     private let pipes: PipeService
+    private let files: ModelFiles
     /// Engines listen on this machine, so no proxy applies.
     private let engines = HTTPClient(
         eventLoopGroupProvider: .singleton, configuration: ServingService.configuration(silenceMax: .minutes(30)))
@@ -54,6 +56,7 @@ public final class ServingService: Sendable {
         self.logger = logger
         self.ledgerDue = ledgerDue
         self.queueBegan = queueBegan
+        self.files = ModelFiles(host: host, http: self.downloads)
         self.ports = EnginePorts(mesh: mesh)
         self.catalog = DeploymentCatalog(mesh: mesh)
         self.ledger = LedgerClient(mesh: mesh) {
@@ -88,6 +91,15 @@ public final class ServingService: Sendable {
     /// The GPU memory that this node's replicas reserve, over all devices.
     public var reservedBytes: Int {
         self.supervisor.replicas.filter { !$0.hasEnded }.reduce(0) { $0 + $1.entry.bytes * $1.entry.devices.count }
+    }
+
+    /// Removes the oldest downloaded file that no replica on this node uses, and returns its path.
+    public func dropIdleDownload() async -> String? {
+        try? await NIOThreadPool.singleton.runIfActive {
+            self.files.dropOldest(defined: self.catalog.all.compactMap(\.model)) {
+                self.supervisor.replicas.filter { !$0.hasEnded }.compactMap(\.deployment.model)
+            }
+        }
     }
 
     /// Runs until it is cancelled, which kills this node's replicas.
@@ -141,7 +153,6 @@ public final class ServingService: Sendable {
     // MARK: Supervising
 
     private func keepSupervising(_ workerLoad: @escaping WorkerLoad) async {
-        let files = ModelFiles(host: self.host, http: self.downloads)
         await withDiscardingTaskGroup { group in
             while !Task.isCancelled {
                 let version = self.ledgerDue.version
@@ -150,7 +161,7 @@ public final class ServingService: Sendable {
                     let (starts, reports) = self.supervisor.reconcile(self.ledger.current) { self.catalog[$0] }
                     self.rollouts.observe(self.supervisor.replicas, self.ledger.current)
                     for replica in starts {
-                        group.addTask { await self.runner(of: replica, files, workerLoad).run() }
+                        group.addTask { await self.runner(of: replica, self.files, workerLoad).run() }
                     }
                     if !reports.isEmpty { try? await self.ledger.send(.report(changes: reports)) }
                     self.router.forget(allBut: Set(self.catalog.all.map(\.key)))

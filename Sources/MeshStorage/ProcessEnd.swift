@@ -1,5 +1,17 @@
 internal import Glibc
 internal import MeshCore
+internal import Synchronization
+
+private let lastResort = Mutex<LastResort?>(nil)
+
+private struct LastResort { var perform: @Sendable (String) -> Void }
+
+extension RocksStorage {
+    /// Sets what is called before a failed write ends the process. It may replace the process instead.
+    public static func beforeEndingProcess(_ perform: @escaping @Sendable (_ reason: String) -> Void) {
+        lastResort.withLock { $0 = LastResort(perform: perform) }
+    }
+}
 
 /// Ends the process at once, with one line on standard error.
 ///
@@ -9,6 +21,7 @@ internal import MeshCore
 /// Not `fatalError`: its backtrace would hold the lock and the sockets for seconds, in which nobody takes over, and it
 /// prints memory, in which keys can stand.
 func endProcess(because reason: String) -> Never {
+    lastResort.withLock { $0?.perform(reason) }
     let fix =
         if reason.contains("No space left") || reason.contains("File too large") {
             "free disk space, then restart the node"

@@ -1,6 +1,7 @@
 """Disks that run full, for real: a small file system in a mount namespace of the node's own. And memory, as the kernel tells of it."""
 import concurrent.futures
-import json
+import contextlib
+import http.client
 import pathlib
 import re
 import shutil
@@ -9,7 +10,7 @@ import threading
 import time
 import unittest
 
-from disks import MIB, small_node, unavailable
+from disks import MIB, small_node, times_down, unavailable, wait_back
 from support import MeshCase
 
 WHY_NOT = unavailable()
@@ -141,39 +142,32 @@ class FullDisk(MeshCase):
         # It has its replicas all the same.
         self.mesh.wait_replicas(nodes)
 
-    def test_a_full_disk_ends_the_node_with_one_line_and_loses_nothing(self):
+    def test_a_node_waits_out_a_full_disk_and_loses_nothing(self):
         disk, alpha = self.start(mib=120)
-        accepted = 0
-        # Somebody else takes all the room between two looks at the disk.
+        name = pathlib.Path(f"/proc/{alpha.process.pid}/comm")
+        named = name.read_text()
+
+        def overflow(times):
+            def is_down():
+                # A deletion is never refused, so the journal grows.
+                with contextlib.suppress(OSError, http.client.HTTPException):
+                    alpha.request("DELETE", "/v1/kv/none")
+                return times_down(alpha) >= times
+
+            disk.fill(until=0)
+            alpha.wait_until("it is down", is_down)
+            alpha.wait_until("it waits", lambda: "its disk is full" in alpha.command("status").stderr)
+
         self.assertEqual(self.send(alpha, "/meshnode/counter/a", b'{"add":1}').status, 202)
-        accepted += 1
-        disk.fill(until=0)
-        noticed = False
-        body = json.dumps({"add": 0, "padding": "x" * 200_000}).encode()
-        for number in range(200):
-            if not alpha.running:
-                break
-            try:
-                reply = self.send(alpha, f"/meshnode/echo/{number}", body)
-            except OSError:
-                break
-            if reply.status == 429:
-                noticed = True
-                break
-        else:
-            self.fail("a full disk took 40 MB")
-        if noticed:
-            # The other way out, and as good.
-            self.assertIn("the disk is nearly full", alpha.log.read_text())
-            alpha.kill()
-        else:
-            self.assertEqual(alpha.wait_exit(), 1)
-            last = alpha.log.read_text().splitlines()[-1]
-            self.assertIn("free disk space, then restart the node", last)
+        overflow(times=1)
         disk.empty()
-        alpha.start()
+        wait_back(alpha)
         reply = alpha.request("POST", "/v1/call/meshnode/counter/a", b'{"add":1}')
-        self.assertEqual((reply.status, reply.json), (200, {"value": accepted + 1}), reply.body)
+        self.assertEqual((reply.status, reply.json), (200, {"value": 2}), reply.body)
+        self.assertEqual(name.read_text(), named)
+        overflow(times=2)
+        alpha.wait_until("it says so", lambda: alpha.log.read_text().count("waiting for free disk space") == 2)
+        self.assertEqual(alpha.stop(), 0)
 
 
 if __name__ == "__main__":

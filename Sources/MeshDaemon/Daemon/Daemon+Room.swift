@@ -6,6 +6,7 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshKnowledge
 internal import MeshRuntime
+internal import MeshServing
 internal import MeshStorage
 internal import MeshTransport
 
@@ -15,12 +16,20 @@ extension Daemon {
     private static let memoryInterval = Duration.seconds(1)
 
     /// While little room is left, on the disk or in memory, no new work is taken. Idle caches go before that.
-    func watchRoom() async {
+    func watchRoom(_ projects: ProjectService) async {
         let (lows, whenLow) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+        let (drops, whenToDrop) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
         await withDiscardingTaskGroup { group in
             group.addTask {
+                for await _ in drops {
+                    await self.dropDownloads(projects)
+                    try? await Task.sleep(for: .seconds(5))
+                }
+            }
+            group.addTask {
                 for await _ in lows {
-                    await self.dropCaches()
+                    await self.dropWorkspaces()
+                    whenToDrop.yield()
                     self.room.note(haltReason: await self.reasonToHalt())
                     try? await Task.sleep(for: .seconds(1))
                 }
@@ -55,9 +64,21 @@ extension Daemon {
             evenEphemeral: self.room.short.contains(.memory))
     }
 
-    private func dropCaches() async {
+    private func dropWorkspaces() async {
         while self.room.isDiskLow, await TreeCache.ofNode?.dropOldest() == true {
             self.logger.info("dropped an idle workspace from the cache, because the disk is low")
+        }
+    }
+
+    /// These cost more to get back than a workspace, so each goes only if a new look still finds the disk low.
+    private func dropDownloads(_ projects: ProjectService) async {
+        var isLow: Bool { DiskRoom(of: self.directory.path)?.forCaches == 0 }
+        if isLow, await projects.dropIdleVersions() {
+            self.logger.info("dropped idle versions of projects from the cache, because the disk is low")
+        }
+        while isLow, let path = await self.serving.dropIdleDownload() {
+            self.logger.notice(
+                "dropped an idle model from the cache, because the disk is low", metadata: ["file": "\(path)"])
         }
     }
 

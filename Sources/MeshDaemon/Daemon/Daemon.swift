@@ -80,10 +80,26 @@ package struct Daemon: Sendable {
             TreeCache.empty(at: directory.path + "/workspaces")
         }
         try directory.forgetAddresses()
-        try await Self.checkPorts(of: configuration)
+        let restart = FullDiskRestart()
         let manager = ServiceManager(takingFrom: ProcessInfo.processInfo.environment)
-        let daemon = try Daemon(configuration, directory, manager, journal, configure)
-        try await daemon.withServing { try await daemon.withAgents { try await daemon.serve($0, $1, $2, metrics) } }
+        try await restart.waitForRoom(in: directory.path, telling: manager)
+        try await Self.checkPorts(of: configuration)
+        let daemon: Daemon
+        do { daemon = try Daemon(configuration, directory, manager, journal, configure) } catch {
+            // Whoever starts a node on a full disk gets the error.
+            if restart.hasHappened { restart.perform(after: "\(error)") }
+            throw error
+        }
+        let survive: @Sendable (String) -> Void = { [state = daemon.state] failure in
+            if state.phase != .leaving { restart.perform(after: failure) }
+        }
+        RocksStorage.beforeEndingProcess(survive)
+        do {
+            try await daemon.withServing { try await daemon.withAgents { try await daemon.serve($0, $1, $2, metrics) } }
+        } catch {
+            survive("\(error)")
+            throw error
+        }
         // First who could still write.
         await daemon.loops.close()
         daemon.storage.close()
@@ -222,7 +238,7 @@ package struct Daemon: Sendable {
             self.part("workspaces") { await TreeCache.ofNode?.run() },
             self.part("workers") { await workers.hub.run() },
             self.part("Slack") { await self.slack.run(agents, tools: tools) },
-            self.part("free space") { await self.watchRoom() },
+            self.part("free space") { await self.watchRoom(projects) },
             self.part("compaction") { await self.reclaimSpace() },
             self.part("purging") { await self.purgeErasures(tools) },
             self.part("reloads") { await self.followReloads(reloads) },

@@ -154,6 +154,9 @@ struct DiskRoom: Hashable, Sendable {
 
     /// What the database may need to go on with what it has: its log and one round of flushes and compaction.
     var reserve: UInt64 { min(max(self.total / 20, 32 << 20), UInt64(RocksStorage.reserveMax), self.total / 3) }
+
+    /// What downloads may still take. Without any, the idle ones are dropped.
+    var forCaches: UInt64 { self.free - min(self.free, self.reserve * 3 / 2) }
 }
 
 extension DataDirectory {

@@ -103,15 +103,41 @@ actor ReleaseInstaller: ReleaseHost {
                 self.states[release] = nil
             }
         }
-        if isIdle, let trash = Installation.discard(in: self.root, allBut: kept) {
-            let removal = ActorDefinition.Exec(command: ["rm", "-rf", trash])
-            _ = await ProgramRun.run(removal, input: [], outputBytesMax: 0, guardian: self.guardian)
-        }
+        if isIdle { await self.remove(allBut: kept) }
         for project in projects {
             guard let release = project.current.map({ project.release($0) }) else { continue }
             if case .failed(_, let time)? = self.states[release], .now - time < Self.retryPause { continue }
             if (try? await self.plan(of: release))?.programs.isEmpty == false { _ = self.status(of: release) }
         }
+    }
+
+    /// The versions on this disk that take no new work, and of which no program runs here.
+    func idleVersions() -> Set<ReleaseID> {
+        let table = self.mesh.allDefinitions
+        let earlier = ((try? Project.all(in: table)) ?? []).flatMap { project in
+            project.versions.filter { !project.isActive($0, in: table) }.map { project.release($0.name) }
+        }
+        return Set(earlier).filter {
+            let installation = Installation(of: $0, in: self.root, guardian: self.guardian)
+            return installation.has("") && !installation.isInUse
+        }
+    }
+
+    /// Returns whether it has removed any.
+    func dropIdleVersions(except needed: Set<ReleaseID>) async -> Bool {
+        for case .installing in self.states.values { return false }
+        let idle = self.idleVersions().subtracting(needed)
+        guard !idle.isEmpty, let projects = try? Project.all(in: self.mesh.allDefinitions) else { return false }
+        for release in idle { self.states[release] = nil }
+        let all = Set(projects.flatMap { project in project.versions.map { project.release($0.name) } })
+        await self.remove(allBut: all.union(self.states.keys).subtracting(idle))
+        return true
+    }
+
+    private func remove(allBut kept: Set<ReleaseID>) async {
+        guard let trash = Installation.discard(in: self.root, allBut: kept) else { return }
+        let removal = ActorDefinition.Exec(command: ["rm", "-rf", trash])
+        _ = await ProgramRun.run(removal, input: [], outputBytesMax: 0, guardian: self.guardian)
     }
 
     private func install(_ release: ReleaseID) async throws -> Installation {

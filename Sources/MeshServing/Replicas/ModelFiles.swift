@@ -57,6 +57,43 @@ final class ModelFiles: Sendable {
         return (try? FileManager.default.removeItem(atPath: path)) != nil
     }
 
+    /// Removes the oldest download that no running model uses and no definition names by its path. Blocks.
+    func dropOldest(defined: [ModelOptions], running: () -> [ModelOptions]) -> String? {
+        func sources(_ models: [ModelOptions]) -> [ModelSource] {
+            models.flatMap { ($0.source?.parts ?? []) + [$0.tokenizer].compactMap(\.self) }
+        }
+        for path in self.downloaded() where self.downloads.withLock({ $0.insert(path).inserted }) {
+            // A replica that starts from here on waits, and then downloads the file again.
+            defer { self.downloads.withLock { _ = $0.remove(path) } }
+            let isUsed = sources(running()).contains {
+                if case .hub(let file) = $0 { self.path(of: file) == path } else { false }
+            }
+            let isNamed = sources(defined).contains {
+                if case .path(let top) = $0 { path.hasPrefix(top) } else { false }
+            }
+            guard !isUsed, !isNamed, (try? FileManager.default.removeItem(atPath: path)) != nil else { continue }
+            try? FileManager.default.removeItem(atPath: path + ".sha256")
+            return path
+        }
+        return nil
+    }
+
+    /// The downloads on the data directory's disk, oldest first. A file that someone has copied here has no checksum.
+    private func downloaded() -> [String] {
+        let files = FileManager.default
+        let hub = self.directory + "/hub/"
+        let disk = (try? files.attributesOfItem(atPath: self.host.dataDirectory + "/."))?[.systemNumber] as? AnyHashable
+        var found = [(modified: Date, path: String)]()
+        for name in (try? files.subpathsOfDirectory(atPath: hub)) ?? [] {
+            guard files.fileExists(atPath: hub + name + ".sha256"),
+                let attributes = try? files.attributesOfItem(atPath: hub + name),
+                attributes[.systemNumber] as? AnyHashable == disk, let modified = attributes[.modificationDate] as? Date
+            else { continue }
+            found.append((modified, hub + name))
+        }
+        return found.sorted(by: <).map(\.path)
+    }
+
     private func fetch(_ source: ModelSource?, sha256: String?, for replica: LocalReplica) async throws -> String {
         switch source {
         case nil: return ""

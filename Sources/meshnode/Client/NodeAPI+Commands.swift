@@ -180,6 +180,10 @@ extension NodeAPI {
         case .eventTooLarge: return CommandFailure("an event of the stream is too long")
         case .answerTooLarge:
             return CommandFailure("the answer has more than \(Self.answerBytesMax) bytes")
+        case .unreachable where self.address.isOnFullDisk:
+            return CommandFailure(
+                "no node answers at \(self.address.description), and its disk is full",
+                hint: "free some space there; a node that was running then comes back by itself", status: .unreachable)
         case .unreachable:
             return CommandFailure(
                 "no node answers at \(self.address.description)",

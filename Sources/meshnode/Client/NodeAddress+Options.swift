@@ -8,6 +8,11 @@ internal import NIOSSL
 
 // The nodes that the options and the environment of a command name.
 extension NodeAddress {
+    var isOnFullDisk: Bool {
+        guard case .socket(let path) = self.place, let slash = path.lastIndex(of: "/") else { return false }
+        return FullDiskRestart.lacksRoom(at: String(path[...slash]))
+    }
+
     /// All that were named, with commas between them, each with its token: one for all, or as many, in the same order.
     static func all(
         node: String?, data: String?, tokenFile: String?, environment: [String: String]

@@ -21,7 +21,8 @@ struct StartCommand: AsyncParsableCommand {
         if case .flag = configuration.origins["token"] {
             warn("the value of --token shows in ps; use --token-file or MESHNODE_TOKEN")
         }
-        if configuration.token == nil, let file = configuration.tokenFile {
+        // After a restart the data directory has the token, and a pipe would not give it again.
+        if configuration.token == nil, let file = configuration.tokenFile, !FullDiskRestart().hasHappened {
             configuration.token = try readText(file, limit: 64 << 10).split(whereSeparator: \.isWhitespace).joined()
         }
         if let directory = configuration.definitions, !DefinitionDirectory.exists(at: directory) {
