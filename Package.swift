@@ -77,7 +77,7 @@ let testing = Context.environment["MESHNODE_TESTABLE"] == "1" ? ["-enable-testin
 /// Above the engine, inlining across modules would only lengthen the build.
 let notInlined: Set = [
     "MeshAgents", "MeshAstromesh", "MeshDaemon", "MeshGateway", "MeshKnowledge", "MeshModels", "MeshProtocols",
-    "MeshServices", "MeshServing", "MeshWorkspaces",
+    "MeshSandbox", "MeshServices", "MeshServing", "MeshWorkspaces",
 ]
 
 func module(
@@ -111,8 +111,8 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 }
 
 let sandboxScripts: [Resource] =
-    ["job", "launcher", "limits", "mounts", "supervisor"].map { .embedInCode("Sandbox/Supervisor/sandbox_\($0).py") }
-    + [.embedInCode("Sandbox/list_libraries.py")]
+    ["job", "launcher", "limits", "mounts", "supervisor"].map { .embedInCode("Supervisor/sandbox_\($0).py") }
+    + [.embedInCode("list_libraries.py")]
 
 /// What users get, and the tests that a fuzzing build leaves out.
 let programs: [Target] = [
@@ -274,14 +274,14 @@ let package = Package(
         module(
             "MeshKnowledge", ["MeshServices", "MeshEngine", "MeshModels", httpClient, http1] + nio,
             resources: [.embedInCode("Documents/read_document.py")]),
+        module("MeshSandbox", ["MeshModels", "MeshWorkers", "MeshWorkspaces"], resources: sandboxScripts),
         module(
             "MeshAgents",
             [
                 "MeshKnowledge", "MeshServices", "MeshEngine", "MeshStore", "MeshAstromesh", "MeshRuns", "MeshSupport",
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
-                logging, metrics,
-            ] + nio,
-            resources: sandboxScripts),
+                "MeshSandbox", logging, metrics,
+            ] + nio),
         module(
             "MeshGateway",
             [

@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-SOURCE = Path(__file__).parents[2] / "Sources/MeshAgents/Sandbox/Supervisor/sandbox_limits.py"
+SOURCE = Path(__file__).parents[2] / "Sources/MeshSandbox/Supervisor/sandbox_limits.py"
 
 
 class DeletedFiles(unittest.TestCase):

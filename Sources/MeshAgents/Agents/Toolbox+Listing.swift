@@ -3,6 +3,7 @@ internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshRuns
+internal import MeshSandbox
 
 /// A tool as an MCP server or a function's contract describes it. Steps record it.
 struct ListedTool: Codable, Sendable {

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshSandbox
 internal import MeshWorkspaces
 
 /// What the model is told of a sandboxed call whose changes are kept.

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshEngine
 internal import MeshRuns
+internal import MeshSandbox
 internal import Synchronization
 
 /// Limits the sandboxes of a node by their number and their memory. A namespace gets fewer, so that one team cannot hold

@@ -4,6 +4,7 @@ internal import MeshDocuments
 internal import MeshEngine
 internal import MeshModels
 internal import MeshRuns
+internal import MeshSandbox
 internal import MeshWorkers
 internal import MeshWorkspaces
 

@@ -1,6 +1,7 @@
 internal import MeshAPI
 public import MeshDocuments
 public import MeshRuns
+internal import MeshSandbox
 
 /// One element of an agent's `spec.tools`.
 public struct ToolSpec: Sendable {

@@ -5,6 +5,7 @@ internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshSandbox
 internal import MeshStorage
 
 /// One thing that can be configured. The table of these drives flags, environment, file, defaults and help alike.

@@ -8,6 +8,7 @@ internal import MeshKnowledge
 internal import MeshModels
 internal import MeshProtocols
 internal import MeshRuntime
+internal import MeshSandbox
 internal import MeshServices
 internal import MeshServing
 internal import MeshStore

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshSandbox
 internal import Synchronization
 
 /// Finds out whether the node may advertise a sandbox.

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshSandbox
 
 /// Whether the node can confine a program.
 enum SandboxCheck {

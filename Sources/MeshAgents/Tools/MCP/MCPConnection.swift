@@ -3,6 +3,7 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshModels
 internal import MeshRuns
+internal import MeshSandbox
 internal import MeshSupport
 internal import MeshWorkers
 internal import Synchronization

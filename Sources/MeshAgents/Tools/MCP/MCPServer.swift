@@ -3,6 +3,7 @@ internal import MeshDocuments
 internal import MeshKnowledge
 internal import MeshModels
 internal import MeshRuns
+internal import MeshSandbox
 
 /// The fields of a tool of type `mcp_stdio`, `mcp_http` or `mcp_sse`. It stands for all tools of the server.
 public struct MCPServer: Sendable {

@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
 package import MeshDocuments
 internal import MeshRuns
 internal import MeshWorkspaces
@@ -8,12 +8,12 @@ internal import Synchronization
 /// The limits of a confined program, and what it may read besides the system's software.
 package struct Sandbox: Sendable {
     /// What `sandbox_supervisor.py` starts.
-    struct Job: Encodable {
-        var command: [String]
-        var environment: [String: String] = [:]
-        var directory = "/state"
+    package struct Job: Encodable, Sendable {
+        package var command: [String]
+        package var environment: [String: String] = [:]
+        package var directory = "/state"
         /// Where the input is put, if it is not the standard input.
-        var script: String?
+        package var script: String?
         /// Nil for a server, which keeps its standard streams and has no files.
         var seconds: Double?
         fileprivate var memory = 0
@@ -21,22 +21,22 @@ package struct Sandbox: Sendable {
         fileprivate var read: [String] = []
         fileprivate var hidden: [String] = []
         /// The `WorkTree`'s path, its bytes and entries, and whether its skills are shown. Without it, `/state` is in memory.
-        var tree: String?
-        var used: [Int] = []
-        var skills = false
+        package var tree: String?
+        package var used: [Int] = []
+        package var skills = false
         /// The paths below `/state` that are scratch space. With them, `/tmp` is in the tree too.
-        var scratch: [String]?
+        package var scratch: [String]?
         /// The free bytes that must remain on the tree's disk.
-        var reserve = 0
+        package var reserve = 0
         private let disk = Manifest.bytesMax
         private let count = Manifest.countMax
         private let scratchBytes = ScratchSpace.bytesMax
         private let output = Sandbox.outputBytesMax
 
-        init(command: [String]) { self.command = command }
+        package init(command: [String]) { self.command = command }
     }
 
-    static let outputBytesMax = 64 << 20
+    package static let outputBytesMax = 64 << 20
     private static let systemPath = ["/usr/local/bin", "/usr/bin", "/bin"]
     private static let nodePaths = Mutex<[String]>([])
     private static let offered = Mutex<[String]>([])
@@ -48,12 +48,12 @@ package struct Sandbox: Sendable {
         set { Self.procFact.withLock { $0 = newValue } }
     }
 
-    var memory = 512 << 20
-    private(set) var processes = 256
-    private(set) var read: [String] = []
-    private(set) var scratch: ScratchSpace?
+    package var memory = 512 << 20
+    package private(set) var processes = 256
+    package private(set) var read: [String] = []
+    package private(set) var scratch: ScratchSpace?
 
-    init(limits fields: FieldReader?) throws {
+    package init(limits fields: FieldReader?) throws {
         guard let fields else { return }
         if let text = try fields.optional("memory", as: JSONValue.self)?.text {
             guard let bytes = try? ByteCountText(parsing: text).bytes, 32 << 20...1 << 40 ~= bytes else {
@@ -70,7 +70,7 @@ package struct Sandbox: Sendable {
     }
 
     /// The field `sandbox` of a tool with this program. Nil if the tool has none.
-    init?(ofTool fields: FieldReader, exec: ActorDefinition.Exec) throws {
+    package init?(ofTool fields: FieldReader, exec: ActorDefinition.Exec) throws {
         let flag = try? fields.optional("sandbox", as: Bool.self)
         guard try fields.has("sandbox"), flag != false else { return nil }
         try self.init(limits: flag == true ? nil : fields.section("sandbox"))
@@ -105,14 +105,14 @@ package struct Sandbox: Sendable {
         return path
     }
 
-    var withOffered: Sandbox {
+    package var withOffered: Sandbox {
         var sandbox = self
         sandbox.read += Self.offered.withLock { $0 }.filter { !self.read.contains($0) }
         return sandbox
     }
 
     /// The process that runs the job. It inherits no variable.
-    func supervisor(of job: Job) -> ActorDefinition.Exec {
+    package func supervisor(of job: Job) -> ActorDefinition.Exec {
         var job = job
         job.memory = self.memory
         job.processes = self.processes
@@ -138,36 +138,11 @@ package struct Sandbox: Sendable {
                 Label("MESHNODE_SANDBOX", JSONValue(encoding: job).json),
             ])
     }
-
-    /// Why this node cannot confine a program, with a workspace if there are `trees`. Nil if it has just done so.
-    package static func obstacle(in trees: TreeCache?) async -> String? {
-        func trial(in tree: WorkTree?) async throws -> SandboxCall.Result {
-            var job = Job(command: ["true"])
-            if let tree { job.use(tree, reserve: 0) }
-            return try await SandboxCall(try Sandbox(limits: nil).withOffered, job, timeout: .seconds(20))
-                .run(input: [], guardian: nil)
-        }
-        do {
-            let result: SandboxCall.Result
-            if let trees {
-                result = try await trees.withTree(for: trees.emptyDraft) { try await trial(in: $0) }
-            } else {
-                result = try await trial(in: nil)
-            }
-            return result.status == 0 && result.limit == nil ? nil : "the program 'true' has failed in it"
-        } catch { return AgentError(wrapping: error).message }
-    }
 }
 
 extension Sandbox.Job {
-    mutating func use(_ tree: WorkTree, reserve: Int) {
-        self.tree = tree.path
-        self.used = [tree.manifest.size, tree.manifest.count]
-        self.reserve = reserve
-    }
-
     /// The program gets only the variables that its definition names.
-    init(_ exec: ActorDefinition.Exec) {
+    package init(_ exec: ActorDefinition.Exec) {
         self.init(command: exec.command)
         for label in exec.environment where label.key != Inheritance.variable {
             self.environment[label.key] = label.value

@@ -2,7 +2,7 @@ internal import MeshAPI
 internal import Synchronization
 
 /// Finds out which libraries and programs a sandbox has, so that a model need not try them.
-enum SandboxLibraries {
+package enum SandboxLibraries {
     private static let life = Duration.seconds(600)
     private static let textBytesMax = 3_000
     private static let script = String(decoding: PackageResources.list_libraries_py, as: UTF8.self)
@@ -10,7 +10,7 @@ enum SandboxLibraries {
     private static let known = Mutex<[[String]: (text: Task<String?, Never>, until: ContinuousClock.Instant)]>([:])
 
     /// Nil if the sandbox does not work.
-    static func description(of sandbox: Sandbox) async -> String? {
+    package static func description(of sandbox: Sandbox) async -> String? {
         let task = Self.known.withLock { known in
             known = known.filter { $0.value.until > .now }
             let entry = known[sandbox.read] ?? (Task { await Self.look(into: sandbox) }, .now + Self.life)

@@ -1,25 +1,24 @@
 internal import MeshAPI
 internal import MeshModels
 internal import MeshSupport
-internal import MeshWorkers
-internal import MeshWorkspaces
+package import MeshWorkers
 
 /// Runs one program in a new sandbox.
-struct SandboxCall: Sendable {
-    enum Limit: String, Decodable { case time, memory, output, files, scratch, disk }
+package struct SandboxCall: Sendable {
+    package enum Limit: String, Decodable, Sendable { case time, memory, output, files, scratch, disk }
 
-    struct Result: Sendable {
-        var status: Int
+    package struct Result: Sendable {
+        package var status: Int
         /// The limit that has stopped the program.
-        var limit: Limit?
+        package var limit: Limit?
         /// The last 128 KiB of each stream. For a script, `output` has both.
-        var output: [UInt8]
-        var errors: [UInt8]
+        package var output: [UInt8]
+        package var errors: [UInt8]
         /// The size of all output, which is in a file of the job's tree.
-        var outputBytes: Int
-        var scratchBytes: Int
+        package var outputBytes: Int
+        package var scratchBytes: Int
 
-        var lastWords: [UInt8] { self.errors.isEmpty ? self.output : self.errors }
+        package var lastWords: [UInt8] { self.errors.isEmpty ? self.output : self.errors }
     }
 
     private struct Report: Decodable {
@@ -35,11 +34,11 @@ struct SandboxCall: Sendable {
     /// For starting and ending the sandbox.
     private static let grace = Duration.seconds(60)
 
-    private let sandbox: Sandbox
+    package let sandbox: Sandbox
     private var job: Sandbox.Job
-    private let timeout: Duration
+    package let timeout: Duration
 
-    init(_ sandbox: Sandbox, _ job: Sandbox.Job, timeout: Duration) {
+    package init(_ sandbox: Sandbox, _ job: Sandbox.Job, timeout: Duration) {
         self.sandbox = sandbox
         self.job = job
         self.timeout = timeout
@@ -47,7 +46,7 @@ struct SandboxCall: Sendable {
     }
 
     /// Throws `toolUnavailable` if the node cannot confine the program.
-    func run(input: [UInt8], guardian: OrphanGuard?) async throws -> Result {
+    package func run(input: [UInt8], guardian: OrphanGuard?) async throws -> Result {
         let late = AgentError(.toolTimeout, "the sandbox did not end within \(self.timeout + Self.grace)")
         let outcome = try await withTimeout(self.timeout + Self.grace, throwing: late) {
             await ProgramRun.run(
@@ -61,24 +60,6 @@ struct SandboxCall: Sendable {
             throw Self.refusal(lastOutput.split(separator: 0x0A).last.map { excerpt(of: $0, hiding: nil) } ?? status)
         case .notStarted(let reason): throw Self.refusal(reason)
         }
-    }
-
-    /// Why the program was stopped. `printed` is the end of what it has said.
-    func error(for limit: Limit, printed: [UInt8]) -> AgentError {
-        let reason =
-            switch limit {
-            case .time: "it did not finish within \(self.timeout)"
-            case .memory: "its processes and files needed more than \(self.sandbox.memory >> 20) MiB of memory"
-            case .output: "it printed more than \(Sandbox.outputBytesMax >> 20) MiB"
-            case .files: "the workspace had more than \(Manifest.limits)"
-            case .scratch: "its scratch space had more than \(ScratchSpace.bytesMax >> 30) GiB"
-            case .disk: "the node's disk was running out of space"
-            }
-        let last = String(decoding: ToolSecrets.redact(printed).suffix(1_024), as: UTF8.self)
-        return AgentError(
-            limit == .time ? .toolTimeout : .toolFailed,
-            "the sandbox has stopped the program, and dropped its changes to files: \(reason)"
-                + (last.isEmpty ? "" : ". Its output ends with: \(last)"))
     }
 
     private static func refusal(_ reason: String) -> AgentError {

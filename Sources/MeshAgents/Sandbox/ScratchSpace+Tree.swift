@@ -1,14 +1,12 @@
 internal import MeshAPI
-internal import MeshDocuments
 internal import MeshEngine
+internal import MeshSandbox
 internal import MeshServices
 internal import MeshWorkspaces
 
-/// A tool's `scratch`: `/tmp` and some paths of the workspace, which last from call to call on one node's disk.
-///
-/// They lie in the directory `scratch` of a `WorkTree`. The paths move into `state` for a call, and out again before its
+/// The space lies in the directory `scratch` of a `WorkTree`. The paths move into `state` for a call, and out again before its
 /// changes are collected. Unlike a mount point, such a path can be removed and renamed, as build tools do.
-struct ScratchSpace: Sendable {
+extension ScratchSpace {
     /// What a call has left in a tree.
     struct Kept: Sendable {
         var mark: ScratchMark
@@ -20,38 +18,7 @@ struct ScratchSpace: Sendable {
         let ended = Int(wallClock()) * 1_000_000
     }
 
-    /// With the largest workspace, it still fits into the cache.
-    static let bytesMax = 5 << 30
-    private static let pathsMax = 32
     private static let name = "scratch"
-
-    let paths: [WorkPath]
-
-    /// Nil if the limits have no `scratch`.
-    init?(in fields: FieldReader) throws {
-        guard let texts = try fields.optional("scratch", as: [String].self) else { return nil }
-        guard texts.count <= Self.pathsMax else {
-            throw fields.error("scratch", "has more than \(Self.pathsMax) paths", hint: "name their common directory")
-        }
-        var paths = [WorkPath]()
-        for text in texts {
-            guard let path = try? WorkPath.parse(text), !text.hasPrefix("~"), !text.contains(where: "*?".contains)
-            else {
-                throw fields.error(
-                    "scratch", "has \(String(text.prefix(80)).debugDescription), which is no path below the workspace",
-                    hint:
-                        "name a relative path without wildcards, such as target; /tmp and the home are always included")
-            }
-            guard !path.isOfGit, !path.isSavedOutput, !WorkPath.savedOutputs.isWithin(path) else {
-                throw fields.error("scratch", "has \(path), which must stay in the workspace", hint: "remove it")
-            }
-            if let other = paths.first(where: { $0.isWithin(path) || path.isWithin($0) }) {
-                throw fields.error("scratch", "has \(other) and \(path), which overlap", hint: "keep the outer one")
-            }
-            paths.append(path)
-        }
-        self.paths = paths
-    }
 
     /// Prepares the tree for a call. Returns what the model must be told.
     func enter(_ tree: inout WorkTree) async throws -> [String] {
@@ -101,8 +68,6 @@ struct ScratchSpace: Sendable {
         tree.scratch = nil
         try await BlockingWork.run { [top = tree.top] _ in try top.remove(Array(Self.name.utf8)) }
     }
-
-    var text: String { (["/tmp"] + self.paths.map(\.text)).joined(separator: ", ") }
 
     /// A file that was put keeps its own time. If that is before the last build, `make` would take the build as current.
     private static func touchReplacedFiles(in tree: WorkTree) async throws {
