@@ -61,6 +61,7 @@ let http: [Target.Dependency] = [
     .product(name: "NIOWebSocket", package: "swift-nio"),
 ]
 let tls: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl")
+let tlsEvents: Target.Dependency = .product(name: "NIOTLS", package: "swift-nio")
 let httpClient: Target.Dependency = .product(name: "AsyncHTTPClient", package: "async-http-client")
 let http1: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
 let webSocket: Target.Dependency = .product(name: "NIOWebSocket", package: "swift-nio")
@@ -91,7 +92,7 @@ func module(
     return .target(
         name: name, dependencies: dependencies, path: path, exclude: exclude, resources: resources,
         swiftSettings: settings + optimized + [.unsafeFlags(flags, .when(configuration: .release))],
-        linkerSettings: name == "MeshGateway" ? libcrypto : [])
+        linkerSettings: ["MeshGateway", "MeshSandbox"].contains(name) ? libcrypto : [])
 }
 func program(
     _ name: String, _ dependencies: [Target.Dependency], path: String? = nil, linking: [LinkerSetting] = [],
@@ -111,7 +112,7 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 }
 
 let sandboxScripts: [Resource] =
-    ["job", "launcher", "limits", "mounts", "supervisor"].map { .embedInCode("Supervisor/sandbox_\($0).py") }
+    ["job", "launcher", "limits", "mounts", "network", "supervisor"].map { .embedInCode("Supervisor/sandbox_\($0).py") }
     + [.embedInCode("list_libraries.py")]
 
 /// What users get, and the tests that a fuzzing build leaves out.
@@ -274,7 +275,10 @@ let package = Package(
         module(
             "MeshKnowledge", ["MeshServices", "MeshEngine", "MeshModels", httpClient, http1] + nio,
             resources: [.embedInCode("Documents/read_document.py")]),
-        module("MeshSandbox", ["MeshModels", "MeshWorkers", "MeshWorkspaces"], resources: sandboxScripts),
+        module(
+            "MeshSandbox",
+            ["MeshModels", "MeshWorkers", "MeshWorkspaces", "CLibcrypto", httpClient, http1, tls, tlsEvents] + nio,
+            resources: sandboxScripts),
         module(
             "MeshAgents",
             [

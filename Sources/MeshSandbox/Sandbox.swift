@@ -28,6 +28,7 @@ package struct Sandbox: Sendable {
         package var scratch: [String]?
         /// The free bytes that must remain on the tree's disk.
         package var reserve = 0
+        var network: SandboxProxy.Plan?
         private let disk = Manifest.bytesMax
         private let count = Manifest.countMax
         private let scratchBytes = ScratchSpace.bytesMax
@@ -52,6 +53,7 @@ package struct Sandbox: Sendable {
     package private(set) var processes = 256
     package private(set) var read: [String] = []
     package private(set) var scratch: ScratchSpace?
+    package private(set) var network: SandboxNetwork?
 
     package init(limits fields: FieldReader?) throws {
         guard let fields else { return }
@@ -63,6 +65,7 @@ package struct Sandbox: Sendable {
         }
         self.processes = try fields.integer("processes", in: 1...4_096) ?? self.processes
         self.scratch = try ScratchSpace(in: fields)
+        self.network = try SandboxNetwork(in: fields)
         self.read = try fields.optional("read") ?? []
         guard self.read.count <= 64, self.read.allSatisfy(Self.mayShow) else {
             throw fields.error("read", "must list up to 64 absolute paths", hint: Self.pathHint)

@@ -45,8 +45,23 @@ package struct SandboxCall: Sendable {
         self.job.seconds = timeout / .seconds(1)
     }
 
-    /// Throws `toolUnavailable` if the node cannot confine the program.
-    package func run(input: [UInt8], guardian: OrphanGuard?) async throws -> Result {
+    /// Throws `toolUnavailable` if the node cannot confine the program. Without a journal, it has no network.
+    ///
+    /// It ends only when no call of the journal is in flight, and nothing more will be forwarded.
+    package func run(input: [UInt8], guardian: OrphanGuard?, journal: (any NetworkJournal)? = nil) async throws
+        -> Result
+    {
+        guard let network = self.sandbox.network, let journal else {
+            return try await self.supervise(input: input, guardian: guardian)
+        }
+        let proxy: SandboxProxy
+        do { proxy = try SandboxProxy(network, journal: journal) } catch { throw Self.refusal("\(error)") }
+        var call = self
+        call.job.network = proxy.plan
+        return try await proxy.serve { try await call.supervise(input: input, guardian: guardian) }
+    }
+
+    private func supervise(input: [UInt8], guardian: OrphanGuard?) async throws -> Result {
         let late = AgentError(.toolTimeout, "the sandbox did not end within \(self.timeout + Self.grace)")
         let outcome = try await withTimeout(self.timeout + Self.grace, throwing: late) {
             await ProgramRun.run(

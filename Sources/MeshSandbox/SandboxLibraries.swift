@@ -17,7 +17,7 @@ package enum SandboxLibraries {
             known[sandbox.read] = entry
             return entry.text
         }
-        return await task.value
+        return await task.value.map { $0 + (sandbox.network == nil ? " Nothing can be downloaded." : "") }
     }
 
     private static func look(into sandbox: Sandbox) async -> String? {
@@ -26,6 +26,6 @@ package enum SandboxLibraries {
             return nil
         }
         let text = String(decoding: result.output.prefix(Self.textBytesMax), as: UTF8.self)
-        return text + (result.output.count > Self.textBytesMax ? "… and more." : "") + " Nothing can be downloaded."
+        return text + (result.output.count > Self.textBytesMax ? "… and more." : "")
     }
 }

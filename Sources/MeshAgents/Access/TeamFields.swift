@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshKnowledge
+internal import MeshSandbox
 
 /// The fields that a definition may have if a caller with a namespace applies it.
 ///
@@ -12,6 +13,8 @@ indirect enum TeamFields: Sendable {
     case withoutVariables
     /// What a channel leaves out, it reads from the daemon's variables.
     case channel
+    /// The URL of a sandbox's rule. The proxy checks what a name resolves to.
+    case publicURL
     case oneOf([String])
     case object([String: TeamFields])
     /// A list, or a mapping whose keys are the author's.
@@ -52,6 +55,9 @@ indirect enum TeamFields: Sendable {
                     : ["app_secret", "verify_token", "access_token", "phone_number_id"]
             return Self.channelFields.violation(in: value, at: path)
                 ?? needed.first { value["config"]?[$0] ?? .null == .null }.map { "\(path) without config.\($0)" }
+        case .publicURL:
+            return SandboxNetwork.isPrivate(url: value.text)
+                ? path + " with a loopback, private or link-local address" : nil
         case .oneOf(let allowed): return allowed.contains(value.text) ? nil : "\(path): \(value.text)"
         case .object(let fields):
             guard value.array?.isEmpty != false else { return path + " as a list" }
@@ -159,8 +165,10 @@ indirect enum TeamFields: Sendable {
             "sandbox": .oneOf(["true"]), "environment": .withoutVariables,
             "builtin": .oneOf(builtins), "url": .withoutVariables, "headers": .withoutVariables,
             "api_key": .withoutVariables, "oauth": .oauth,
-            "config": .fields("pipeline filter ttl max_response_bytes scratch"),
+            "config": .fields("pipeline filter ttl max_response_bytes scratch", ["network": .each(.networkRule)]),
         ])
+
+    private static let networkRule = fields("write push", ["url": .publicURL, "headers": .withoutVariables])
 
     private static let oauth = fields(
         "client_id scope audience resource issuer token_url", ["client_secret": .withoutVariables])

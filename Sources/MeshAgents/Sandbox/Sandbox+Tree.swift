@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 package import MeshSandbox
 internal import MeshWorkspaces
 

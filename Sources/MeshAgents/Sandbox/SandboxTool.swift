@@ -29,6 +29,12 @@ public struct SandboxTool: Sendable {
     let sandbox: Sandbox
     /// Nil if the model gives the code.
     let program: ToolProgram?
+    /// For the model's code.
+    var variables: [String: String] = [:]
+
+    var description: String {
+        self.sandbox.network == nil ? Self.description : Self.description.replacing(" without network", with: "")
+    }
 
     /// The node's environments are for the model's code. A program has the paths of its own definition.
     var confinement: Sandbox { self.program == nil ? self.sandbox.withOffered : self.sandbox }
@@ -39,11 +45,15 @@ public struct SandboxTool: Sendable {
             "These paths are scratch space for builds and caches: \($0.text). They last from call to call unless a result "
                 + "says otherwise, and the file tools do not see them. The home directory is /tmp."
         }
-        return (scratch ?? "/tmp is the home directory, and lasts for only one call.")
+        let names = self.variables.keys.sorted().joined(separator: ", ")
+        let settings = [self.sandbox.network?.summary, names.isEmpty ? nil : "These variables are set: \(names)."]
+        let limits =
+            (scratch ?? "/tmp is the home directory, and lasts for only one call.")
             + " A call has up to \(Self.text(of: timeout)), \(self.sandbox.memory >> 20) MiB of memory, and "
             + "\(self.sandbox.processes) processes and threads. A call that times out keeps its files and its output. "
             + "Output beyond \((2 * SandboxAnswer.shownBytes) >> 10) KiB is saved in a file that the result names, up to "
             + "\(Sandbox.outputBytesMax >> 20) MiB."
+        return ([limits] + settings.compactMap(\.self)).joined(separator: " ")
     }
 
     func call(
@@ -169,6 +179,7 @@ public struct SandboxTool: Sendable {
         var job = Sandbox.Job(
             command: arguments["language"] == "shell" ? ["bash", "/main.sh"] : ["python3", "/main.py"])
         (job.script, job.environment["PYTHONPATH"]) = (job.command[1], job.directory)
+        job.environment.merge(self.variables) { _, given in given }
         return (job, Array(code.utf8))
     }
 }

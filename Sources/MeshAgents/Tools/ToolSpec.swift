@@ -90,7 +90,9 @@ extension ToolSpec: Decodable {
         "builtin": {
             switch try $0.required($0.has("builtin") ? "builtin" : "name", as: String.self) {
             case SandboxTool.builtinName:
-                return .sandboxed(SandboxTool(sandbox: try Sandbox(limits: $0.section("config")), program: nil))
+                let config = try $0.section("config")
+                let variables = try SandboxVariables(in: config).values
+                return .sandboxed(SandboxTool(sandbox: try Sandbox(limits: config), program: nil, variables: variables))
             case FileTool.builtinName:
                 for key in ["description", "parameters"] where try $0.has(key) {
                     throw $0.error(key, "cannot be set, because workspace stands for four tools", hint: "remove it")
@@ -168,7 +170,7 @@ extension ToolSpec: Decodable {
             parameters = builtin.kind.parameters
         }
         if case .sandboxed(let tool) = self.action, tool.program == nil {
-            description = SandboxTool.description
+            description = tool.description
             parameters = SandboxTool.parameters
         }
         self.description = try fields.optional("description") ?? description

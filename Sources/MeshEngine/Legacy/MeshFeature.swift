@@ -51,6 +51,7 @@ package enum MeshFeature: String {
     case rewoundPuts
     case bases
     case scratchSpace = "tools with scratch space"
+    case sandboxSettings = "sandboxes with network or environment"
     case callRecords
     case skillCategories = "skills in directories of categories"
     case repairs
@@ -78,7 +79,7 @@ extension MeshClient {
     package func supports(_ feature: MeshFeature) -> Bool {
         switch feature {
         case .skillCategories: self.usesFifthRunFormat
-        case .uninvitedNames, .scratchSpace: self.usesFifthRunFormat
+        case .uninvitedNames, .scratchSpace, .sandboxSettings: self.usesFifthRunFormat
         case .bases: self.usesFifthRunFormat
         case .callRecords, .repairs, .rewoundPuts, .joinedCommits: self.usesFifthRunFormat
         case .clientConversations, .deploys: self.usesFifthRunFormat

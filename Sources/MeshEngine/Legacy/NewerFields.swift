@@ -53,6 +53,14 @@ enum NewerFields {
         self.first(of: ["tools.*.config.scratch", "tools.*.sandbox.scratch"], in: document) != nil
     }
 
+    static func hasSandboxSettings(_ document: JSONValue) -> Bool {
+        (document["spec"]?["tools"]?.array ?? []).contains { tool in
+            let builtin = tool["type"] == "builtin" ? tool["builtin"] ?? tool["name"] : nil
+            let settings = tool[builtin == "run_code" ? "config" : "sandbox"]
+            return settings?["network"] != nil || settings?["environment"] != nil
+        }
+    }
+
     /// Questions stand at any depth of a flow.
     private static func asksEndUser(_ value: JSONValue) -> Bool {
         value["end_user"]?.bool != nil || (value.array ?? value.object?.values ?? []).contains(where: self.asksEndUser)
@@ -74,6 +82,11 @@ extension MeshClient {
     package func awaitSupport(of definitions: [ActorDefinition]) async throws {
         if !self.supports(.scratchSpace), definitions.contains(where: { NewerFields.hasScratch($0.json ?? .null) }) {
             try await self.awaitSupport(of: .scratchSpace)
+        }
+        if !self.supports(.sandboxSettings),
+            definitions.contains(where: { NewerFields.hasSandboxSettings($0.json ?? .null) })
+        {
+            try await self.awaitSupport(of: .sandboxSettings)
         }
         for definition in definitions where !self.supports(.conversations) {
             if definition.kind == NamespaceBudget.kind { try await self.awaitSupport(of: .namespaceBudgets) }

@@ -13,7 +13,7 @@ package enum ClosedTargets {
     }
 
     /// The host does not count, since a machine has any number of names and addresses, and a name can change its address.
-    static func check(_ text: String) throws(NetworkFailure) {
+    package static func check(_ text: String) throws(NetworkFailure) {
         guard let url = URL(string: text) else { return }
         // The HTTP client has schemes for Unix sockets, and the node's own needs no token.
         guard ["http", "https"].contains(url.scheme?.lowercased()) else {

@@ -3,7 +3,7 @@ internal import FoundationEssentials
 package import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
-internal import NIOSSL
+package import NIOSSL
 
 /// The HTTP client for everything outside the mesh. It applies the node's `NetworkSettings`.
 public final class OutboundClient: Sendable {
@@ -79,7 +79,7 @@ public final class OutboundClient: Sendable {
 }
 
 extension NetworkSettings {
-    var tls: TLSConfiguration {
+    package var tls: TLSConfiguration {
         var tls = TLSConfiguration.makeClientConfiguration()
         if let file = self.certificateFile { tls.additionalTrustRoots = [.file(file)] }
         return tls
@@ -90,7 +90,7 @@ extension NetworkSettings {
 extension NetworkSettings.Proxy {
     private static let bypass = "or add the host to NO_PROXY"
 
-    var unusable: NetworkFailure {
+    package var unusable: NetworkFailure {
         NetworkFailure(.other, "\(self) is not the URL of an HTTP proxy", hint: NetworkSettings.proxyHint)
     }
 
@@ -105,7 +105,7 @@ extension NetworkSettings.Proxy {
             .other, "\(self) did not connect to the server", hint: "check that the proxy allows it, \(Self.bypass)")
     }
 
-    func unreachable(_ cause: NetworkFailure) -> NetworkFailure {
+    package func unreachable(_ cause: NetworkFailure) -> NetworkFailure {
         NetworkFailure(cause.kind, "\(self): \(cause.message)", hint: "correct \(self.variable), \(Self.bypass)")
     }
 }

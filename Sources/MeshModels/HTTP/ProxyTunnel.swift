@@ -1,8 +1,8 @@
-internal import NIOCore
+package import NIOCore
 
 /// Asks an HTTP proxy for a tunnel (RFC 9110, 9.3.6), for a protocol in which the client speaks first.
-final class ProxyTunnel: ChannelInboundHandler, RemovableChannelHandler {
-    typealias InboundIn = ByteBuffer
+package final class ProxyTunnel: ChannelInboundHandler, RemovableChannelHandler {
+    package typealias InboundIn = ByteBuffer
 
     private static let headBytesMax = 16 << 10
 
@@ -13,7 +13,9 @@ final class ProxyTunnel: ChannelInboundHandler, RemovableChannelHandler {
     private init(status: EventLoopPromise<Int?>) { self.status = status }
 
     /// Returns once the channel, which is connected to the proxy, leads to `authority`. Closing the channel ends the wait.
-    static func open(_ channel: any Channel, through proxy: NetworkSettings.Proxy, to authority: String) async throws {
+    package static func open(_ channel: any Channel, through proxy: NetworkSettings.Proxy, to authority: String)
+        async throws
+    {
         let credentials = proxy.credentials.map { "Proxy-Authorization: Basic \($0)\r\n" } ?? ""
         let request = "CONNECT \(authority) HTTP/1.1\r\nHost: \(authority)\r\n\(credentials)\r\n"
         let status = try await channel.eventLoop.flatSubmit { () -> EventLoopFuture<Int?> in
@@ -28,7 +30,7 @@ final class ProxyTunnel: ChannelInboundHandler, RemovableChannelHandler {
         guard let status, (200..<300).contains(status) else { throw proxy.refusedTunnel }
     }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         self.head += Self.unwrapInboundIn(data).readableBytesView
         guard self.head.firstRange(of: Array("\r\n\r\n".utf8)) != nil else {
             if self.head.count > Self.headBytesMax { context.close(promise: nil) }
@@ -40,7 +42,7 @@ final class ProxyTunnel: ChannelInboundHandler, RemovableChannelHandler {
         status?.succeed(words.dropFirst().first.flatMap { Int($0) })
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+    package func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 
-    func handlerRemoved(context: ChannelHandlerContext) { self.status.take()?.succeed(nil) }
+    package func handlerRemoved(context: ChannelHandlerContext) { self.status.take()?.succeed(nil) }
 }

@@ -12,12 +12,12 @@ from contextlib import suppress
 
 from sandbox_job import HAS_TREE, IS_CALL, JOB, PIPES, READ_BYTES, SANDBOX_ID, Refusal, passed, passed_file
 from sandbox_mounts import mounts
+from sandbox_network import CLONE_NEWUSER, with_trust
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 
 # From Linux's headers.
 CLONE_NEWNS = 0x20000
-CLONE_NEWUSER = 0x10000000
 MAP_SHARED_ANONYMOUS = 0x21
 MS_BIND = 0x1000
 MS_RECURSIVE_SLAVE = 0x84000
@@ -131,7 +131,7 @@ class Launcher:
         words += ["--uid", SANDBOX_ID, "--gid", SANDBOX_ID, "--hostname", "sandbox"]
         words += ["--die-with-parent", "--new-session", "--seccomp", call_filter(), "--info-fd", info]
         words += [*mounts(self.hidden, self.tree, self.script, has_proc), "--chdir", JOB["directory"]]
-        for name, value in JOB["environment"].items():
+        for name, value in with_trust(JOB["environment"]).items():
             words += ["--setenv", name, value]
         return passed_file(b"".join(os.fsencode(str(word)) + b"\0" for word in words))
 

@@ -22,6 +22,7 @@ from sandbox_job import (
     Refusal,
     passed_file,
 )
+from sandbox_network import network_files
 
 IN_MEMORY_BYTES = max(68 << 20, JOB["memory"] // 2)
 # Each directory in which a repository may ignore scratch paths costs two descriptors.
@@ -49,6 +50,7 @@ GENERATED = {
     # Chromium's own sandbox would need namespaces.
     "/etc/chromium.d/sandbox": 'export CHROMIUM_FLAGS="$CHROMIUM_FLAGS --no-sandbox"\n',
 }
+NETWORK_FILES = network_files(GENERATED["/etc/hosts"])
 # It is last in PATH. Models and build scripts often call `python`, which many systems lack.
 FALLBACK_PROGRAMS = {"/fallback/python": '#!/bin/sh\nexec python3 "$@"\n'}
 # They tell of the node rather than of the sandbox. The kernel's command line may have credentials.
@@ -69,7 +71,7 @@ def files_of_etc() -> list[str]:
         is_private = any(fnmatch(os.path.basename(path), pattern) for pattern in PRIVATE_NAMES)
         if not is_private and os.path.exists(path) and os.stat(path).st_mode & stat.S_IROTH:
             found.append(path)
-    return found
+    return [path for path in found if path not in NETWORK_FILES]
 
 
 def readable_mounts(hidden: list[str]) -> list[object]:
@@ -147,8 +149,9 @@ def mounts(hidden: list[str], tree: str | None, script: bytes, has_proc: bool) -
         if JOB["skills"]:
             words += ["--ro-bind", tree + "/skills", "/skills"]
     # They come first, so that a path in `read` can take their place.
-    for path, text in {**GENERATED, **scratch_exclusions()}.items():
-        words += ["--file", passed_file(text.encode()), path]
+    generated = {path: text.encode() for path, text in {**GENERATED, **scratch_exclusions()}.items()}
+    for path, data in {**generated, **NETWORK_FILES}.items():
+        words += ["--file", passed_file(data), path]
     for path, text in FALLBACK_PROGRAMS.items():
         words += ["--perms", "0755", "--file", passed_file(text.encode()), path]
     words += readable_mounts(hidden)

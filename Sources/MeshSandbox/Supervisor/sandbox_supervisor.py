@@ -21,6 +21,7 @@ from contextlib import suppress
 from sandbox_job import HAS_SCRIPT, HAS_TREE, IN_MEMORY, IS_CALL, JOB, PIPES, READ_BYTES, Refusal, memory_file
 from sandbox_launcher import Launcher, NotStarted
 from sandbox_limits import Processes, Tree, scratch_bytes, set_limits
+from sandbox_network import open_network
 
 PARENT = os.getppid()
 # No process shows the buffers of sockets, so their number is limited instead.
@@ -72,6 +73,7 @@ class Sandbox:
         (program,) = set(self.processes.ids()) - {str(first)}
         self.tree = Tree(self.processes, self.exceeds_memory) if HAS_TREE else None
         set_limits(int(program))
+        open_network(first)
 
     def exceeds_memory(self) -> bool:
         if self.processes.sockets() > SOCKETS_MAX:

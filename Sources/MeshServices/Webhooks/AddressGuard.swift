@@ -18,15 +18,6 @@ package struct AddressGuard: Sendable {
     }
 
     private static let redirectsMax = 5
-    /// All public addresses lie in these, and outside `special` (the special-purpose registries of IANA).
-    private static let unicast = ["0.0.0.0/0", "2000::/3"].compactMap(IPNetwork.init)
-    private static let special = [
-        "0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.0.0.0/24",
-        "192.0.2.0/24", "192.168.0.0/16", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "224.0.0.0/3",
-        "2001::/23", "2001:db8::/32", "2002::/16",
-    ].compactMap(IPNetwork.init)
-    /// NAT64: the last four bytes are the IPv4 address that is reached.
-    private static let translated = IPNetwork("64:ff9b::/96")
 
     private let networks: [IPNetwork]
     private let names: Set<String>
@@ -39,10 +30,8 @@ package struct AddressGuard: Sendable {
 
     /// Whether `host` may be reached at one of its numeric addresses.
     package func allows(_ address: String, of host: String) -> Bool {
-        guard var bytes = IPNetwork(address)?.bytes else { return false }
-        if self.names.contains(host) || self.networks.contains(where: { $0.contains(bytes) }) { return true }
-        if Self.translated?.contains(bytes) == true { bytes = IPNetwork.ipv4Prefix + bytes.suffix(4) }
-        return Self.unicast.contains { $0.contains(bytes) } && !Self.special.contains { $0.contains(bytes) }
+        guard let parsed = IPNetwork(address) else { return false }
+        return parsed.isPublic || self.names.contains(host) || self.networks.contains { $0.contains(parsed.bytes) }
     }
 
     /// Sends a request, and follows the redirects of a GET, each with its own check. The caller sets the deadline.

@@ -35,6 +35,11 @@ public struct MCPServer: Sendable {
             guard self.sandbox?.scratch == nil else {
                 throw fields.error("sandbox", "cannot have scratch, since a server has no workspace", hint: "remove it")
             }
+            guard self.sandbox?.network == nil else {
+                throw fields.error(
+                    "sandbox", "cannot have network, since runs share a server and none could record its writes",
+                    hint: "use an exec tool, or run the server without a sandbox")
+            }
         } else {
             let endpoint = try ToolEndpoint(fields)
             self.transport = type == "mcp_sse" ? .sse(endpoint) : .http(endpoint)

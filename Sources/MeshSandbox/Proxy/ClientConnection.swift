@@ -1,0 +1,86 @@
+internal import MeshAPI
+internal import NIOCore
+internal import NIOHTTP1
+internal import NIOSSL
+internal import NIOTLS
+internal import Synchronization
+
+/// A program's connection to the proxy, with or without TLS. It closes when it is released.
+final class ClientConnection: Sendable {
+    let requests: MessageReader<HTTPRequestHead>
+    /// What the program has connected to.
+    private let address: String
+    private let port: Int
+    /// The host of the certificate that it got. Nil without TLS.
+    private let certified = Mutex<String?>(nil)
+
+    /// Call it on the event loop.
+    init(_ channel: any Channel, authority: CertificateAuthority) throws {
+        let pipeline = channel.pipeline.syncOperations
+        var framing = HTTPResponseEncoder.Configuration()
+        framing.automaticallySetFramingHeaders = false
+        let encoder = HTTPResponseEncoder(configuration: framing)
+        try pipeline.addHandlers(encoder, ByteToMessageHandler(HTTPRequestDecoder()))
+        self.requests = try MessageReader(channel)
+        self.address = channel.localAddress?.ipAddress ?? ""
+        self.port = channel.localAddress?.port ?? 0
+        let greeting = SNIHandler { [weak self, address = self.address] result in
+            let name: String? = if case .hostname(let name) = result { name } else { nil }
+            let host = name.flatMap { Origin.normalized(host: $0[...]) } ?? address
+            self?.certified.withLock { $0 = host }
+            do {
+                try pipeline.addHandler(
+                    NIOSSLServerHandler(context: authority.context(for: host)), position: .before(encoder))
+            } catch { channel.close(promise: nil) }
+            return channel.eventLoop.makeSucceededVoidFuture()
+        }
+        try pipeline.addHandler(TLSDetector(adding: ByteToMessageHandler(greeting)), position: .first)
+    }
+
+    deinit { self.channel.close(promise: nil) }
+
+    var channel: any Channel { self.requests.channel }
+    var certifiedHost: String? { self.certified.withLock { $0 } }
+
+    /// The request's `Host`, which must be where the program has connected to.
+    func origin(of head: HTTPRequestHead) throws(Refusal) -> Origin {
+        let hosts = head.headers["Host"]
+        guard hosts.count == 1, let origin = Origin(isSecure: self.certifiedHost != nil, authority: hosts[0][...])
+        else {
+            throw Refusal("it needs one Host header, with a plain name or address")
+        }
+        guard origin.port == self.port, origin.addressInSandbox == self.address,
+            origin.host == self.certifiedHost ?? origin.host
+        else { throw Refusal("its Host header differs from the host and port that it was sent to") }
+        return origin
+    }
+
+    /// The method and the URL, also of a request that is not valid.
+    func describe(_ head: HTTPRequestHead) -> String {
+        let scheme = self.certifiedHost == nil ? "http://" : "https://"
+        let url =
+            head.uri.hasPrefix("/") ? scheme + (head.headers.first(name: "Host") ?? self.address) + head.uri : head.uri
+        return "\(head.method.rawValue) "
+            + printable(String(decoding: url.utf8.prefix(ProxyRequest.shownBytesMax), as: UTF8.self))
+    }
+
+    /// Adds a handler behind itself if the first byte begins a TLS handshake.
+    private final class TLSDetector: ChannelInboundHandler {
+        typealias InboundIn = ByteBuffer
+
+        private static let handshakeRecord: UInt8 = 22
+
+        private var handler: (any ChannelHandler)?
+
+        init(adding handler: any ChannelHandler) { self.handler = handler }
+
+        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+            if let handler = self.handler.take(),
+                Self.unwrapInboundIn(data).readableBytesView.first == Self.handshakeRecord
+            {
+                try? context.pipeline.syncOperations.addHandler(handler, position: .after(self))
+            }
+            context.fireChannelRead(data)
+        }
+    }
+}

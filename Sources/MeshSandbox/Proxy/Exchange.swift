@@ -1,0 +1,90 @@
+internal import NIOCore
+internal import NIOHTTP1
+
+/// Sends one request on one connection, and streams the response back.
+struct Exchange: Sendable {
+    /// The request may have reached the server.
+    struct Interruption: Error {
+        let cause: any Error
+        /// The program has the head of the server's response, so it cannot get another.
+        let isAnswered: Bool
+    }
+
+    let admitted: AdmittedRequest
+    let client: ClientConnection
+    let upstream: Upstream
+    let usage: NetworkUsage
+
+    /// Returns whether the server takes another request on this connection.
+    func run() async throws -> Bool {
+        try self.usage.count(sent: self.admitted.start.bodyBytes)
+        var write: Int?
+        if self.admitted.isWrite {
+            write = try await self.usage.willWrite(self.admitted.request, branches: self.admitted.updates.map(\.text))
+        }
+        // A server may answer before it has read the body.
+        async let uploaded = self.upload()
+        var head: HTTPResponseHead?
+        do {
+            let first = try await self.upstream.responses.next()
+            guard let received = first.head, received.status.code >= 200 else { throw HTTPParserError.invalidStatus }
+            head = received
+            if let write {
+                await self.usage.didWrite(write, status: Int(received.status.code))
+            } else {
+                self.usage.didRead(from: self.admitted.rule.origin)
+            }
+            try await self.download(first.with(head: self.forwarded(received)))
+        } catch {
+            self.upstream.close()
+            let failure = await uploaded
+            throw Interruption(cause: failure ?? error, isAnswered: head != nil)
+        }
+        if let failure = await uploaded { throw Interruption(cause: failure, isAnswered: true) }
+        return head?.isKeepAlive == true && !self.admitted.endsUpstream
+    }
+
+    /// Returns the failure of the program's side. If the server stops reading, the rest of the body is dropped.
+    private func upload() async -> (any Error)? {
+        var piece = self.admitted.start
+        do {
+            while true {
+                try? await self.upstream.send(piece)
+                if piece.isLast { return nil }
+                piece = try await self.client.requests.next()
+                try self.usage.count(sent: piece.bodyBytes)
+            }
+        } catch {
+            self.upstream.close()
+            return error
+        }
+    }
+
+    private func download(_ first: MessagePiece<HTTPResponseHead>) async throws {
+        var piece = first
+        while true {
+            try self.usage.count(received: piece.bodyBytes)
+            try await piece.send(to: self.client.channel)
+            if piece.isLast { return }
+            piece = try await self.upstream.responses.next()
+        }
+    }
+
+    private func forwarded(_ head: HTTPResponseHead) -> HTTPResponseHead {
+        let request = self.admitted.request.head
+        var headers = ForwardedHeaders.passing(head.headers)
+        let hasBody = request.method != .HEAD && ![204, 304].contains(head.status.code)
+        if hasBody, request.version == .http1_1, !headers.contains(name: "Content-Length") {
+            headers.add(name: "Transfer-Encoding", value: "chunked")
+        }
+        if !request.keepsConnection { headers.add(name: "Connection", value: "close") }
+        return HTTPResponseHead(version: .http1_1, status: head.status, headers: headers)
+    }
+}
+
+extension HTTPRequestHead {
+    /// NIO's decoder stops after a request that offers an upgrade.
+    var keepsConnection: Bool {
+        self.version == .http1_1 && self.isKeepAlive && !self.headers.contains(name: "Upgrade")
+    }
+}
