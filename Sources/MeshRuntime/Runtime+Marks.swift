@@ -8,7 +8,8 @@ extension Runtime {
     private static let acknowledgementTimeout = Duration.seconds(3)
 
     public var mayLackDefinitions: Bool {
-        !(0..<self.placement.partitions).contains { index in
+        if self.sleepDetector.hasJustWoken { return true }
+        return !(0..<self.placement.partitions).contains { index in
             let partition = Partition(index: UInt16(index))
             return self.partitions.surroundings.lane(of: partition)?.service.leads(partition) == true
         }

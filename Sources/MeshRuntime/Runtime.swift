@@ -19,6 +19,7 @@ public final class Runtime: Sendable {
     let services: Services
     let gate: VersionGate
     let catchUpService = CatchUpService()
+    let sleepDetector = SleepDetector()
     let metrics = RuntimeMetrics()
     let isRecovering = Atomic(false)
     let readinessChecks = Atomic(0)
@@ -134,7 +135,10 @@ public final class Runtime: Sendable {
     }
 
     /// Who is in the mesh and how they fare, for placing replicas.
-    public func membersChanged(_ members: [MeshMember]) { self.partitions.membersChanged(members) }
+    public func membersChanged(_ members: [MeshMember]) {
+        self.sleepDetector.tick()
+        self.partitions.membersChanged(members)
+    }
 
     /// This node made its mesh: its groups begin here.
     public func begin() async throws { try await self.partitions.begin() }
