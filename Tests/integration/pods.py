@@ -41,8 +41,9 @@ class Cluster:
 
     def __init__(self, directory, manifests, secrets):
         self.directory, self.manifests, self.secrets = directory, manifests, secrets
-        self.set = self.find("StatefulSet")
-        self.service = self.find("Service", self.set["spec"]["serviceName"])
+        sets = [manifest for manifest in manifests if manifest["kind"] == "StatefulSet"]
+        self.sets = {each["spec"]["selector"]["matchLabels"]["app.kubernetes.io/component"]: each for each in sets}
+        self.service = self.find("Service", self.sets["main"]["spec"]["serviceName"])
         self.pods = {}
         (directory / "hosts").touch()
         (directory / "nsswitch.conf").write_text("hosts: files\n")
@@ -51,8 +52,8 @@ class Cluster:
         (found,) = (m for m in self.manifests if m["kind"] == kind and name in (None, m["metadata"]["name"]))
         return found
 
-    def create(self, ordinal, host):
-        pod = self.pods[ordinal] = Pod(self, ordinal, host)
+    def create(self, ordinal, host, pool="main"):
+        pod = self.pods[pool, ordinal] = Pod(self, self.sets[pool], ordinal, host)
         domain = "{name}.{namespace}.svc".format(**self.service["metadata"])
         (self.directory / "hosts").write_text(
             "".join(f"{p.host.address} {p.name}.{domain}\n" for p in self.pods.values())
@@ -69,14 +70,14 @@ class Pod:
     # It needs only `data`.
     request = Node.request
 
-    def __init__(self, cluster, ordinal, host):
+    def __init__(self, cluster, pool, ordinal, host):
         self.cluster, self.host, self.process = cluster, host, None
-        self.name = f"{cluster.set['metadata']['name']}-{ordinal}"
-        self.spec = cluster.set["spec"]["template"]["spec"]
+        self.name = f"{pool['metadata']['name']}-{ordinal}"
+        self.spec = pool["spec"]["template"]["spec"]
         (self.container,) = self.spec["containers"]
         self.security = self.spec["securityContext"]
         self.log = cluster.directory / f"{self.name}.log"
-        (claim,) = cluster.set["spec"]["volumeClaimTemplates"]
+        (claim,) = pool["spec"]["volumeClaimTemplates"]
         self.claim = self.fill(cluster.directory / f"{self.name}-claim", {})
         self.volumes = {volume["name"]: self.volume(volume) for volume in self.spec["volumes"]}
         self.volumes[claim["metadata"]["name"]] = self.claim

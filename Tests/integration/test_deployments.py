@@ -5,6 +5,7 @@ import os
 import secrets
 import shutil
 import signal
+import socket
 import sys
 import tempfile
 import unittest
@@ -99,7 +100,7 @@ class Chart(unittest.TestCase):
         self.assertNotEqual(self.validate([misspelt], "1.36").returncode, 0)
 
     def test_selectors_and_names_fit_together(self):
-        manifests = render(EVERYTHING, release="x" * 53)
+        manifests = render(EVERYTHING | {"gpu": {"replicas": 2}}, release="x" * 53)
         by_kind = {kind: [m for m in manifests if m["kind"] == kind] for kind in {m["kind"] for m in manifests}}
         (budget,), (monitor,) = by_kind["PodDisruptionBudget"], by_kind["ServiceMonitor"]
         selectors = [budget["spec"]["selector"]["matchLabels"], *(s["spec"]["selector"] for s in by_kind["Service"])]
@@ -117,6 +118,23 @@ class Chart(unittest.TestCase):
         (scraped,) = (service for service in by_kind["Service"] if wanted <= service["metadata"]["labels"].items())
         self.assertIn(monitor["spec"]["endpoints"][0]["port"], [port["name"] for port in scraped["spec"]["ports"]])
         self.assertEqual((scraped["spec"]["clusterIP"], scraped["spec"]["publishNotReadyAddresses"]), ("None", True))
+
+    def test_a_gpu_pool_without_replicas_counts_for_neither_the_bootstrap_nor_the_budget(self):
+        # Only `install` prints the notes. Its cluster is a port that refuses every connection.
+        closed = self.enterContext(socket.socket())
+        closed.bind(("127.0.0.1", 0))
+        cluster = ["--kubeconfig", os.devnull, "--kube-apiserver", f"http://127.0.0.1:{closed.getsockname()[1]}"]
+        for is_lent, counted, nodes in (False, {"main", "gpu"}, 5), (True, {"main"}, 3):
+            values = {"gpu": {"replicas": 2, "noReplicas": is_lent}}
+            manifests = render(values)
+            (budget,) = (m["spec"]["selector"]["matchLabels"] for m in manifests if m["kind"] == "PodDisruptionBudget")
+            for pod in (m["spec"]["template"] for m in manifests if m["kind"] == "StatefulSet"):
+                labels, variables = pod["metadata"]["labels"], pod["spec"]["containers"][0]["env"]
+                counts = labels["app.kubernetes.io/component"] in counted
+                self.assertEqual(budget.items() <= labels.items(), counts)
+                self.assertEqual({"name": "MESHNODE_NO_REPLICAS", "value": "true"} not in variables, counts)
+            notes = helm("install", "--dry-run=client", *cluster, "shop", values=values).stdout
+            self.assertIn(f"--nodes {nodes})", notes)
 
     def pod(self, values, *flags):
         manifests = yaml.safe_load_all(helm("template", "shop", *flags, values=values).stdout)
@@ -221,6 +239,23 @@ class Pods(unittest.TestCase):
         self.assertNotEqual(pod.fetch("http", "/healthz", check=False).returncode, 0)
         # It has not met the others.
         self.assertFalse(pod.passes("readinessProbe"))
+
+    def test_a_gpu_pod_without_replicas_becomes_ready_and_is_not_missed(self):
+        few = [{"name": "MESHLOCAL_PARTITIONS", "value": "8"}]
+        self.install({"gpu": {"replicas": 1, "noReplicas": True}, "definitions": {"a.yaml": GREETER}, "extraEnv": few})
+        lent = self.cluster.create(0, self.wire.hosts[3], pool="gpu")
+        pods = [self.cluster.create(ordinal, self.wire.hosts[ordinal]) for ordinal in range(3)]
+        for pod in *pods, lent:
+            pod.wait_ready()
+        self.check_service(lent)
+
+        def roles():
+            return {each["name"]: each["replicas"] for each in pods[0].request("GET", "/v1/status").json["members"]}
+
+        wait_until("the roles are known", lambda: roles() == {pod.name: "held" for pod in pods} | {lent.name: "none"})
+        lent.delete(signal.SIGKILL)
+        self.assertEqual(pods[2].delete(), 0)
+        self.check_service(pods[0])
 
     def test_three_pods_are_replaced_one_at_a_time_under_load(self):
         self.install({"definitions": {"greet.yaml": GREETER}})

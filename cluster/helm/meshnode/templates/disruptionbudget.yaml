@@ -9,3 +9,7 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {{- include "meshnode.selector" . | nindent 6 }}
+      {{- if .Values.gpu.noReplicas }}
+      # Otherwise a GPU pod that is away would block the eviction of every other pod.
+      app.kubernetes.io/component: main
+      {{- end }}
