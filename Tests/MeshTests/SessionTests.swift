@@ -70,6 +70,29 @@ struct SessionTests {
         #expect(await code { try await Place.process.ask(noting, "a") } == "unsupported")
     }
 
+    @Test("a session begins with the base that its first run names")
+    func base() async throws {
+        let appending = FunctionAgent("appending") { (word: String, run) -> String in
+            let text = (try await run.state.text("log") ?? "") + word
+            try run.state.write(text, to: "log")
+            return text
+        }
+        try await self.serving(appending) { client in
+            _ = try await client.ask(appending, "a", session: "warm")
+            let command = try WithNode.spawn("files", "base", "logs", "--agent", "appending", "--session", "warm")
+            try await eventually("the base is stored") { !command.isRunning }
+            try #require(command.terminationStatus == 0)
+            let outputs = [
+                try await client.ask(appending, "b", session: "asked", base: "logs"),
+                try await client.run(appending, "c", session: "run", base: "logs").output,
+                try await client.ask(appending, "d", session: "plain"),
+            ]
+            #expect(outputs == ["ab", "ac", "d"])
+            #expect(await code { try await client.ask(appending, "e", session: "plain", base: "logs") } == "conflict")
+            #expect(await code { try await client.ask(appending, "e", session: "new", base: "none") } == "not_found")
+        }
+    }
+
     @Test("only an approver answers")
     func approvers() async throws {
         let asking = FunctionAgent("asking") { (names: [String], run) in
