@@ -32,6 +32,8 @@ package struct BulkCommand: Sendable {
         /// How many retries have discarded completed steps, and the keys of these for the first, by the new run's id.
         package var discarding: Int?
         package var discards: [String: [String]]?
+        /// In the dry run of a retry: the steps that any of the runs would execute again.
+        package var preview: RetryPreview?
     }
 
     package let action: Action
@@ -71,6 +73,8 @@ package struct BulkCommands: CallerService {
     private static let progressPause = Duration.milliseconds(250)
     private static let runsAtOnce = 64
     private static let retriesAtOnce = 8
+    /// A dry run begins to read no further journal after this time.
+    private static let previewTimeMax = Duration.seconds(5)
 
     /// - Parameter progress: gets the number of runs that are done, and of all.
     package func perform(_ command: BulkCommand, progress: (_ done: Int, _ total: Int) async throws -> Void)
@@ -99,7 +103,11 @@ package struct BulkCommands: CallerService {
             command.action == .retry
             ? try await self.retryRounds(filter) : [try await self.service.search.ids(matching: filter)]
         let total = rounds.reduce(0) { $0 + $1.count }
-        guard !command.isDryRun else { return BulkCommand.Outcome(count: total) }
+        guard !command.isDryRun else {
+            guard command.action == .retry, total > 0 else { return BulkCommand.Outcome(count: total) }
+            return BulkCommand.Outcome(
+                count: total, preview: try await self.preview(command, of: rounds.flatMap(\.self)))
+        }
         var outcome = BulkCommand.Outcome()
         var done = 0
         var told = ContinuousClock.now
@@ -146,6 +154,18 @@ package struct BulkCommands: CallerService {
             try await note($0)
         }
         return outcome
+    }
+
+    private func preview(_ command: BulkCommand, of ids: [String]) async throws -> RetryPreview {
+        let deadline = ContinuousClock.now + Self.previewTimeMax
+        var all = RetryPreview()
+        try await forEach(ids, atOnce: Self.retriesAtOnce) { id -> RetryPreview? in
+            guard ContinuousClock.now < deadline else { return nil }
+            return try? await self.service.retries.preview(id, from: nil, acceptsChanges: command.acceptsChanges)
+        } then: {
+            all.merge($0)
+        }
+        return all
     }
 
     private func end(ofCanceled id: String, by deadline: ContinuousClock.Instant) async throws -> Effect {

@@ -22,6 +22,20 @@ package struct RetryPreview: Codable, Sendable {
         try await self.add(run, plan, below: "", in: service)
     }
 
+    init() {}
+
+    /// Adds the keys of another run that are not listed yet. Nil stands for a run that was not read.
+    mutating func merge(_ other: RetryPreview?) {
+        guard let other, self.repeats.count + self.repeatsIfChanged.count < Self.keysMax else {
+            self.isComplete = false
+            return
+        }
+        self.repeats = Set(self.repeats + other.repeats).sorted()
+        self.repeatsIfChanged = Set(self.repeatsIfChanged + other.repeatsIfChanged).subtracting(self.repeats).sorted()
+        if let keys = other.stayingWrites { self.stayingWrites = Set(keys + (self.stayingWrites ?? [])).sorted() }
+        self.isComplete = self.isComplete && other.isComplete
+    }
+
     /// How the steps of a child that starts from its beginning repeat.
     private enum Restart { case all, exceptOnce, ifChanged }
 

@@ -43,7 +43,8 @@ extension RetryPreview {
             parts.append("may execute these completed steps again if the code has renamed or changed them: \(list)")
         }
         if !self.isComplete {
-            parts.append("may repeat steps that cannot be listed, such as those of an expired child")
+            parts.append(
+                "may repeat steps that cannot be listed, such as those of an expired child or of very many runs")
         }
         if parts.isEmpty { parts = ["would execute no completed step again"] }
         if let keys = self.stayingWrites {

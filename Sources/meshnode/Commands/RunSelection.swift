@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import MeshAPI
 internal import MeshClient
 internal import MeshEngine
+internal import MeshServices
 internal import MeshSupport
 
 /// The runs that `cancel`, `retry` or `delete` change: one by its id, or all that match a filter.
@@ -44,6 +45,7 @@ struct RunSelection: ParsableArguments {
         var undoing: Int?
         var discarding: Int?
         var discards: [String: [String]]?
+        var preview: RetryPreview?
     }
 
     private static let dryRunTimeout = Duration.seconds(120)
@@ -85,12 +87,14 @@ struct RunSelection: ParsableArguments {
         let failed = outcome.failed ?? 0
         try output.show(json) {
             printLine("\(counted(outcome.count, "run")) \(self.dryRun ? "would be " : "")\(action.participle)")
+            if let preview = outcome.preview { warn(raw: preview.text(of: "Retrying them", atMost: .max)) }
             if outcome.count + failed == 0 {
                 warn(raw: "No \(action.subject) run matches; 'meshnode runs list' takes the same filter.")
                 if action == .retry {
                     warn(
                         raw:
-                            "Others need --stalled or --status canceled. A run is retried once, and a child with its parent."
+                            "Others need --stalled or --status canceled; add --dry-run to see which steps would execute again. "
+                            + "A run is retried once, and a child with its parent."
                     )
                 }
             }

@@ -13,7 +13,7 @@ struct RunsRetryCommand: DataDirectoryCommand {
             ones execute again, but a 'once' step that has completed or was interrupted only with --from. \
             In a batch, --from row#N repeats no other completed row. A stalled run ends as canceled. The command \
             prints the new run's id, names the completed steps that it discards, and does not wait. \
-            With an id, --dry-run only lists the completed steps that would execute again, also those of children. \
+            With --dry-run, it only lists the completed steps that would execute again, also those of children. \
             With a filter it retries the failed runs, or those of --stalled or --status canceled.
             """)
 

@@ -3,7 +3,7 @@
 import { ApiError, api, listRuns, parse, send, serverSentEvents, sleep, url, withQuery } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { repeatedSteps } from "./repeats.js";
+import { repeatedSteps, repeatedStepsOfMatching } from "./repeats.js";
 import { confirmed, isDraft, notice } from "./widgets.js";
 
 const CHOICES_MAX = 500;
@@ -36,7 +36,7 @@ export const mayFork = (run) => !isDraft(run) && !run.rows;
 export const canFork = (run) => mayFork(run) && run.steps.some(canForkFrom);
 
 /** Resolves to the body of the request, or to nothing if the user goes back. */
-async function askToRetry(count, { hasStalled, isBatch, note, only }) {
+async function askToRetry(count, { hasStalled, isBatch, note, runs, path }) {
   const accepts = h("input", { type: "checkbox" });
   const consequence = `A new run keeps the steps before the one that ${hasStalled ? "stalled" : "did not complete"}. `
     + "That step and all later ones execute again, with their effects and the agent's current definition."
@@ -44,7 +44,7 @@ async function askToRetry(count, { hasStalled, isBatch, note, only }) {
     + (hasStalled ? " A step that was renamed also executes again." : "");
   const option = h("label.option", accepts, "Keep recorded results even if the code now passes other arguments");
   return await confirmed(`Retry ${these(count)}?`, [isBatch ? "Only the rows that have not completed run again." : consequence, note], `Retry ${runsOf(count)}`,
-    option, only && repeatedSteps(only, accepts))
+    option, runs ? repeatedSteps(runs, accepts) : repeatedStepsOfMatching(path, accepts))
     && { accept_changes: accepts.checked };
 }
 
@@ -79,7 +79,7 @@ export async function retry(selected, progress) {
   const runs = failed.filter((run) => !failed.some((other) => other.id === run.parent));
   const body = await askToRetry(runs.length, {
     hasStalled: runs.some((run) => run.stalled), isBatch: runs.every((run) => run.rows),
-    note: leftOut(selected.length - runs.length, "with nothing to retry"), only: runs.length === 1 && runs[0],
+    note: leftOut(selected.length - runs.length, "with nothing to retry"), runs,
   });
   return body && postEach(runs, "retry", body, progress);
 }
@@ -108,7 +108,7 @@ export async function fork(selected, progress, key) {
   const isConfirmed = await confirmed(`Fork ${these(selected.length)}?`, consequence, selected.length > 1 ? "Fork runs" : "Fork run",
     h("label.field", h("span", "From step"), from),
     h("label.option", accepts, "Keep the copied results even if the code now passes other arguments"),
-    selected.length === 1 && repeatedSteps(selected[0], accepts, from));
+    repeatedSteps(selected, accepts, from));
   return isConfirmed && postEach(choices.get(from.value).runs, "retry", { from: from.value, accept_changes: accepts.checked }, progress);
 }
 
@@ -128,7 +128,7 @@ export async function actOnMatching(action, filter, progress) {
       : refusal("No run that matches can be retried", "Canceled and stalled runs are retried only if the status filter names them.");
   }
   const note = " This applies to the runs of every page, but not to those that start from now on.";
-  const body = action === "cancel" ? await askToCancel(count, note) && {} : await askToRetry(count, { hasStalled: filter.stalled, note });
+  const body = action === "cancel" ? await askToCancel(count, note) && {} : await askToRetry(count, { hasStalled: filter.stalled, note, path });
   if (!body) return null;
   progress({ done: 0, total: count });
   try {

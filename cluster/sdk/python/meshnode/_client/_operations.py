@@ -55,6 +55,8 @@ class BulkResult(BaseModel):
     """Retries that have discarded completed steps."""
     discards: dict[str, list[str]] = Field(default_factory=dict)
     """The keys of those steps for the first 20 retries, by the new run's id."""
+    preview: dict[str, Any] | None = None
+    """What the retries of a dry run would execute again: `repeats`, `repeats_if_changed` and `complete`."""
 
 
 class AgentVersion(BaseModel):
