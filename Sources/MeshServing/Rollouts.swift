@@ -14,19 +14,33 @@ final class Rollouts: Sendable {
     /// Learns what this node's replicas serve, and retires the connections of those that are kept.
     func observe(_ replicas: [LocalReplica], _ ledger: Ledger) {
         guard let hub = self.fleet.withLock({ $0 })?.hub else { return }
+        var old = OldCode()
+        old.replicas = Set(ledger.replicas.filter { $0.isKept == true }.map { String($0.id) })
+        for code in (ledger.earlier ?? []).flatMap(\.awaited) {
+            old.awaited[code.agent, default: []].insert(code.version)
+        }
+        hub.oldCode = old
         for replica in replicas where replica.deployment.kind == .worker {
             let isStarting = replica.phase == .starting
             let workers = hub.localWorkers.filter { $0.worker == replica.deployment.name }
-            replica.code.withLock { $0.observe(workers, isStarting: isStarting) }
-            if ledger.replicas.contains(where: { $0.id == replica.entry.id && $0.isKept == true }) {
+            replica.code.withLock { $0.observe(workers, of: replica.entry.id, isStarting: isStarting) }
+            if ledger.replicas.contains(where: { $0.id == replica.entry.id && $0.isKept == true && $0.isReady }) {
                 hub.retire(replica.code.withLock { $0.retire() })
             }
         }
     }
 
+    /// Nil if a connection that names no replica may be its own.
+    func isAttached(_ replica: LocalReplica) -> Bool? {
+        guard let hub = self.fleet.withLock({ $0 })?.hub else { return nil }
+        let workers = hub.workers.filter { $0.worker == replica.deployment.name && !$0.draining }
+        if workers.contains(where: { $0.replica == String(replica.entry.id) }) { return true }
+        return replica.entry.isKept != true && workers.contains { $0.replica == nil } ? nil : false
+    }
+
     /// Nil if no count is due, or if it has failed.
-    func openRuns(for survey: Survey) async -> [AgentCode: Int]? {
-        guard survey.sites.compactMap(\.report).flatMap(\.replicas.values).contains(where: { $0.isRetired == true }),
+    func openRuns(for ledger: Ledger) async -> [AgentCode: Int]? {
+        guard ledger.earlier?.isEmpty == false || ledger.replicas.contains(where: { $0.isKept == true }),
             self.lastCount.withLock({ ContinuousClock.now - $0 >= Self.countInterval })
         else { return nil }
         defer { self.lastCount.withLock { $0 = .now } }
@@ -42,7 +56,8 @@ final class Rollouts: Sendable {
             return ["its open runs could not be counted; 'meshnode workers' shows them"]
         }
         let agents = fleet.agents(of: deployment.name)
-        let kept = round.survey.keepsReplicas ? round.code(of: round.ledger.replicas(of: deployment.key)) : []
+        var kept = round.survey.keepsReplicas ? round.code(of: round.ledger.replicas(of: deployment.key)) : []
+        kept.formUnion(round.ledger.earlier(of: deployment.key).flatMap(\.awaited))
         let exception = deployment.gpu == nil ? "" : ", or another replica needs its GPU memory"
         return open.filter { agents.contains($0.key.agent) }.map { code, count in
             let fate =

@@ -96,7 +96,7 @@ extension ServingService {
         try await self.ledger.refresh()
         let ledger = self.ledger.current
         var survey = await self.survey()
-        survey.openRuns = await self.rollouts.openRuns(for: survey)
+        survey.openRuns = await self.rollouts.openRuns(for: ledger)
         let deployments = self.catalog.all
         // A node that is behind with definitions would stop the replicas of those that it lacks.
         let digest = Self.digest(of: deployments)

@@ -4,6 +4,8 @@ internal import Synchronization
 
 /// A model or a worker that needs a person.
 public struct ServingTrouble: Sendable {
+    /// Such as `worker/shop`.
+    public var key: String
     public var text: String
     public var fix: String
     /// Its program fails, and no replica of its definition is ready.
@@ -30,7 +32,19 @@ extension ServingService {
             survey.demand[worker.key] = Demand(depth: load?.read(worker.name).depth ?? 0)
         }
         let round = Round(ledger: self.ledger.current, survey: survey)
-        return deployments.compactMap(round.trouble)
+        return deployments.compactMap(round.trouble) + (round.ledger.earlier ?? []).compactMap(\.trouble)
+    }
+}
+
+extension EarlierRevision {
+    fileprivate var trouble: ServingTrouble? {
+        self.problem.map {
+            ServingTrouble(
+                key: self.key,
+                text: "the worker \(ActorDefinition.name(inKey: self.key)) fails to start its old code again for \($0)",
+                fix: "those runs replay on the new code, or wait if they have on_new_version=wait; "
+                    + "if one stalls or waits, start the old code with 'meshnode worker FILE'")
+        }
     }
 }
 
@@ -55,7 +69,9 @@ extension Round {
             else { return nil }
             let isAnyAway = self.survey.sites.contains { $0.isGone && $0.takesOnlyAskedWork }
             let start = isAnyAway ? "start the member that it needs, or " : ""
-            return ServingTrouble(text: "\(subject) fails to find a node\(old): \(obstacle.reason)", fix: start + fix)
+            return ServingTrouble(
+                key: deployment.key, text: "\(subject) fails to find a node\(old): \(obstacle.reason)", fix: start + fix
+            )
         }
         let proof = failure.hasStarted ? Self.recoveryTime : 0
         let healthy = current.compactMap(\.readyAt).count { now >= $0 + proof }
@@ -65,6 +81,7 @@ extension Round {
         let node = self.survey.site(failure.node)?.facts.name ?? String(failure.node.prefix(8))
         let what = failure.hasStarted ? "has failed \(failure.count) times in a row" : "fails to start"
         return ServingTrouble(
-            text: "\(subject) \(what) on \(node)\(old): \(failure.reason)", fix: fix, isGrave: healthy == 0)
+            key: deployment.key, text: "\(subject) \(what) on \(node)\(old): \(failure.reason)", fix: fix,
+            isGrave: healthy == 0)
     }
 }

@@ -165,6 +165,9 @@ public final class ServingService: Sendable {
                     }
                     if !reports.isEmpty { try? await self.ledger.send(.report(changes: reports)) }
                     self.router.forget(allBut: Set(self.catalog.all.map(\.key)))
+                } else {
+                    // The planner's own command may have emptied the ledger.
+                    self.rollouts.observe([], self.ledger.current)
                 }
                 try? await self.ledgerDue.wait(after: version)
             }
@@ -176,6 +179,7 @@ public final class ServingService: Sendable {
         logger[metadataKey: "name"] = "\(replica.entry.key)"
         logger[metadataKey: "replica"] = "\(replica.entry.id)"
         let isAttached: @Sendable () -> Bool = {
+            if let isAttached = self.rollouts.isAttached(replica) { return isAttached }
             // The count does not say which processes are connected, so the older ones are assumed to be.
             // A deployed worker's count is of this node, since another may take much longer to install it.
             let isDeployed = ReleaseID(replica.deployment.name) != nil

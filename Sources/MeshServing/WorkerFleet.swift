@@ -19,6 +19,6 @@ public protocol WorkerFleet: Sendable {
 
     /// The agents that a `kind: Worker` has registered.
     func agents(of worker: String) -> [String]
-    /// Counts the open runs of the whole mesh that are not stalled. Versions without any are left out.
+    /// Counts the open runs of the whole mesh, with the stalled ones. Versions without any are left out.
     func openRuns() async throws -> [AgentCode: Int]
 }

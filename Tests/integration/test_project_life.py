@@ -7,6 +7,7 @@ import json
 import os
 import shutil
 import subprocess
+import sys
 import tarfile
 import unittest
 import zipfile
@@ -14,7 +15,7 @@ import zipfile
 from browser_support import Browser, expect
 from project_support import ProjectCase, shop
 from sdk_support import start_worker
-from support import PATIENCE, wait_until
+from support import PATIENCE, ROOT, wait_until
 from template_support import NAMES, copy_template
 from typescript_support import NODE, needs_typescript
 
@@ -81,12 +82,44 @@ class Life(ProjectCase):
 
         wait_until("nothing is left", lambda: not left(), 2 * PATIENCE, poll=1)
 
-    def test_the_first_deploy_leaves_a_plain_worker_its_runs(self):
-        plain = self.mesh.folder / "plain.py"
-        plain.write_text(shop("a").replace('os.environ["CHARGES"]', repr(str(self.charges))))
-        start_worker(self.mesh, self.nodes, plain)
+    def start_plain_worker(self, source):
+        (plain := self.mesh.folder / "shop.py").write_text(source)
+        return start_worker(self.mesh, self.nodes, plain)
+
+    def plain_shop(self, tag):
+        return shop(tag).replace('os.environ["CHARGES"]', repr(str(self.charges)))
+
+    def test_the_first_deploy_adopts_the_open_runs_of_its_code(self):
+        source = self.plain_shop("a").replace('(version="a")', "")
+        worker = self.start_plain_worker(source)
         run = self.waiting_order("sofa")
-        self.deploy({"shop.py": shop("b"), **ONE_REPLICA})
+        wait_until("it waits", lambda: "the signal go" in self.get(f"/v1/runs/{run}")["waiting_for"])
+        worker.process.kill()
+        first = self.deploy({"shop.py": source, **ONE_REPLICA})
+        later = [self.deploy({"shop.py": shop(tag)}) for tag in "bcdefg"]
+        wait_until("a later version is collected", lambda: later[0] not in self.deploys(), poll=1)
+        self.mesh.restart(self.nodes)
+        self.assertEqual(self.deploys()[first]["open"], 1)
+        self.assertEqual((self.finish(run)["output"], self.order()), (["a", "a"], ["g", "g"]))
+        wait_until("the first is collected", lambda: first not in self.deploys(), poll=1)
+
+    def test_the_first_deploy_leaves_a_scaled_down_worker_its_runs(self):
+        (plain := self.mesh.folder / "plain.py").write_text(self.plain_shop("a") + "mesh.run()")
+        spec = {"command": [sys.executable, str(plain)], "env": {"PYTHONPATH": str(ROOT / "cluster/sdk/python")}}
+        spec["replicas"] = {"min": 0, "cooldown": "1s"}
+        worker = {"apiVersion": "meshnode/v1", "kind": "Worker", "metadata": {"name": "plain"}, "spec": spec}
+        self.succeed(self.node.command("apply", "-f", "-", input=json.dumps(worker)))
+        wait_until("it has registered", lambda: "order" in self.agents())
+        run = self.waiting_order("sofa")
+        wait_until("it has stopped", lambda: not self.get("/v1/workers")["workers"], poll=0.5)
+        self.deploy({"shop.py": shop("b").partition("@mesh.actor")[0], **ONE_REPLICA})
+        self.assertEqual((self.order(), self.finish(run)["output"]), (["b", "b"], ["a", "a"]))
+
+    def test_the_first_deploy_leaves_a_plain_worker_its_runs(self):
+        self.start_plain_worker(self.plain_shop("a"))
+        run = self.waiting_order("sofa")
+        said = self.succeed(self.try_deploy({"shop.py": shop("b"), **ONE_REPLICA})).stderr
+        self.assertIn("order@a has 1 open run from before this project", said)
         self.mesh.restart(self.nodes)
         wait_until("both have attached again", lambda: len(self.get("/v1/workers")["workers"]) == 2)
         self.assertEqual((self.order(), self.finish(run)["output"]), (["b", "b"], ["a", "a"]))

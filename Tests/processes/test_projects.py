@@ -4,7 +4,7 @@ import shutil
 import unittest
 
 from project_support import ProjectCase, shop
-from support import actor_yaml
+from support import PATIENCE, actor_yaml, wait_until
 
 # isort: split
 from scripted import Call
@@ -15,6 +15,32 @@ import json, pathlib, sys
 for line in sys.stdin:
     files = sorted(str(path) for path in pathlib.Path().rglob("*") if path.is_file() and "meshnode" not in path.name)
     print(json.dumps({"id": json.loads(line)["id"], "reply": files}), flush=True)
+"""
+WATCHER = """
+import asyncio, os
+from meshnode import Mesh
+mesh = Mesh()
+
+def note(text):
+    with open(os.environ["CHARGES"], "a") as file:
+        print(text, file=file)
+
+@mesh.agent(background=True)
+async def watch() -> None:
+    note("+TAG")
+    try:
+        await asyncio.Event().wait()
+    finally:
+        note("-TAG")
+"""
+# Its start waits for a file, which says whether it fails.
+GATED = """
+import os, pathlib, sys, time
+gate = pathlib.Path(os.environ["CHARGES"]).with_name("gate")
+while not gate.exists():
+    time.sleep(0.1)
+if gate.read_text():
+    sys.exit(f"no login with {os.environ['PASSWORD']} at {os.environ['DATABASE']}")
 """
 
 
@@ -47,6 +73,42 @@ class Projects(ProjectCase):
         self.node.kill()
         stored = [file for file in self.node.data.rglob("*") if file.is_file() and "env" not in file.parts]
         self.assertEqual([file for file in stored if b"opal-7731-quartz" in file.read_bytes()], [])
+
+    def test_only_the_current_version_runs_background_tasks(self):
+        def wait_notes(*notes):
+            wait_until(f"it has noted {notes}", lambda: sorted(self.charges.read_text().split()) == sorted(notes))
+
+        self.charges.touch()
+        self.deploy({"watch.py": WATCHER.replace("TAG", "a"), **ONE_REPLICA})
+        wait_notes("+a")
+        self.write({"watch.py": WATCHER.replace("TAG", "b"), "shop.py": GATED + shop("b")})
+        command = self.mesh.spawn("deploy", self.project, node=self.node)
+        wait_until(
+            "the new watcher is ready",
+            lambda: self.node.command("logs").stdout.count("a replica is ready") == 2,
+            poll=0.3,
+        )
+        self.assertEqual(self.charges.read_text(), "+a\n")
+        (self.mesh.folder / "gate").touch()
+        self.assertEqual(command.process.wait(PATIENCE), 0)
+        wait_notes("+a", "-a", "+b")
+        self.succeed(self.node.command("rollback", "shop"))
+        wait_notes("+a", "-a", "+b", "-b", "+a")
+
+    def test_the_credentials_of_an_env_file_are_redacted_wherever_a_failure_shows(self):
+        (gate := self.mesh.folder / "gate").touch()
+        variables = "PASSWORD=opal-7731-quartz\nDATABASE=postgres://ann:jade-2210-flint@db.example.com/shop"
+        self.deploy(
+            {"shop.py": GATED + shop("a"), ".env": variables, **ONE_REPLICA}, "--env-file", self.project / ".env"
+        )
+        gate.write_text("fail")
+        self.mesh.restart(self.nodes)
+        wait_until("status warns", lambda: self.node.status()["mesh"].get("failing"), poll=0.2)
+        commands = ["status"], ["doctor"], ["logs"], ["models", "-o", "json"]
+        shown = [self.node.command(*words).stdout for words in commands] + [self.try_deploy({"notes.txt": ""}).stderr]
+        for text in shown:
+            self.assertIn("no login with [redacted] at postgres://ann:[redacted]@db", " ".join(text.split()))
+            self.assertNotRegex(text, "opal|jade")
 
     def test_a_version_has_the_files_that_git_would_have(self):
         (self.project.parent / ".git").mkdir()

@@ -1,8 +1,12 @@
 """`kind: Worker`: a rollout keeps the code that open runs need, and a worker's trouble and output show."""
 
+import contextlib
 import json
+import os
+import signal
 import sys
 import unittest
+from pathlib import Path
 
 from browser_support import Browser, expect
 from serving_support import ServingCase
@@ -85,6 +89,19 @@ class ShopCase(ServingCase):
         self.until(run, until)
         return run
 
+    def failing(self):
+        warnings = [each for each in self.node.status()["node"]["warnings"] if each.startswith("the worker")]
+        return "\n".join(warnings)
+
+    def wait_kept(self):
+        self.node.wait_until("it is kept", lambda: "open runs only" in self.cli("workers"), poll=0.2)
+
+    def crash(self, file):
+        for pid in self.programs():
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                if file in Path(f"/proc/{pid}/cmdline").read_text():
+                    os.kill(pid, signal.SIGKILL)
+
     def logs(self, run, count):
         def read():
             lines = map(json.loads, self.cli("logs", "--run", run[:12], "-o", "json").splitlines())
@@ -105,7 +122,7 @@ class Rollouts(ShopCase):
             said = self.roll_out(name, new, requires='name == "alpha"', **options)
             self.assertRegex(said, rf"{name}@\S+ has 1 open run: an old replica stays")
             self.wait_view(name, "one old replica is left", has_old_and_new)
-            self.node.wait_until("it is kept", lambda: "open runs only" in self.cli("workers"), poll=0.2)
+            self.wait_kept()
         self.assertEqual({self.until(self.start(name, "lamp"), "output") for _ in range(4)}, {new * 2})
         self.assertIn(new, self.cli("call", f"/{name}/a", "--data", "{}"))
         ended = f"{name} {old} has stopped watching"
@@ -119,6 +136,20 @@ class Rollouts(ShopCase):
         self.roll_out("plain", "1", declares=False, requires='name == "beta"')
         self.assert_old_code_stays("plain", "1", "2", "3", declares=False)
 
+    def test_an_old_replica_that_crashes_starts_again_only_for_its_runs(self):
+        self.roll_out("crash", "1", declares=False)
+        (old,) = self.wait_ready("crash")
+        first, second = (self.start("crash", "sofa", until="question") for _ in range(2))
+        self.roll_out("crash", "2", declares=False)
+        self.wait_kept()
+        self.crash("crash1.py")
+        self.wait_view("crash", "it has ended", lambda view: view["replicas"][0]["id"] != old["id"])
+        self.cli("runs", "resume", first, "true")
+        self.assertEqual(self.until(first, "output"), "11")
+        self.assertEqual({self.until(self.start("crash", "lamp"), "output") for _ in range(4)}, {"22"})
+        self.cli("runs", "resume", second, "true")
+        self.assertEqual(self.until(second, "output"), "11")
+
     def test_a_return_to_an_earlier_version_takes_the_new_runs(self):
         self.roll_out("back", "1")
         self.wait_ready("back")
@@ -127,10 +158,6 @@ class Rollouts(ShopCase):
 
 
 class Trouble(ShopCase):
-    def failing(self):
-        warnings = [each for each in self.node.status()["node"]["warnings"] if each.startswith("the worker")]
-        return "\n".join(warnings)
-
     def test_a_worker_that_cannot_start_shows_until_it_is_corrected(self):
         self.roll_out("broken", "1", requires='zone == "moon"')
         self.assertRegex(self.failing(), "broken fails to find a node.*moon")
@@ -140,7 +167,10 @@ class Trouble(ShopCase):
         (finding,) = (each for each in self.get("/v1/doctor")["findings"] if each["check"] == "serving")
         self.assertRegex(finding["what"], cause)
         self.assertIn(b"meshnode_serving_failing 1", self.node.request("GET", "/metrics").body)
+        self.assertEqual(self.node.status()["mesh"]["failing"], ["worker/broken"])
+        self.assertIn("is healthy, but worker/broken is failing: 1 alive", self.cli("status"))
         self.roll_out("broken", "3")
+        self.assertIn("is healthy: 1 alive", self.cli("status"))
         self.assertEqual(self.failing(), "")
         self.assertIn(b"meshnode_serving_failing 0", self.node.request("GET", "/metrics").body)
 
@@ -161,6 +191,10 @@ class Trouble(ShopCase):
         self.until(run, "stalled")
         self.assertIn("at risk are reserve1#0", self.get(f"/v1/runs/{run}")["waiting_for"])
         self.assertRegex(self.cli("runs", "show", run), r"again: reserve1#0.*\n.*--accept-changes.*them: reserve1#0")
+        bulk = "runs", "retry", "--agent", "idle", "--stalled", "--dry-run"
+        self.node.wait_until("it is listed", lambda: self.cli(*bulk) == "1 run would be retried\n", poll=0.1)
+        self.assertRegex(self.node.command(*bulk).stderr, r"would execute .* again: .*reserve1#0")
+        self.assertRegex(self.node.command(*bulk, "--accept-changes").stderr, r"changed them: .*reserve1#0")
         repeats = json.loads(self.cli("runs", "retry", run, "--dry-run", "-o", "json"))["repeats"]
         self.assertEqual(json.loads(self.cli("runs", "retry", run, "-o", "json"))["discards"], repeats)
 

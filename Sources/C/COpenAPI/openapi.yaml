@@ -3658,6 +3658,11 @@ components:
         undoing: {type: integer, description: Canceled runs that are still undoing their steps.}
         discarding: {type: integer, description: Retries that have discarded completed steps.}
         discards: {type: object, additionalProperties: {type: array, items: {type: string}}, description: Those steps for 20 retries by the new run's id.}
+        preview:
+          type: object
+          description: In the dry run of a retry, the completed steps that any of the runs would execute again.
+          properties:
+            {repeats: {type: array, items: {type: string}}, repeats_if_changed: {type: array, items: {type: string}}, complete: {type: boolean}}
         errors:
           type: array
           description: The first 20 failures.
@@ -3937,7 +3942,7 @@ components:
          activations: {type: integer}, agents: {$ref: '#/components/schemas/Names'}, actors: {$ref: '#/components/schemas/Names'},
          release: {type: string},
          inactive: {$ref: '#/components/schemas/Names'}, draining: {type: boolean}, frozen: {type: boolean}, ordered: {type: boolean},
-         retired: {type: boolean},
+         retired: {type: boolean}, replica: {type: string},
          diagnostics: {type: boolean}, features: {$ref: '#/components/schemas/Names'},
          versions: {type: object, additionalProperties: {type: object, properties: {version: {type: string}, source: {type: string}}}}}
     WorkflowRun:
@@ -4053,6 +4058,7 @@ components:
             name: {type: string}
             health: {enum: [healthy, degraded, joining]}
             paused: {type: boolean}
+            failing: {type: array, items: {type: string}, description: The models and workers that fail. They do not change the health.}
             members:
               type: object
               required: [alive, suspect, dead, left]

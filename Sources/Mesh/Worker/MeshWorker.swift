@@ -143,6 +143,7 @@ public struct MeshWorker: Service {
             "actors": .array(actors.values.map(\.contract)),
         ]
         hello["worker"] = process.environment["MESHNODE_WORKER"].map(ExactJSON.string)
+        hello["replica"] = process.environment["MESHNODE_REPLICA"].map(ExactJSON.string)
         return WorkerSetup(
             hello: hello, agents: agents, actors: actors, client: try NodeClient(nodes: self.nodes),
             drainTimeout: self.drainTimeout, logger: self.logger)

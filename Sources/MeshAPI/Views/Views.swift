@@ -33,6 +33,8 @@ public struct MeshView: Codable, Sendable {
     public var members: Counts
     /// True from `restore --paused` until `resume`, and otherwise absent.
     public var paused: Bool?
+    /// The models and workers that fail, such as `worker/shop`, which `health` does not cover. Absent if there are none.
+    public var failing: [String]?
 
     public init(id: String, name: String, health: String, members: Counts) {
         self.id = id

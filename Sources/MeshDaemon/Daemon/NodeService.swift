@@ -53,7 +53,7 @@ struct NodeService: NodeControl {
         async let dispensable = self.runtime.dispensableMembers()
         let troubles = await self.troubles.warnings(among: members)
         let views = self.views(of: members, dispensable: await dispensable, at: now)
-        let failing = await self.servingWarnings()
+        let failing = await self.serving.troubles()
         var status = StatusView(
             mesh: MeshView(
                 id: self.facts.cluster.description, name: "mesh-" + self.facts.cluster.description.prefix(8),
@@ -64,9 +64,11 @@ struct NodeService: NodeControl {
                 boot_epoch: self.facts.boot.epoch, uptime_s: (now - self.facts.started).inSeconds,
                 local_health: Int(await self.network.localHealth()), actors: load.actors, mailbox_depth: load.depth,
                 refused: self.network.refused,
-                warnings: self.warnings(of: members, with: troubles.members + failing + troubles.runs)),
+                warnings: self.warnings(
+                    of: members, with: troubles.members + Self.warnings(about: failing) + troubles.runs)),
             members: views)
         if self.runtime.isPaused { status.mesh.paused = true }
+        if !failing.isEmpty { status.mesh.failing = Set(failing.map(\.key)).sorted() }
         return status
     }
 
@@ -143,8 +145,8 @@ struct NodeService: NodeControl {
             + (ClockReport.warnings(among: members, local: self.facts.id) + self.partitionWarnings).map(\.description)
     }
 
-    func servingWarnings() async -> [Warning] {
-        await self.serving.troubles().prefix(10).map { Warning($0.text, fix: $0.fix, isGrave: $0.isGrave) }
+    static func warnings(about troubles: [ServingTrouble]) -> [Warning] {
+        troubles.prefix(10).map { Warning($0.text, fix: $0.fix, isGrave: $0.isGrave) }
     }
 
     private func linkWarnings(of members: [Member]) -> [Warning] {

@@ -11,6 +11,9 @@ extension Daemon {
             root: URL(filePath: self.directory.path).absoluteURL.path + "/deploys", mesh: self.runtime,
             store: self.releases, guardian: self.guardian)
         DeployedPrograms.follow(installer)
+        workers.hub.findCurrentReleases { [runtime = self.runtime] release in
+            (try? Project(release.project, in: runtime.definitionSnapshot))?.current == release.version
+        }
         let survey = ReleaseSurvey(node: self.configuration.name, hub: workers.hub, installer: installer)
         self.runtime.install(MeshExtension(services: [survey]))
         return ProjectService(

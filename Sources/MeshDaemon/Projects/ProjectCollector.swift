@@ -41,6 +41,7 @@ struct ProjectCollector {
 
     func collect(_ name: String) async throws {
         try await self.scale(name)
+        try await self.releasePredecessors(of: name)
         let table = self.runtime.definitionSnapshot
         var project = try Project(name, in: table)
         guard !project.isCollecting else { return }
@@ -71,6 +72,19 @@ struct ProjectCollector {
         guard try Project(name, in: locked).collectingUntil == until else { return }
         project.collectingUntil = nil
         _ = try await self.service.write(project, seenIn: locked)
+    }
+
+    /// They may scale to zero again once every open run of the project's agents has a deployed version.
+    private func releasePredecessors(of name: String) async throws {
+        let table = self.runtime.definitionSnapshot
+        let project = try Project(name, in: table)
+        guard project.predecessors != nil, !project.isCollecting, wallClock() > project.switched + Self.settleTime
+        else { return }
+        let plain = try await self.service.engine.gather(OpenRuns()).filter { project.release(of: $0) == nil }
+        guard !plain.contains(where: { project.keys.contains(AgentCatalog.key(of: $0.agent)) }) else { return }
+        var changed = project
+        changed.predecessors = nil
+        _ = try await self.service.write(changed, seenIn: table)
     }
 
     /// Also brings back a worker's definition that someone has changed or deleted.
@@ -117,7 +131,7 @@ struct ProjectCollector {
         guard !old.isEmpty || !project.leftovers.isEmpty, wallClock() > project.switched + Self.settleTime else {
             return (abandoned, schedules)
         }
-        let open = Set(try await self.service.engine.gather(OpenRuns()).compactMap(\.release))
+        let open = Set(try await self.service.engine.gather(OpenRuns()).compactMap { project.release(of: $0) })
         var unused = Set(project.leftovers)
         var needed: Set<String> = []
         for version in project.history {

@@ -39,7 +39,7 @@ struct ProjectService: ProjectControl {
                 if version.name == project.current { view.state = .current }
                 view.deployed = version.deployed.map { wallTime($0) }
                 view.workers = workers.count { $0.release?.whole == release }
-                for count in counts where count.release == release {
+                for count in counts where project.release(of: count) == release {
                     view.open += count.open
                     view.stalled += count.stalled
                 }

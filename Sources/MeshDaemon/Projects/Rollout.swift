@@ -85,9 +85,28 @@ private struct Rollout {
         for program in files.programs where try await !DeployedPrograms.prepared(program).isInstalled {
             warnings.append("'\(program.command[0])' is no program of the project or of this node")
         }
-        progress = try await self.commit(files.all, self.contracts(of: hellos, as: caller))
-        progress.warnings += warnings
+        progress = try await self.commit(files.all, self.contracts(of: hellos, as: caller), of: hellos)
+        progress.warnings += warnings + (await self.warningsOfPlainRuns(hellos))
         return progress
+    }
+
+    /// Names the open runs that are older than their agent's first deploy, and whose code it does not have.
+    private func warningsOfPlainRuns(_ hellos: [WorkerHello]) async -> [String] {
+        var all: [String: WorkerVersion] = [:]
+        for hello in hellos { all.merge(hello.versions) { first, _ in first } }
+        let new = all.filter { Project.isPlain($0.key, in: self.table) }
+        guard !new.isEmpty else { return [] }
+        let fleet = EngineFleet(engine: self.service.engine, hub: self.service.registry.hub)
+        guard let counts = try? await fleet.counts() else {
+            return ["the open runs of earlier workers could not be counted; 'meshnode workers' shows them"]
+        }
+        return counts.compactMap { runs -> String? in
+            guard runs.release == nil, let code = new[runs.agent], let version = runs.version, version != code.name
+            else { return nil }
+            return
+                "\(runs.agent)@\(version) has \(counted(runs.open, "open run")) from before this project, whose code differs; "
+                + "keep a worker of that version running until 'meshnode workers' shows none"
+        }.sorted()
     }
 
     /// Defines the workers and renews the lease. Returns whether both were in place already.
@@ -170,7 +189,9 @@ private struct Rollout {
     }
 
     /// Switches the definitions, the actors and the new runs in one entry of the log.
-    private func commit(_ files: [ActorDefinition], _ contracts: [ActorDefinition]) async throws -> SwitchProgress {
+    private func commit(_ files: [ActorDefinition], _ contracts: [ActorDefinition], of hellos: [WorkerHello])
+        async throws -> SwitchProgress
+    {
         let kept = try contracts.map(self.service.registry.keepingPin)
         let schedules = try await self.definitions.contracts.check(kept)
         let own = self.definitions.schedules.signed(files) + kept + schedules
@@ -184,6 +205,7 @@ private struct Rollout {
 
         var project = self.project
         if self.change.isRollback, let current = project.current { project[current]?.isRolledBack = true }
+        project.noteAdoptions(by: self.version.name, of: hellos, in: self.table)
         project.switchTo(self.version.name, defining: manifest.keys)
         let all = try own + self.displaced(among: project.leftovers, by: own) + [project.definition()]
         let applied = try await self.definitions.table.apply(all, expecting: self.table.digest(around: all))

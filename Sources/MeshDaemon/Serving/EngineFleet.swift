@@ -23,14 +23,14 @@ struct EngineFleet: WorkerFleet {
 
     func openRuns() async throws -> [AgentCode: Int] {
         var open: [AgentCode: Int] = [:]
-        for count in try await self.counts() where count.release == nil && count.open > count.stalled {
+        for count in try await self.counts() where count.release == nil {
             guard let version = count.version else { continue }
-            open[AgentCode(agent: count.agent, version: version), default: 0] += count.open - count.stalled
+            open[AgentCode(agent: count.agent, version: version), default: 0] += count.open
         }
         return open
     }
 
-    private func counts() async throws -> [OpenRuns.Count] {
+    func counts() async throws -> [OpenRuns.Count] {
         try await withThrowingTaskGroup(of: [OpenRuns.Count].self) { group in
             group.addTask { try await self.engine.gather(OpenRuns()) }
             group.addTask {

@@ -25,13 +25,13 @@ extension Attempt {
     var ownersService: AgentService {
         let record = self.record
         var service = self.service.engine.service(forOwnerOf: record)
-        service.release = record.release
+        service.release = self.service.engine.release(of: record)
         return service
     }
 
     /// Must precede the use of `ownersService`.
     func loadRelease() async throws {
-        guard let release = self.state.withLock({ $0.history.record.release }) else { return }
+        guard let release = self.service.engine.release(of: self.record) else { return }
         try await self.service.settings.releases?.manifest(of: release)
     }
 }

@@ -6,6 +6,13 @@ package import MeshWorkers
 ///
 /// This is a stored format. Times are in milliseconds since 1970.
 package struct Project: Codable, Equatable, Sendable {
+    struct Adoption: Codable, Equatable, Sendable {
+        var code: String
+        var worker: Int
+
+        private enum CodingKeys: String, CodingKey { case code, worker }
+    }
+
     package struct Version: Codable, Equatable, Sendable {
         package var name: String
         package var workers: Int
@@ -17,6 +24,8 @@ package struct Project: Codable, Equatable, Sendable {
         package var stagedUntil: UInt64?
         /// A rollback has left it, so another rollback passes over it.
         package var isRolledBack = false
+        /// For each agent that may have runs from before its first deploy.
+        var adopts: [String: Adoption]?
 
         package init(name: String, workers: Int) {
             self.name = name
@@ -26,7 +35,9 @@ package struct Project: Codable, Equatable, Sendable {
 
         package var isStaged: Bool { self.stagedUntil ?? 0 > wallClock() }
 
-        private enum CodingKeys: String, CodingKey { case name, workers, created, deployed, stagedUntil, isRolledBack }
+        private enum CodingKeys: String, CodingKey {
+            case name, workers, created, deployed, stagedUntil, isRolledBack, adopts
+        }
     }
 
     private static let prefix = "project/"
@@ -43,11 +54,13 @@ package struct Project: Codable, Equatable, Sendable {
     package var keys: [String] = []
     /// The keys that only earlier versions have, until they are deleted.
     package var leftovers: [String] = []
+    /// The workers of `kind: Worker` that have lost agents to this project, while their runs of those may be open.
+    package var predecessors: [String]?
     /// A deletion cannot be conditional, so no deploy proceeds while the collector holds this lease.
     package var collectingUntil: UInt64?
 
     private enum CodingKeys: String, CodingKey {
-        case name, versions, current, serial, switched, keys, leftovers, collectingUntil
+        case name, versions, current, serial, switched, keys, leftovers, predecessors, collectingUntil
     }
 
     /// An unknown project has no versions.

@@ -90,8 +90,8 @@ struct ChildUndo {
         let start = RunStart(
             agent: record.agent, input: history.input, variables: history.variables, session: record.session)
         var owner = self.attempt.service.engine.service(forOwnerOf: record)
-        if let release = record.release { try await owner.settings.releases?.manifest(of: release) }
-        owner.release = record.release
+        owner.release = owner.engine.release(of: record)
+        if let release = owner.release { try await owner.settings.releases?.manifest(of: release) }
         var request = try owner.request(for: start, checksInput: false)
         request.inherit(record.tags)
         request.parent = try self.attempt.parent(of: request, step: key)

@@ -35,6 +35,7 @@ extension Engine {
             need.hasBegun == true || need.isInherited == true || attached.isEmpty,
             !attached.contains(where: { $0.name == version }),
             self.workers?.retiredVersions(of: agent).contains(where: { $0.name == version }) == true
+                || self.workers?.oldCode.awaited[agent]?.contains(version) == true
         {
             route.version = version
             return route
@@ -42,11 +43,10 @@ extension Engine {
         let deployed = self.mesh.definition(named: AgentCatalog.key(of: agent))?.release
         if let release = need.release {
             route.release = release
-        } else if deployed?.worker != nil, !attached.contains(where: { $0.name == need.version }),
-            need.version == self.deployment(of: agent)?.code.name
+        } else if !attached.contains(where: { $0.name == need.version }),
+            let adopter = self.adopter(of: agent, at: need.version)
         {
-            // The run began before the project's first deploy, which has its code.
-            route.release = deployed
+            route.release = adopter
         } else if let version = need.version,
             attached.contains(where: { $0.name == version }) || need.waits == true
                 || need.hasBegun == true && self.deployment(of: agent)?.waits == true

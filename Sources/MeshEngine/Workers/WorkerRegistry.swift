@@ -236,8 +236,11 @@ public struct WorkerRegistry: Sendable {
         let workers = self.hub.workers.filter { $0.worker == name }
         let runs = agents.reduce(workers.reduce(0) { $0 + $1.busy }) { $0 + (waiting[.agent($1.name)] ?? 0) }
         let hasActors = workers.contains { $0.activations > 0 } || actors.contains { waiting[.actor($0.name)] != nil }
+        // The runs of an agent that a project has taken over do not count here, so one replica stays for them.
+        let projects = (try? Project.all(in: self.mesh.allDefinitions)) ?? []
+        let least = projects.contains { $0.predecessors?.contains(name) == true } ? 1 : 0
         return Load(
-            depth: runs + (hasActors ? 1 : 0), attached: workers.count { !$0.draining },
+            depth: max(least, runs + (hasActors ? 1 : 0)), attached: workers.count { !$0.draining },
             isKnown: !agents.isEmpty || !actors.isEmpty)
     }
 
@@ -286,7 +289,7 @@ public struct WorkerRegistry: Sendable {
             if existing != definition, !isDeployed { changed.append(definition) }
         }
         try await self.preview(specs.map(Self.definition))
-        if !changed.isEmpty { try await self.apply(changed) }
+        if !changed.isEmpty, !self.hub.isRetired(hello) { try await self.apply(changed) }
         return (specs, definitions.map(\.name))
     }
 

@@ -31,6 +31,8 @@ struct Deployment: Sendable {
     var name: String
     /// Changes when the replicas must be replaced.
     var revision = ""
+    /// A worker's definition as JSON, if an `EarlierRevision` can hold it.
+    var json: String?
     var placement = ActorPlacement()
     var gpu: GPURequest?
     var scaling = Scaling()

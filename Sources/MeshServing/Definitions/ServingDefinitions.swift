@@ -37,6 +37,17 @@ extension Deployment {
         let fields = json["spec"]?.object?.filter { !Self.liveFields.contains($0.key) } ?? [:]
         let identity: JSONValue = [json["metadata"] ?? .null, .object(fields)]
         self.revision = hexadecimal(sipHash24(identity.canonical.utf8, key: (0, 0)))
+        if self.kind == .worker, spec.count <= EarlierRevision.definitionBytesMax {
+            self.json = String(decoding: spec, as: UTF8.self)
+        }
+    }
+
+    init?(_ earlier: EarlierRevision) {
+        guard let json = earlier.definition,
+            let definition = try? DefinitionReader.read(Array(json.utf8), kinds: ServingDefinitions.readers).first
+        else { return nil }
+        self.init(definition)
+        self.revision = earlier.revision
     }
 }
 

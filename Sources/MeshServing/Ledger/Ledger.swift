@@ -46,6 +46,8 @@ struct Ledger: Codable, Hashable, Sendable {
         case reserve(replica: Replica, capacities: [Int])
         case ready(id: Int)
         case keep(id: Int)
+        /// Adds or replaces it. One without code is removed.
+        case remember(earlier: EarlierRevision)
         case stop(id: Int, reason: String)
         /// The process is gone. With `failure`, nobody had asked it to end.
         case release(id: Int, failure: String?)
@@ -67,6 +69,13 @@ struct Ledger: Codable, Hashable, Sendable {
     private(set) var failures: [Failure] = []
     /// For each key, the last revision that became ready.
     private(set) var started: [String: String] = [:]
+    private(set) var earlier: [EarlierRevision]?
+
+    func earlier(of key: String) -> [EarlierRevision] { self.earlier?.filter { $0.key == key } ?? [] }
+
+    func earlier(of replica: Replica) -> EarlierRevision? {
+        self.earlier(of: replica.key).first { $0.revision == replica.revision }
+    }
 
     func replicas(of key: String) -> [Replica] { self.replicas.filter { $0.key == key } }
 
@@ -93,13 +102,15 @@ struct Ledger: Codable, Hashable, Sendable {
             guard let index = self.replicas.firstIndex(where: { $0.id == id && $0.isStarting }) else { return false }
             self.replicas[index].readyAt = now
             let replica = self.replicas[index]
-            self.started[replica.key] = replica.revision
+            if replica.isKept != true { self.started[replica.key] = replica.revision }
             if let failure = self.failureIndex(of: replica) { self.failures[failure].hasStarted = true }
         case .keep(let id):
             guard let index = self.replicas.firstIndex(where: { $0.id == id && $0.isReady && $0.isKept != true })
             else { return false }
             self.replicas[index].isKept = true
             self.replicas[index].reason = "it stays until the runs of its version have ended"
+        case .remember(let earlier):
+            guard self.remember(earlier) else { return false }
         case .stop(let id, let reason):
             guard let index = self.replicas.firstIndex(where: { $0.id == id && !$0.isStopping }) else { return false }
             self.replicas[index].isStopping = true
@@ -111,8 +122,18 @@ struct Ledger: Codable, Hashable, Sendable {
             guard self.started.removeValue(forKey: key) != nil || self.failures.contains(where: { $0.key == key })
             else { return false }
             self.failures.removeAll { $0.key == key }
+            self.earlier?.removeAll { $0.key == key }
         }
         self.version += 1
+        return true
+    }
+
+    private mutating func remember(_ earlier: EarlierRevision) -> Bool {
+        let before = self.earlier ?? []
+        var after = before.filter { $0.key != earlier.key || $0.revision != earlier.revision }
+        if !earlier.code.isEmpty { after.append(earlier) }
+        guard Set(after) != Set(before), after.count <= EarlierRevision.countMax else { return false }
+        self.earlier = after
         return true
     }
 

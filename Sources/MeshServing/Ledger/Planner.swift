@@ -38,8 +38,11 @@ struct Planner: Sendable {
         let order = round.goals.values.sorted {
             ($0.starvingSince ?? .max, $0.deployment.key) < ($1.starvingSince ?? .max, $1.deployment.key)
         }
+        for goal in order { round.rememberEarlier(of: goal.deployment) }
         for goal in order { round.shrink(goal) }
         for goal in order { round.grow(goal.deployment.key) }
+        round.restartEarlier()
+        round.releaseKept()
         for key in round.evicted { self.histories[key]?.neededAt = round.live(key).map { _ in survey.now } }
         return round.plan
     }

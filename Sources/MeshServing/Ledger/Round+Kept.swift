@@ -9,10 +9,13 @@ extension Round {
         if code.isEmpty { self.stop(replica, reason) } else { self.apply(.keep(id: replica.id)) }
     }
 
-    mutating func releaseKept(of deployment: Deployment) {
-        for replica in self.ledger.replicas(of: deployment.key) where replica.isKept == true {
+    mutating func releaseKept() {
+        for replica in self.ledger.replicas where replica.isKept == true {
             if self.isDraining(replica.node) { self.stop(replica, "its node is being drained") }
-            guard self.activity(of: replica)?.isRetired == true, let open = self.survey.openRuns,
+            if replica.isStarting, self.ledger.earlier(of: replica) == nil {
+                self.stop(replica, "no open run needs it any more")
+            }
+            guard replica.isReady, self.activity(of: replica)?.isRetired == true, let open = self.survey.openRuns,
                 let code = self.code(onlyIn: replica, among: self.ledger.replicas(of: replica.key)),
                 code.isDisjoint(with: open.keys)
             else { continue }
@@ -30,7 +33,7 @@ extension Round {
         return self.activity(of: replica)?.code?.subtracting(self.code(of: others))
     }
 
-    private func activity(of replica: Ledger.Replica) -> NodeReport.Activity? {
+    func activity(of replica: Ledger.Replica) -> NodeReport.Activity? {
         self.survey.site(replica.node)?.report?.replicas[replica.id]
     }
 }

@@ -69,7 +69,6 @@ struct Round {
         for replica in current.dropFirst(goal.wanted) { self.stop(replica, "it is no longer needed") }
         let missing = max(0, goal.wanted - current.count(where: \.isReady))
         for (replica, reason) in outgoing.dropLast(missing) { self.retire(replica, of: deployment, reason) }
-        self.releaseKept(of: deployment)
     }
 
     /// Starts missing replicas. Replacements start one at a time, each before the replica that it replaces stops.
@@ -77,7 +76,7 @@ struct Round {
         while let goal = self.goals[key] {
             let live = self.live(key)
             let current = live.filter { self.reasonToReplace($0, of: goal.deployment) == nil }
-            let isSettled = self.ledger.replicas(of: key).allSatisfy(\.isReady)
+            let isSettled = self.ledger.replicas(of: key).allSatisfy { $0.isReady || $0.isKept == true }
             guard current.count < goal.wanted, live.count < goal.wanted || isSettled, self.place(goal) else { return }
         }
     }
@@ -135,12 +134,14 @@ struct Round {
             isLasting: !willFit && refusals.allSatisfy(\.refusal.isLasting))
     }
 
+    func unclaimedOffers(for deployment: Deployment) -> [Offer] {
+        self.offers(for: deployment).offers.filter { $0.request.bytes == 0 || !self.claimed.contains($0.site.id) }
+    }
+
     /// Returns whether a replica was added.
     private mutating func place(_ goal: Goal) -> Bool {
         let deployment = goal.deployment
-        let offers = self.offers(for: deployment).offers.filter {
-            $0.request.bytes == 0 || !self.claimed.contains($0.site.id)
-        }
+        let offers = self.unclaimedOffers(for: deployment)
         for offer in offers {
             guard let devices = offer.choose(in: self.ledger) else { continue }
             let preference = deployment.placement.prefers.isEmpty ? "" : ", with preference \(offer.preference)"

@@ -67,6 +67,8 @@ struct NodeReport: Codable, Sendable {
         var code: Set<AgentCode>?
         /// It is kept, and has not taken new runs for a while.
         var isRetired: Bool?
+        /// See `EarlierRevision.definition`.
+        var definition: String?
     }
 
     var boot: UInt64

@@ -2,8 +2,8 @@ internal import MeshWorkers
 
 /// Finds out which code a worker's replica serves.
 ///
-/// A connection does not name its replica. The replicas that start together have one revision, so the connections that
-/// appear on its node while a replica starts have its code.
+/// An SDK of 0.4.0 does not name its replica. Such replicas that start together have one revision, so the nameless
+/// connections that appear on its node while a replica starts have its code.
 struct ReplicaCode {
     /// After this time, every run that the replica had taken before it retired is counted as open.
     private static let settleTime = Duration.seconds(2)
@@ -13,14 +13,18 @@ struct ReplicaCode {
     private var instances: Set<String> = []
     private var retiredAt: ContinuousClock.Instant?
     private(set) var served: Set<AgentCode> = []
+    private(set) var namesReplica = false
 
     var isRetired: Bool { self.retiredAt.map { ContinuousClock.now - $0 >= Self.settleTime } ?? false }
 
     /// `workers` are this node's connections of the same `kind: Worker`. The first call must precede the start.
-    mutating func observe(_ workers: [WorkerView], isStarting: Bool) {
+    mutating func observe(_ workers: [WorkerView], of replica: Int, isStarting: Bool) {
         guard !self.isKnown else { return }
         let earlier = self.earlier ?? Set(workers.map(\.instance))
-        let own = workers.filter { !$0.draining && !earlier.contains($0.instance) }
+        let named = workers.filter { $0.replica == String(replica) }
+        let nameless = workers.filter { $0.replica == nil && !earlier.contains($0.instance) }
+        let own = (named.isEmpty ? nameless : named).filter { !$0.draining }
+        self.namesReplica = !named.isEmpty
         self.earlier = earlier
         self.instances = Set(own.map(\.instance))
         self.served = []

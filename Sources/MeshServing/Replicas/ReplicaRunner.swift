@@ -59,7 +59,10 @@ struct ReplicaRunner: Sendable {
 
     private func start() async throws {
         guard let options = self.deployment.model else {
-            let own = ["MESHNODE_DATA": self.host.dataDirectory, "MESHNODE_WORKER": self.deployment.name]
+            let own = [
+                "MESHNODE_DATA": self.host.dataDirectory, "MESHNODE_WORKER": self.deployment.name,
+                "MESHNODE_REPLICA": String(self.replica.entry.id),
+            ]
             let devices = try await self.devices()
             let visible = devices.isEmpty ? [:] : GPUDevice.environment(for: devices)
             let defined = self.exec(self.deployment.command, visible, forced: own)

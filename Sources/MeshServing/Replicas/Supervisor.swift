@@ -53,7 +53,9 @@ final class Supervisor: Sendable {
                 }
             } else if entry.isStopping {
                 reports.append(.release(id: entry.id, failure: nil))
-            } else if occupied.isDisjoint(with: entry.devices), let deployment = deployment(entry.key),
+            } else if occupied.isDisjoint(with: entry.devices),
+                let deployment = entry.isKept == true
+                    ? ledger.earlier(of: entry).flatMap({ Deployment($0) }) : deployment(entry.key),
                 deployment.revision == entry.revision
             {
                 let replica = LocalReplica(entry, of: deployment)

@@ -18,6 +18,8 @@ final class WorkerConnection: Sendable {
         var slots: [Int: WorkerSlot] = [:]
         var isOpen = false
         var wasSentAway = false
+        /// What the worker was last told. Nil until its welcome.
+        var isOnStandby: Bool?
         var isOrdered = false
         var hasDiagnostics = false
         var features: [String] = []
@@ -155,9 +157,18 @@ final class WorkerConnection: Sendable {
         }
     }
 
+    /// Tells the worker when its background tasks must end or begin.
+    func checkStandby() {
+        guard self.features.contains("standby"), let hello = self.hello,
+            let told = self.state.withLock({ $0.isOnStandby }),
+            told != self.hub.isOnStandby(hello)
+        else { return }
+        self.state.withLock { $0.isOnStandby = !told }
+        self.post(["type": "standby", "standby": .bool(!told)])
+    }
+
     /// Its actors move to other workers, and its runs stay.
     func retire() {
-        if self.features.contains("retire") { self.post(["type": "retire"]) }
         self.change { $0.retired = true }
         self.hub.noteRoster()
         self.hub.news.fire()
@@ -258,7 +269,7 @@ final class WorkerConnection: Sendable {
         self.state.withLock { $0.hasDiagnostics = hello.features?.contains("diagnostics") == true }
         let further = (hello.features ?? []).filter { !["order", "diagnostics"].contains($0) && $0.utf8.count <= 32 }
         self.state.withLock { $0.features = Array(further.prefix(16)) }
-        let welcome: JSONValue = [
+        var welcome: JSONObject = [
             "type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node),
             "features": [
                 "deploys", "chat", "chat_options", "approvers", "search", "undo_on_failure", "flow_control", "triggers",
@@ -267,7 +278,7 @@ final class WorkerConnection: Sendable {
         ]
         guard case .attach(let register) = purpose else {
             self.state.withLock { $0.isOpen = true }
-            self.post(welcome)
+            self.post(.object(welcome))
             self.greeting.continuation.yield(hello)
             return
         }
@@ -284,6 +295,8 @@ final class WorkerConnection: Sendable {
             inactive: agents.filter((hello.inactive ?? []).contains))
         view.versions = self.versions
         view.release = hello.release
+        view.replica = hello.replica.map { String($0.prefix(20)) }
+        view.retired = self.hub.isRetired(hello) ? true : nil
         view.namespace = self.namespace
         view.ordered = isOrdered ? true : nil
         view.features = self.features.isEmpty ? nil : self.features
@@ -296,7 +309,10 @@ final class WorkerConnection: Sendable {
         self.hub.state.withLock { $0.connections[self.number] = self }
         self.hub.change { $0.local[self.number] = announced }
         await self.hub.broadcast()
-        self.post(welcome)
+        let isOnStandby = self.hub.isOnStandby(hello)
+        if isOnStandby, self.features.contains("standby") { welcome["standby"] = .bool(true) }
+        self.post(.object(welcome))
+        self.state.withLock { $0.isOnStandby = isOnStandby }
         self.change { ($0.busy, $0.actors) = (0, actors) }
         self.hub.news.fire()
         self.hub.noteDeaths()

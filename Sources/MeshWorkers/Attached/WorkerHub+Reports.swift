@@ -73,7 +73,10 @@ extension WorkerHub: MeshService {
                 let hasNews = exchange(&reported, with: version) != version
                 self.forgetNodes(except: members)
                 if self.mesh.isDraining { self.sendAway() }
-                for connection in self.state.withLock({ Array($0.connections.values) }) { connection.checkPulse() }
+                for connection in self.state.withLock({ Array($0.connections.values) }) {
+                    connection.checkPulse()
+                    connection.checkStandby()
+                }
                 if self.mesh.usesFourthRunFormat {
                     let report = self.report()
                     for (node, errand) in self.errands(for: report, among: members) {

@@ -5,6 +5,25 @@ extension WorkerHub {
     /// Those that are attached to this node.
     public var localWorkers: [WorkerView] { self.state.withLock { Array($0.table.local.values) } }
 
+    package var oldCode: OldCode {
+        get { self.state.withLock { $0.oldCode } }
+        set { self.state.withLock { $0.oldCode = newValue } }
+    }
+
+    /// Whether a worker is retired from its first frame on.
+    package func isRetired(_ hello: WorkerHello) -> Bool { hello.replica.map(self.oldCode.replicas.contains) == true }
+
+    /// Only the workers of a project's current version run their background tasks.
+    package func findCurrentReleases(by isCurrent: @escaping @Sendable (ReleaseID) -> Bool) {
+        self.state.withLock { $0.isCurrent = isCurrent }
+    }
+
+    /// Whether a worker is to do nothing of its own accord.
+    func isOnStandby(_ hello: WorkerHello) -> Bool {
+        let isCurrent = self.state.withLock { $0.isCurrent }
+        return self.isRetired(hello) || hello.release.flatMap { isCurrent?($0) } == false
+    }
+
     /// Retires the workers of this node that have one of these instance ids.
     public func retire(_ instances: Set<String>) {
         let connections = self.state.withLock { state in

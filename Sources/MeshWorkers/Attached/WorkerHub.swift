@@ -38,6 +38,8 @@ public final class WorkerHub: Sendable {
         var onDeath: (@Sendable (Death) -> Void)?
         var pipes: PipeService?
         var queued: (@Sendable () -> [WorkerTarget: Int])?
+        var oldCode = OldCode()
+        var isCurrent: (@Sendable (ReleaseID) -> Bool)?
     }
 
     let mesh: any MeshClient

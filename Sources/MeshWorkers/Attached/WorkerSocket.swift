@@ -26,6 +26,7 @@ public struct SocketPulse: Sendable {
 public struct WorkerHello: Codable, Sendable {
     public var instance: String
     public var worker: String?
+    public var replica: String?
     public var slots: Int?
     public var agents: [JSONValue]?
     public var actors: [JSONValue]?
@@ -34,7 +35,7 @@ public struct WorkerHello: Codable, Sendable {
 
     package var release: ReleaseID? { self.worker.flatMap { ReleaseID($0) } }
 
-    var versions: [String: WorkerVersion] {
+    package var versions: [String: WorkerVersion] {
         let pairs = (self.agents ?? []).map {
             ($0["name"]?.string ?? "", WorkerVersion(sent: $0["version"]?.string, source: $0["source"]?.string))
         }

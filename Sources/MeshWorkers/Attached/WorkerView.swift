@@ -37,6 +37,8 @@ public struct WorkerView: Codable, Hashable, Sendable {
     public var instance: String
     /// The `kind: Worker` that started it.
     public var worker: String?
+    /// The id of that worker's replica. Nil from an SDK of 0.4.0.
+    public var replica: String?
     /// Only of a worker that `meshnode deploy` has defined.
     package var release: ReleaseID?
     /// The name of the node that it is attached to.

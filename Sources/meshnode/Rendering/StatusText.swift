@@ -9,9 +9,7 @@ public enum StatusText {
         let mesh = status.mesh
         let node = status.node
         let counts = mesh.members
-        let health =
-            Style(state: mesh.health).applied(to: printable(mesh.health), color: color)
-            + (mesh.paused == true ? ", paused" : "")
+        let health = self.health(of: mesh, color: color) + (mesh.paused == true ? ", paused" : "")
         let state = Style(state: node.state).applied(to: printable(node.state), color: color)
         let short = mesh.id.prefix(8)
         let meshName = ["", "mesh-\(short)"].contains(mesh.name) ? "\(short)" : "\(mesh.name) (\(short))"
@@ -33,6 +31,15 @@ public enum StatusText {
         lines += node.warnings.map { Style.warning.applied(to: "warning: " + printable($0), color: color) }
         return lines.joined(separator: "\n") + "\n\n"
             + self.members(status.members, isWide: isWide, width: width, color: color)
+    }
+
+    private static func health(of mesh: MeshView, color: Bool) -> String {
+        guard let failing = mesh.failing, let first = failing.first else {
+            return Style(state: mesh.health).applied(to: printable(mesh.health), color: color)
+        }
+        let subject = failing.count == 1 ? "\(first) is" : "\(first) and \(failing.count - 1) more are"
+        let text = "\(mesh.health), \(mesh.health == "healthy" ? "but" : "and") \(subject) failing"
+        return Style.warning.applied(to: printable(text), color: color)
     }
 
     /// Which members can be lost. Empty for a node that is alone or does not know.

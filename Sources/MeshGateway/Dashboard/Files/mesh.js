@@ -64,7 +64,8 @@ function overview(status) {
   const zones = [...Map.groupBy(members, (member) => member.zone)].sort(([a], [b]) => a.localeCompare(b));
   return [
     stats([
-      ["Health", badge(status.mesh.health), status.mesh.name + (status.mesh.paused ? ", paused" : "")],
+      ["Health", [badge(status.mesh.health), status.mesh.failing && h("span.badge.bad", `${status.mesh.failing.length} failing`)],
+        status.mesh.name + (status.mesh.paused ? ", paused" : "")],
       ["Nodes alive", `${alive.length} of ${members.filter((member) => member.state !== "left" && !isAway(member)).length}`,
         zones.some(([zone]) => zone) && `in ${format.counted(zones.length, "zone")}`],
       ["GPUs", gpus.length, gpus.length ? `${format.bytes(sum(gpus, (each) => each.memory_free_bytes))} free` : "none detected"],

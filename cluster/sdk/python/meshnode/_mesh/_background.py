@@ -21,49 +21,50 @@ log = logging.getLogger("meshnode")
 
 
 async def run_in_background(mesh: Host, handler: Handler, worker: Worker, on_change: Callable[[bool], None]) -> None:
-    """Keeps the agent's tasks running while it is active, until its worker is retired."""
+    """Keeps the agent's tasks running while it is active, unless its worker is on standby."""
     jobs: list[Callable[[], Awaitable[None]]] = [
         functools.partial(each.serve, mesh, handler) for each in handler.sources
     ]
     if not handler.invocable and not handler.sources:
         jobs.append(functools.partial(_publish, mesh, handler) if handler.streaming else handler)
     tasks: list[asyncio.Task[None]] = []
-    condition, is_active = handler.active_when, False
+    condition = handler.active_when
+    is_active = condition is None or condition.initial
+    turn, standby_changed = asyncio.Lock(), asyncio.Event()
 
-    async def switch(to: bool) -> None:
-        nonlocal is_active
-        if to == is_active:
-            return
-        is_active = to
-        if to:
-            tasks[:] = [asyncio.create_task(_keep_running(mesh, handler, job)) for job in jobs]
-        else:
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
-
-    async def follow() -> None:
-        if condition is not None:
-            async for value in condition.changes(mesh):
-                on_change(bool(value))
-                await switch(bool(value))
-
-    async def retire() -> None:
-        await worker.retired.wait()
-        # The condition is still followed, since the open runs depend on it.
-        jobs.clear()
+    async def stop() -> None:
         for task in tasks:
             task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+        tasks.clear()
+
+    async def adjust() -> None:
+        async with turn:
+            if not is_active or worker.is_on_standby:
+                await stop()
+            elif not tasks:
+                tasks.extend(asyncio.create_task(_keep_running(mesh, handler, job)) for job in jobs)
+
+    async def follow_condition() -> None:
+        """Also on standby, since the open runs depend on it."""
+        nonlocal is_active
+        if condition is not None:
+            async for value in condition.changes(mesh):
+                is_active = bool(value)
+                on_change(is_active)
+                await adjust()
 
     await worker.attached.wait()
-    retiring = asyncio.create_task(retire())
+    worker.standby_listeners.append(standby_changed.set)
+    following = asyncio.create_task(_keep_running(mesh, handler, follow_condition))
     try:
-        await switch(condition is None or condition.initial)
-        await _keep_running(mesh, handler, follow)
-        await asyncio.gather(*tasks, return_exceptions=True)
+        while True:
+            await adjust()
+            await standby_changed.wait()
+            standby_changed.clear()
     finally:
-        retiring.cancel()
-        await switch(False)
+        tasks.append(following)
+        await stop()
 
 
 async def _keep_running(mesh: Host, handler: Handler, job: Callable[[], Awaitable[None]]) -> None:

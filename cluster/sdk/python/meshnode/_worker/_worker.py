@@ -51,8 +51,9 @@ class Worker:
         self.agents, self.actors, self.on_error = agents, actors, on_error
         self.attached = asyncio.Event()
         """Set by the first welcome."""
-        self.retired = asyncio.Event()
-        """Set when newer code has taken over all but this worker's open runs."""
+        self.is_on_standby = False
+        """Its code is not the current one, so it runs no background tasks."""
+        self.standby_listeners: list[Callable[[], None]] = []
         self.last_error: MeshError | None = None
         self.has_tried_all_nodes = False
         self._transport, self._instance, self._slots = transport, instance, slots
@@ -156,12 +157,18 @@ class Worker:
             "instance": self._instance,
             "slots": self._slots,
             "clock": clock(),
-            "features": [*self._features, _files.FEATURE, *(["retire"] if os.environ.get("MESHNODE_WORKER") else [])],
+            "features": [*self._features, _files.FEATURE, *(["standby"] if os.environ.get("MESHNODE_WORKER") else [])],
             "agents": [handler.declaration for handler in self.agents.values()],
             "actors": [actor.contract for actor in self.actors.values()],
             "inactive": sorted(self._inactive),
         }
-        return {**hello, "worker": name} if (name := os.environ.get("MESHNODE_WORKER")) else hello
+        origin = {"worker": os.environ.get("MESHNODE_WORKER"), "replica": os.environ.get("MESHNODE_REPLICA")}
+        return {**hello, **{key: value for key, value in origin.items() if value}}
+
+    def set_standby(self, is_on_standby: bool) -> None:
+        self.is_on_standby = is_on_standby
+        for listener in self.standby_listeners:
+            listener()
 
 
 class _Attachment:
@@ -236,11 +243,12 @@ class _Attachment:
                 if has_triggers and "triggers" not in self.connection.features:
                     self._end(node_too_old("an agent's schedule or channels"), is_final=True)
                     return
+                self._worker.set_standby(frame.get("standby", False))
                 self._worker.attached.set()
                 names = ", ".join([*self._worker.agents, *(each.path for each in self._worker.actors.values())])
                 log.info("serving %s through the node %s", names, frame.get("node"))
-            elif kind == "retire":
-                self._worker.retired.set()
+            elif kind == "standby":
+                self._worker.set_standby(frame["standby"])
             elif kind == "drain":
                 self.connection.is_draining = True
                 self._is_draining.set()

@@ -63,6 +63,7 @@ export function serviceOf(agents: Iterable<Agent>, options: WorkerOptions): Serv
     features: ["order", "diagnostics"],
     agents: [...definitions.values()].map((each) => ({ ...each.contract, source: sourceDigest(each) })),
     worker: process.env.MESHNODE_WORKER || undefined,
+    replica: process.env.MESHNODE_REPLICA || undefined,
   };
   markConsole();
   return { definitions, hello, log: options.log ?? defaultLog };
