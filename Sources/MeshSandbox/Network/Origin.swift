@@ -5,7 +5,7 @@ internal import NIOCore
 /// A scheme, a host and a port, each in its one normal spelling.
 struct Origin: Hashable, Sendable, CustomStringConvertible {
     /// Where names lead in a sandbox. Programs keep 127.0.0.1 for their own servers.
-    static let addressOfNames: [UInt8] = [127, 0, 80, 1]
+    private static let addressOfNames = "127.0.80.1"
 
     let isSecure: Bool
     /// In lowercase, without a final dot or the brackets of an IPv6 address.
@@ -55,7 +55,7 @@ struct Origin: Hashable, Sendable, CustomStringConvertible {
     var addressInSandbox: String {
         if self.isAddress { return self.host }
         // Some clients resolve these names themselves.
-        return self.isLocalhost ? "127.0.0.1" : Self.addressOfNames.map(String.init).joined(separator: ".")
+        return self.isLocalhost ? "127.0.0.1" : Self.addressOfNames
     }
 
     /// As the header `Host` has it.

@@ -8,6 +8,7 @@ internal import Synchronization
 /// A program's connection to the proxy, with or without TLS. It closes when it is released.
 final class ClientConnection: Sendable {
     let requests: MessageReader<HTTPRequestHead>
+    private let usage: NetworkUsage
     /// What the program has connected to.
     private let address: String
     private let port: Int
@@ -15,7 +16,7 @@ final class ClientConnection: Sendable {
     private let certified = Mutex<String?>(nil)
 
     /// Call it on the event loop.
-    init(_ channel: any Channel, authority: CertificateAuthority) throws {
+    init(_ channel: any Channel, authority: CertificateAuthority, usage: NetworkUsage) throws {
         let pipeline = channel.pipeline.syncOperations
         var framing = HTTPResponseEncoder.Configuration()
         framing.automaticallySetFramingHeaders = false
@@ -24,6 +25,8 @@ final class ClientConnection: Sendable {
         self.requests = try MessageReader(channel)
         self.address = channel.localAddress?.ipAddress ?? ""
         self.port = channel.localAddress?.port ?? 0
+        guard usage.admitConnection() else { throw Refusal("there are too many connections") }
+        self.usage = usage
         let greeting = SNIHandler { [weak self, address = self.address] result in
             let name: String? = if case .hostname(let name) = result { name } else { nil }
             let host = name.flatMap { Origin.normalized(host: $0[...]) } ?? address
@@ -37,7 +40,10 @@ final class ClientConnection: Sendable {
         try pipeline.addHandler(TLSDetector(adding: ByteToMessageHandler(greeting)), position: .first)
     }
 
-    deinit { self.channel.close(promise: nil) }
+    deinit {
+        self.channel.close(promise: nil)
+        self.usage.didDisconnect()
+    }
 
     var channel: any Channel { self.requests.channel }
     var certifiedHost: String? { self.certified.withLock { $0 } }

@@ -49,6 +49,8 @@ struct MessageReader<Head: Equatable & Sendable>: Sendable {
         typealias OutboundIn = NIOAny
 
         private var pieces: ArraySlice<MessagePiece<Head>> = []
+        /// Only a held read is asked for again. One before the channel is active would keep it from ever reading.
+        private var isReadHeld = false
         private var end: (any Error)?
         private var waiter: EventLoopPromise<MessagePiece<Head>>?
 
@@ -56,11 +58,14 @@ struct MessageReader<Head: Equatable & Sendable>: Sendable {
             let promise = channel.eventLoop.makePromise(of: MessagePiece<Head>.self)
             self.waiter = promise
             self.wake()
-            channel.read()
+            if self.isReadHeld { channel.read() }
             return promise.futureResult
         }
 
-        func read(context: ChannelHandlerContext) { if self.pieces.isEmpty, self.end == nil { context.read() } }
+        func read(context: ChannelHandlerContext) {
+            self.isReadHeld = !self.pieces.isEmpty || self.end != nil
+            if !self.isReadHeld { context.read() }
+        }
 
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
             var piece = self.pieces.last?.isLast == false ? self.pieces.removeLast() : MessagePiece()

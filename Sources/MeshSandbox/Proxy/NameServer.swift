@@ -33,16 +33,18 @@ final class NameServer: ChannelInboundHandler, Sendable {
             labels.append(String(buffer: label))
         }
         guard let type: UInt32 = rest.readInteger() else { return nil }
-        let host = type == Self.addressType ? Origin.normalized(host: labels.joined(separator: ".")[...]) : nil
+        let origin =
+            type == Self.addressType ? Origin(isSecure: true, authority: labels.joined(separator: ".")[...]) : nil
         var answer = ByteBuffer()
         // The counts are of questions, answers, authorities and additional records.
-        for field in [id, Self.responseFlags, 1, host == nil ? 0 : 1, 0, 0] { answer.writeInteger(field) }
+        for field in [id, Self.responseFlags, 1, origin == nil ? 0 : 1, 0, 0] { answer.writeInteger(field) }
         answer.writeBytes(query.readableBytesView.dropFirst(Self.headerBytes).dropLast(rest.readableBytes))
-        guard let host else { return answer }
-        self.usage.didLookUp(host)
+        guard let origin else { return answer }
+        self.usage.didLookUp(origin.host)
+        let address = origin.addressInSandbox.split(separator: ".").compactMap { UInt8($0) }
         answer.writeMultipleIntegers(
-            Self.pointerToQuestion, type, Self.lifeSeconds, UInt16(Origin.addressOfNames.count))
-        answer.writeBytes(Origin.addressOfNames)
+            Self.pointerToQuestion, type, Self.lifeSeconds, UInt16(address.count))
+        answer.writeBytes(address)
         return answer
     }
 }

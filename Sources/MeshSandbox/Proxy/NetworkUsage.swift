@@ -1,3 +1,4 @@
+internal import Glibc
 internal import MeshAPI
 internal import MeshRuns
 internal import NIOHTTP1
@@ -6,7 +7,6 @@ internal import Synchronization
 /// Counts what one call uses of the network against its limits, and tells the journal.
 final class NetworkUsage: Sendable {
     private struct State {
-        var connections = 0
         var writes = 0
         var sentBytes = 0
         var receivedBytes = 0
@@ -20,24 +20,34 @@ final class NetworkUsage: Sendable {
     private static let sentBytesMax = 2 << 30
     private static let receivedBytesMax = 16 << 30
     private static let refusalsMax = 100
+    /// Each takes two descriptors, and the database needs its own.
+    private static let nodeConnectionsMax = sysconf(Int32(_SC_OPEN_MAX)) / 16
+    private static let nodeConnections = Atomic(0)
 
     private let journal: any NetworkJournal
+    private let connections = Atomic(0)
     private let state = Mutex(State())
 
     init(journal: any NetworkJournal) { self.journal = journal }
 
     /// If it returns true, `didDisconnect` must follow.
     func admitConnection() -> Bool {
-        let isAdmitted = self.state.withLock { state in
-            guard state.connections < Self.connectionsMax else { return false }
-            state.connections += 1
-            return true
-        }
-        if !isAdmitted { self.report("a connection was refused: a call may have \(Self.connectionsMax) at once") }
-        return isAdmitted
+        let ofCall = self.connections.add(1, ordering: .relaxed).newValue
+        let ofNode = Self.nodeConnections.add(1, ordering: .relaxed).newValue
+        if ofCall <= Self.connectionsMax, ofNode <= Self.nodeConnectionsMax { return true }
+        self.didDisconnect()
+        let limit =
+            ofCall > Self.connectionsMax
+            ? "a call may have \(Self.connectionsMax) at once"
+            : "the node's limit of open files allows its sandboxes \(Self.nodeConnectionsMax) at once"
+        self.report("a connection was refused: \(limit)")
+        return false
     }
 
-    func didDisconnect() { self.state.withLock { $0.connections -= 1 } }
+    func didDisconnect() {
+        self.connections.subtract(1, ordering: .relaxed)
+        Self.nodeConnections.subtract(1, ordering: .relaxed)
+    }
 
     func checkRoom(toSend bytes: Int) throws(Refusal) {
         guard self.state.withLock({ bytes <= Self.sentBytesMax - $0.sentBytes }) else {

@@ -39,7 +39,7 @@ final class ProxySession: Sendable {
             let explanation = "a request was refused: only valid HTTP/1 can leave the sandbox (\(error))"
             self.usage.report(explanation)
             await self.answer(.badRequest, explanation)
-        } catch NIOSSLError.handshakeFailed where !Task.isCancelled {
+        } catch NIOSSLError.handshakeFailed(.sslError(let causes)) where !causes.contains(.eofDuringHandshake) {
             self.usage.report(
                 "a program has broken off TLS with \(self.client.certifiedHost ?? "the proxy"); it must trust the "
                     + "certificate in $SSL_CERT_FILE")

@@ -77,7 +77,6 @@ struct SandboxProxy: Sendable {
             for await client in clients {
                 group.addTask {
                     await ProxySession(client, network: self.network, usage: self.usage).run()
-                    self.usage.didDisconnect()
                 }
             }
         }
@@ -95,11 +94,11 @@ struct SandboxProxy: Sendable {
     > {
         // With one loop, no connection is still being accepted once its listener has closed.
         ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton.next())
+            .serverChannelOption(.backlog, value: 1_024)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    let client = try ClientConnection(channel, authority: self.authority)
-                    if self.usage.admitConnection() { accepted.yield(client) }
+                    accepted.yield(try ClientConnection(channel, authority: self.authority, usage: self.usage))
                 }
             }.withBoundSocket(socket)
     }

@@ -20,6 +20,7 @@ CLONE_NEWNET = 0x40000000
 CLONE_NEWUSER = 0x10000000
 NS_GET_USERNS = 0xB701
 IP_FREEBIND = 15
+SIOCSIFADDR = 0x8916
 RTM_NEWROUTE = 24
 NLM_F_REQUEST_ACK_CREATE = 0x405
 RT_TABLE_LOCAL = 255
@@ -119,6 +120,9 @@ def send_sockets(process: int) -> None:
     enter_network(process)
     sockets = [bound(NAME_SERVER, 53, socket.SOCK_DGRAM), *(bound("", port) for port in WEB_PORTS)]
     sockets += [bound(**each) for each in PLAN["listeners"] if each["port"] not in WEB_PORTS or ":" in each["address"]]
+    # With 127.0.0.1 alone, the C library finds no IPv4 address for a program that asks with AI_ADDRCONFIG.
+    alias = struct.pack("16sH2x4s16x", b"lo:1", socket.AF_INET, socket.inet_aton(NAME_SERVER))
+    fcntl.ioctl(sockets[0], SIOCSIFADDR, alias)
     for family in {each.family for each in sockets}:
         make_addresses_local(family)
     socket.send_fds(daemon, [PLAN["token"].encode()], [each.fileno() for each in sockets])
