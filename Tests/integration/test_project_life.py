@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import sys
 import tarfile
+import time
 import unittest
 import zipfile
 
@@ -184,6 +185,22 @@ class Life(ProjectCase):
         self.succeed(self.node.command("rollback", "shop"))
         self.mesh.restart([self.node])
         self.assertEqual(self.order(), ["b", "b"])
+
+
+class Speed(ProjectCase):
+    node_names = ("alpha", "beta", "gamma")
+
+    def test_a_deploy_takes_at_most_five_seconds_longer_than_the_start_of_a_worker(self):
+        self.deploy({"shop.py": shop("a")})
+        pairs = []
+        for tag in "bcd":
+            began = time.monotonic()
+            start_worker(self.mesh, self.nodes, self.project / "shop.py").process.kill()
+            between = time.monotonic()
+            self.deploy({"shop.py": shop(tag)})
+            pairs.append((between - began, time.monotonic() - between))
+            print("a worker starts in {:.1f} s, and a deploy takes {:.1f} s".format(*pairs[-1]))
+        self.assertLess(min(deploy - start for start, deploy in pairs), 5)
 
 
 class Dashboard(Browser, ProjectCase):

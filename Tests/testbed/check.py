@@ -149,9 +149,9 @@ def sandbox(testbed):
         return next(each["what"] for each in found if each["check"] == "sandbox")
 
     def result(script):
-        return testbed.node(1, "meshnode", "run", "coder", script).stdout
+        return testbed.node(1, "meshnode", "run", "shell", script).stdout
 
-    wait_until("the agents are defined", lambda: "coder" in testbed.node(1, "meshnode", "agents").stdout, PATIENCE)
+    wait_until("the agents are defined", lambda: "shell" in testbed.node(1, "meshnode", "agents").stdout, PATIENCE)
     wait_until("node1 knows of a sandbox", lambda: not any("sandbox" in w for w in testbed.status(1)["node"]["warnings"]),
                PATIENCE, lambda: finding(3))
     if "are refused" not in finding(1) or "/proc" not in finding(3):

@@ -31,8 +31,8 @@ TEMPLATES = {
     ),
     "coder": (
         "meshnode files put sample/repository --agent coder --base default; "
-        """meshnode run coder 'call read {"path": "cart.py"}'""",
-        "def total",
+        """meshnode run coder 'call run_code {"language": "shell", "code": "git grep --no-index total"}'""",
+        "cart.py:def total",
     ),
 }
 

@@ -1,6 +1,6 @@
 """Stands in for the Ollama that the templates expect beside each node.
 
-It answers `call TOOL JSON` with that call, a request for a format with a label, and all else with its last message.
+It answers `call TOOL JSON` with that call, a request for a format with a label, and all else with the messages that it got.
 """
 
 import json
@@ -14,7 +14,7 @@ def chat(request):
     if last["role"] == "user" and last["content"].startswith("call "):
         _, name, arguments = last["content"].split(" ", 2)
         return {"content": "", "tool_calls": [{"function": {"name": name, "arguments": json.loads(arguments)}}]}
-    return {"content": last["content"]}
+    return {"content": "\n".join(each["content"] for each in request["messages"])}
 
 
 class Handler(BaseHTTPRequestHandler):

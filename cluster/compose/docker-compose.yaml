@@ -108,7 +108,7 @@ services:
     environment: {<<: *environment, MESHNODE_NAME: workstation, MESHNODE_TOKEN: "${TESTBED_TOKEN:-}"}
     volumes: ["token:/mesh:ro", "workstation:/data", "../examples/wordcount:/handlers:ro"]
 
-  # The model and the tool of the agents `clerk`, `packer` and `coder`.
+  # The model and the tool of the agents `clerk`, `packer` and `shell`.
   model:
     <<: *hardened
     entrypoint: [python3, /agents/model.py]

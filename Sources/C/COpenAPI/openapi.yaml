@@ -574,14 +574,7 @@ paths:
           description: "The keys of the steps. Those of a child follow the key of its step and a slash."
           content:
             application/json:
-              schema:
-                type: object
-                required: [repeats, repeats_if_changed, complete]
-                properties:
-                  repeats: {type: array, items: {type: string}}
-                  repeats_if_changed: {type: array, items: {type: string}, description: These repeat only under another name or with other arguments.}
-                  staying_writes: {type: array, items: {type: string}, description: The steps that are not kept and whose network writes stay in effect.}
-                  complete: {type: boolean, description: 'False if there are too many steps, or if a child cannot be read.'}
+              schema: {$ref: '#/components/schemas/RetryPreview'}
         default: *error
     post:
       operationId: retryRun
@@ -3649,6 +3642,14 @@ components:
         {agent: {type: string}, session: {type: string}, status: {$ref: '#/components/schemas/RunStatus'}, stalled: {type: boolean},
          labels: {$ref: '#/components/schemas/Labels'}, version: {type: string}, user: {type: string}, owner: {type: string},
          since: {type: string}, until: {type: string}, q: {type: string}, parent: {type: string}, namespace: {type: string}, dry_run: {type: boolean}}
+    RetryPreview:
+      type: object
+      required: [repeats, repeats_if_changed, complete]
+      properties:
+        repeats: {type: array, items: {type: string}}
+        repeats_if_changed: {type: array, items: {type: string}, description: These repeat only under another name or with other arguments.}
+        staying_writes: {type: array, items: {type: string}, description: The steps that are not kept and whose network writes stay in effect.}
+        complete: {type: boolean, description: 'False if there are too many steps, or if a child cannot be read.'}
     BulkResult:
       type: object
       required: [count]
@@ -3658,11 +3659,7 @@ components:
         undoing: {type: integer, description: Canceled runs that are still undoing their steps.}
         discarding: {type: integer, description: Retries that have discarded completed steps.}
         discards: {type: object, additionalProperties: {type: array, items: {type: string}}, description: Those steps for 20 retries by the new run's id.}
-        preview:
-          type: object
-          description: In the dry run of a retry, the completed steps that any of the runs would execute again.
-          properties:
-            {repeats: {type: array, items: {type: string}}, repeats_if_changed: {type: array, items: {type: string}}, complete: {type: boolean}}
+        preview: {$ref: '#/components/schemas/RetryPreview', description: 'In the dry run of a retry, for all of its runs together.'}
         errors:
           type: array
           description: The first 20 failures.

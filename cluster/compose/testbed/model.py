@@ -4,7 +4,7 @@ Each call takes a text and returns it with one more word, a random stamp. A run'
 that it was made from, and a repeated step shows as a second call with the same text.
 
     POST /v1/chat/completions   OpenAI's chat API; calls the tool `stamp` first, if it is offered
-                                the model `scripted-coder` instead gives the text to `run_code`, and returns its result
+                                the model `scripted-shell` instead gives the text to `run_code`, and returns its result
     POST /stamp                 {"text": TEXT}
     POST /hold, /release        while held, the third step of a text that starts with `held-` does not return
     GET  /calls                 the stamped texts, in order
@@ -34,7 +34,7 @@ def stamp(text: str) -> str:
 def chat(request: dict[str, Any]) -> tuple[str, str]:
     """The content type and the body of the reply."""
     last = request["messages"][-1]
-    if request["model"] == "scripted-coder":
+    if request["model"] == "scripted-shell":
         text = last["content"]
         function = {"name": "run_code", "arguments": json.dumps({"code": text, "language": "shell"})}
     else:
