@@ -1,10 +1,10 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
-internal import MeshEngine
+package import MeshEngine
 internal import MeshModels
 internal import MeshRuns
-internal import MeshSandbox
+package import MeshSandbox
 internal import MeshWorkers
 internal import MeshWorkspaces
 
@@ -60,6 +60,18 @@ public struct SandboxTool: Sendable {
         _ arguments: JSONValue, timeout: Duration, as step: RunStep, in workspace: Workspace, skills: SkillSet?,
         owner: String?, using environment: ToolEnvironment
     ) async throws -> StepResult<String> {
+        let network = StepNetwork(of: step, in: workspace)
+        return try await network.recording {
+            try await self.execute(
+                arguments, timeout: timeout, as: step, in: workspace, skills: skills, owner: owner,
+                guardian: environment.guardian, network: network)
+        }.map(network.annotating)
+    }
+
+    private func execute(
+        _ arguments: JSONValue, timeout: Duration, as step: RunStep, in workspace: Workspace, skills: SkillSet?,
+        owner: String?, guardian: OrphanGuard?, network: StepNetwork
+    ) async throws -> StepResult<String> {
         guard let trees = TreeCache.ofNode else { throw AgentError(.toolUnavailable, "a sandbox needs a node") }
         var (job, input) = try self.job(for: arguments, key: step.idempotencyKey)
         let chosen = try self.timeout(for: arguments, upTo: timeout)
@@ -76,7 +88,7 @@ public struct SandboxTool: Sendable {
                 let notes = try await self.sandbox.scratch?.enter(&tree) ?? []
                 let call = SandboxCall(slot.sandbox, job, timeout: chosen)
                 defer { SavedOutput.removeFile(from: tree) }
-                let result = try await call.run(input: input, guardian: environment.guardian)
+                let result = try await call.run(input: input, guardian: guardian, journal: network)
                 if let limit = result.limit, [.files, .scratch, .disk].contains(limit) {
                     throw call.error(for: limit, printed: result.lastWords)
                 }
@@ -183,6 +195,8 @@ public struct SandboxTool: Sendable {
         return (job, Array(code.utf8))
     }
 }
+
+extension StepNetwork: NetworkJournal {}
 
 extension ToolSpec {
     var isSandboxed: Bool { if case .sandboxed = self.action { true } else { false } }

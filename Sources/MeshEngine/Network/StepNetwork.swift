@@ -25,10 +25,12 @@ package final class StepNetwork: Sendable {
         self.key = step.key
     }
 
-    /// Nil if nothing was written.
-    package var writesNote: String? { self.state.withLock { $0.writes.isEmpty ? nil : $0.writes.note } }
-
-    package var refusals: [String] { self.state.withLock { $0.use.refusals } }
+    /// A result with the writes before it, since a list of calls shows only its start, and the refusals after it.
+    package func annotating(_ result: String) -> String {
+        let state = self.state.withLock { $0 }
+        let writes = state.writes.isEmpty ? [] : ["[\(state.writes.note)]"]
+        return (writes + [result] + state.use.refusals.map { "[\($0)]" }).joined(separator: "\n")
+    }
 
     /// Executes the part of the step that may use the network. Its error names the writes and the refusals.
     package func recording<Value>(_ body: () async throws -> Value) async throws -> Value {
@@ -39,11 +41,10 @@ package final class StepNetwork: Sendable {
             }
         }
         do { return try await body() } catch {
-            guard !Task.isCancelled, self.writesNote != nil || !self.refusals.isEmpty else { throw error }
+            guard !Task.isCancelled, !self.annotating("").isEmpty else { throw error }
             self.attempt.abandon(ifMeshFailed: error)
             var told = AgentError(wrapping: error)
-            told.message =
-                (self.writesNote.map { "[\($0)] " } ?? "") + told.message + self.refusals.map { " [\($0)]" }.joined()
+            told.message = self.annotating(told.message)
             throw told
         }
     }
