@@ -12,6 +12,7 @@ extension Transcript {
     var repeatedTools: [String] {
         let own = self.shownMessages.filter { $0.place.exchange == self.position }
         let counts = Self.repeats(in: own)
+        guard !counts.isEmpty else { return [] }
         return (own.rounds.last ?? []).calls.filter { counts[$0.result.place] != nil }.map(\.call.name)
     }
 
@@ -35,6 +36,9 @@ extension Transcript {
     /// How often each result has come without anything new in between, if that is often enough to say so.
     private static func repeats(in messages: [ExchangeMessage]) -> [Place: Int] {
         func identity(_ call: ToolCall) -> String { call.name + " " + call.arguments }
+        // Every round comes here, and most conversations repeat no call.
+        let made = messages.flatMap { $0.chat.toolCalls ?? [] }.map(identity)
+        guard made.count - Set(made).count >= Self.repeatsMin - 1 else { return [:] }
         var latest: [String: ChatMessage] = [:]
         var counts: [String: Int] = [:]
         var repeats: [Place: Int] = [:]

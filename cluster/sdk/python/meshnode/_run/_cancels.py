@@ -25,7 +25,8 @@ def cancel_count(task: asyncio.Task[Any] | None = None) -> int:
     cancelling = getattr(task, "cancelling", None)
     if cancelling is None:
         return int(getattr(task, "cancels", 0))
-    return max(0, int(cancelling() - getattr(task, "stale_cancels", 0)))
+    count: int = cancelling()
+    return count and max(0, count - getattr(task, "stale_cancels", 0))
 
 
 def is_leaked_cancel(execution: Execution, scope: Scope, cancels: int) -> bool:

@@ -88,7 +88,7 @@ class Format:
 
 
 def warn_of_other_python(execution: Execution, order: Order) -> None:
-    if others := sorted(_pythons(order) - {PYTHON}):
+    if order.formats and (others := sorted(_pythons(order) - {PYTHON})):
         versions = f"Python {others[0]} has executed this run, and Python {PYTHON} replays it"
         execution.warn("", f"{versions}; asyncio may wake its tasks in another order")
 

@@ -151,7 +151,7 @@ class Runner(Execution):
             tracker = Tracker.of_handler(handler.function, handler.package, self.warn, on_loss, lambda: self.is_stopped)
             recorded = [*self.frame["order"]["ended"], *self.frame["order"]["open"]]
             keys = ThreadKeys(self.order, recorded, handler.package, self.note_job_end) if self.is_ordered else None
-            if has_racing_threads(recorded):
+            if recorded and has_racing_threads(recorded):
                 self.warn("", "several threads have taken steps, and a replay may run their code in another order")
         current_observer.set(tracker)
         current_keys.set(keys)
