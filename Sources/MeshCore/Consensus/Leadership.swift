@@ -222,9 +222,7 @@ extension Raft {
         guard let progress = self.leadership?.followers[place], progress.asleepSince == nil else { return }
         if self.owesCommit(to: progress) { return self.confirm(place, at: now, into: &effects) }
         // Repeating what only waits in a queue would make that queue longer.
-        // The last round trip was perhaps that of a small message, so each 512 KiB under way get another second.
-        let transfer = Duration.seconds(progress.inFlightBytes >> 19)
-        let wait = min(progress.roundTrip * 2 + transfer, self.settings.resendAfterMax)
+        let wait = min(progress.roundTrip * 2, self.settings.resendAfterMax)
         let resendAfter = max(self.settings.resendAfter * self.slowness, wait)
         if case .replicate = progress.mode, progress.inFlight.isEmpty,
             progress.applied < self.log.last.index || progress.isShort || progress.isDoubted,
@@ -235,8 +233,7 @@ extension Raft {
         guard progress.sentAt + resendAfter <= now else { return }
         switch progress.mode {
         case .probe: self.leadership?.followers[place].isProbing = false
-        case .replicate where !progress.inFlight.isEmpty:
-            self.leadership?.followers[place].probe(from: progress.match + 1)
+        case .replicate where !progress.inFlight.isEmpty: self.resendEntries(to: place, at: now, into: &effects)
         case .replicate: break
         case .snapshot where !progress.isHeard(at: now, self.settings): self.endSnapshot(to: place, into: &effects)
         case .snapshot: self.resendChunk(to: place, at: now, into: &effects)

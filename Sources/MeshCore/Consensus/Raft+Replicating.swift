@@ -96,14 +96,29 @@ extension Raft {
         return !isProbe
     }
 
+    /// Large entries are followed by an empty append instead, which the follower refuses if they were lost.
+    mutating func resendEntries(to place: Int, at now: Instant, into effects: inout Effects) {
+        guard let progress = self.leadership?.followers[place] else { return }
+        if progress.inFlightBytes > self.settings.resendBytesMax, progress.isHeard(at: now, self.settings),
+            let term = self.log.term(at: progress.next - 1)
+        {
+            self.send([], after: LogPosition(index: progress.next - 1, term: term), to: place, at: now, into: &effects)
+        } else {
+            self.leadership?.followers[place].probe(from: progress.match + 1)
+        }
+    }
+
     private mutating func send(
         _ entries: [LogEntry], after previous: LogPosition, to place: Int, at now: Instant, into effects: inout Effects
     ) {
         guard let progress = self.leadership?.followers[place] else { return }
         self.leadership?.followers[place].sentAt = now
         self.leadership?.followers[place].asleepSince = nil
+        var entries = entries
         if case .probe = progress.mode {
             self.leadership?.followers[place].isProbing = true
+            // A probe is repeated until it is answered.
+            if entries.reduce(0, { $0 + $1.byteCount }) > self.settings.resendBytesMax { entries = [] }
         } else if let last = entries.last {
             let bytes = entries.reduce(0) { $0 + $1.byteCount }
             self.leadership?.followers[place].next = last.index + 1

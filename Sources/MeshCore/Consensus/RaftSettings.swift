@@ -22,6 +22,9 @@ public struct RaftSettings: Sendable {
     public var resendAfter = Duration.milliseconds(200)
     /// The longest wait for a follower whose answers have been slow.
     public var resendAfterMax = Duration.seconds(2)
+    /// More than this is sent again only when the follower says that it lacks it. On a slow link, each copy would delay
+    /// the answer long enough to cause the next.
+    public var resendBytesMax = 128 << 10
     /// So long it becomes for a chunk of a snapshot, which the other disk has to take first.
     public var chunkResendMax = Duration.seconds(3)
     /// For the own disk to open a snapshot or to read a chunk.

@@ -43,11 +43,14 @@ package struct ActorClient: Sendable {
     }
 
     /// Returns the reply as it is. After a failed try it calls `failed`, and `repeated` replaces the body.
+    ///
+    /// - Parameter isLarge: the body or the reply may be long on its way, and a repeat would only queue behind it.
     package func send(
-        _ body: [UInt8], to path: ActorPath, as delivery: MeshAPI.Delivery = .durable, repeated: (() -> [UInt8])? = nil,
-        failed: ((_ isLasting: Bool) -> Void)? = nil
+        _ body: [UInt8], to path: ActorPath, as delivery: MeshAPI.Delivery = .durable, isLarge: Bool = false,
+        repeated: (() -> [UInt8])? = nil, failed: ((_ isLasting: Bool) -> Void)? = nil
     ) async throws -> [UInt8] {
-        var message = OutgoingMessage(path: path, body: body, delivery: delivery, timeout: Self.callTimeouts.lowerBound)
+        let timeout = isLarge ? Self.callTimeouts.upperBound : Self.callTimeouts.lowerBound
+        var message = OutgoingMessage(path: path, body: body, delivery: delivery, timeout: timeout)
         var backoff = PollBackoff(for: self.timeout)
         var accepted = MeshError.Accepted.no
         while true {

@@ -10,6 +10,10 @@ extension ActorClient {
     private static let transferWaitMax = Duration.seconds(60)
     /// A blob of this size, such as a value of a run, takes no turns.
     private static let smallChunksMax = 2
+    /// A chunk that takes longer has filled its link. A pause follows, so that a run does not wait behind another chunk
+    /// for each of its commits.
+    private static let slowChunk = Duration.milliseconds(250)
+    private static let pauseMax = Duration.milliseconds(500)
 
     /// Nil unless this node's replica has the chunk.
     package func localChunk(_ index: Int, of blob: Blob) async -> [UInt8]? {
@@ -32,7 +36,7 @@ extension ActorClient {
         // waits for the commit of that state. A leader of 0.4.0 would take it even on a full disk.
         _ = try await self.transfer(
             message, to: blob.chunk(index), as: self.mesh.usesFifthRunFormat ? .ephemeral : .durable,
-            taking: blob.chunkCount > Self.smallChunksMax && bytes.count == Blob.chunkBytes ? Self.turns.puts : nil)
+            taking: blob.chunkCount > Self.smallChunksMax && bytes.count > Blob.chunkBytes / 4 ? Self.turns.puts : nil)
     }
 
     private func transfer(_ body: [UInt8], to path: ActorPath, as delivery: MeshAPI.Delivery, taking turns: Permits?)
@@ -42,8 +46,16 @@ extension ActorClient {
         // A mesh in memory has no links.
         let waits = self.mesh is any LocalReplicas
         let permit = waits ? await turns?.wait(in: "", timeout: Self.transferWaitMax) : nil
-        defer { permit?.release() }
+        let began = ContinuousClock.now
+        defer {
+            if let permit, case let took = ContinuousClock.now - began, took > Self.slowChunk {
+                MeshAPI.Alarm.set(within: min(took / 4, Self.pauseMax)) { permit.release() }
+            } else {
+                permit?.release()
+            }
+        }
         // A partition without a leader must not stop the transfers to the others.
-        return try await self.send(body, to: path, as: delivery, failed: { _ in permit?.release() })
+        return try await self.send(
+            body, to: path, as: delivery, isLarge: permit != nil, failed: { _ in permit?.release() })
     }
 }

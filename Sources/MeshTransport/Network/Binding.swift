@@ -113,5 +113,5 @@ enum StreamTimeout {
 enum StreamBacklog {
     static let option = ChannelOptions.Types.SocketOption(
         level: .tcp, name: NIOBSDSocket.Option(rawValue: TCP_NOTSENT_LOWAT))
-    static let bytes: ChannelOptions.Types.SocketOption.Value = 128 << 10
+    static let bytes: ChannelOptions.Types.SocketOption.Value = 32 << 10
 }

@@ -94,6 +94,13 @@ public final class Outboxes: Sendable {
             if lane == .bulk { self.framesSincePiece = place == .snapshot ? 0 : self.framesSincePiece + 1 }
             return frame
         }
+
+        mutating func takeHeartbeat() -> PeerFrame? {
+            guard let index = self.life.frames.firstIndex(where: { $0.kind == .heartbeat }) else { return nil }
+            let frame = self.life.frames.remove(at: index)
+            self.life.bytes -= frame.body.count + Outboxes.frameOverhead
+            return frame
+        }
     }
 
     private let outboxes = Mutex<[NodeID: Outbox]>([:])
@@ -135,6 +142,8 @@ public final class Outboxes: Sendable {
     public func take(_ lane: Lane, for node: NodeID) -> PeerFrame? {
         self.outboxes.withLock { $0[node]?.take(lane) }
     }
+
+    func takeHeartbeat(for node: NodeID) -> PeerFrame? { self.outboxes.withLock { $0[node]?.takeHeartbeat() } }
 
     public func hasFrames(_ lane: Lane, for node: NodeID) -> Bool {
         self.outboxes.withLock { $0[node]?.next(lane) != nil }

@@ -15,6 +15,8 @@ public enum RecordKind: UInt8, Sendable {
     case keepalive = 4
     /// The sender closes on purpose; its end is no sign of death.
     case goodbye = 5
+    /// A piece of the heartbeats that pass a long frame of the control lane. Since protocol 11.
+    case heartbeats = 6
 }
 
 /// Encrypts records: u16 length, then the ciphertext of kind and content.
@@ -68,7 +70,7 @@ public struct RecordCipher: Sendable {
     }
 }
 
-/// Opens records and puts the frames of both lanes together again.
+/// Opens records and puts the frames of each lane together again.
 public struct RecordOpener: Sendable {
     public enum Content: Sendable {
         case frames([PeerFrame])
@@ -83,6 +85,7 @@ public struct RecordOpener: Sendable {
     private var cipher: CipherState
     private var control = FrameAssembler()
     private var bulk = FrameAssembler()
+    private var heartbeats = FrameAssembler()
 
     public init(_ cipher: CipherState) { self.cipher = cipher }
 
@@ -96,6 +99,7 @@ public struct RecordOpener: Sendable {
         switch kind {
         case .control: return .frames(try unsafe self.control.append(content))
         case .bulk: return .frames(try unsafe self.bulk.append(content))
+        case .heartbeats: return .frames(try unsafe self.heartbeats.append(content))
         case .verdict:
             guard content.count == 1 else { throw .malformed }
             return unsafe .verdict(content[0])

@@ -272,7 +272,7 @@ final class StreamConnection: ChannelInboundHandler {
         let socket = try? self.context?.channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
             of: NIOBSDSocket.Handle.self
         ) { $0 }
-        self.writer = StreamWriter(peer.send, socket: socket, counters: self.counters)
+        self.writer = StreamWriter(peer.send, socket: socket, peer: peer.hello, counters: self.counters)
     }
 
     private func opened() {

@@ -49,12 +49,14 @@ final class StreamWriter: Sendable {
 
     private let state: Mutex<State>
     private let counters: StreamCounters
+    private let heartbeatsMayPass: Bool
 
     /// Everything written to `socket` before has left it.
-    init(_ cipher: CipherState, socket: Int32?, counters: StreamCounters) {
+    init(_ cipher: CipherState, socket: Int32?, peer: Hello, counters: StreamCounters) {
         let descriptor = socket.map { fcntl($0, F_DUPFD_CLOEXEC, 0) } ?? -1
         self.state = Mutex(State(cipher, descriptor: descriptor, at: .now()))
         self.counters = counters
+        self.heartbeatsMayPass = peer.protocols.upperBound >= ProtocolVersion.fifthRunFormat
     }
 
     deinit { self.close() }
@@ -100,6 +102,10 @@ final class StreamWriter: Sendable {
 
     /// Appends a record of frames, if there are any.
     private func encrypt(from outboxes: Outboxes, for node: NodeID, at now: Instant, _ state: State) -> Bool {
+        if self.heartbeatsMayPass, !state.control.isEmpty, let heartbeat = outboxes.takeHeartbeat(for: node) {
+            self.encrypt(passing: heartbeat, at: now, state)
+            return true
+        }
         let isControl = !state.control.isEmpty || outboxes.hasFrames(.control, for: node)
         guard isControl || !state.bulk.isEmpty || outboxes.hasFrames(.bulk, for: node) else { return false }
         state.cipher.append(isControl ? .control : .bulk, to: &state.unsent, at: now) { out in
@@ -114,6 +120,17 @@ final class StreamWriter: Sendable {
             }
         }
         return true
+    }
+
+    /// On a slow link, the rest of a large log entry takes longer than the peer waits before it starts elections.
+    private func encrypt(passing heartbeat: PeerFrame, at now: Instant, _ state: State) {
+        var splitter = FrameSplitter()
+        var next: PeerFrame? = heartbeat
+        repeat {
+            state.cipher.append(.heartbeats, to: &state.unsent, at: now) { out in
+                splitter.fill(&out, limit: RecordCipher.contentBytesMax, with: state.compressor) { next.take() }
+            }
+        } while !splitter.isEmpty
     }
 
     /// Sends a record without frames. For the event loop, which then writes what is left of it.

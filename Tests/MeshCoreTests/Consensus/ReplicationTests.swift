@@ -38,6 +38,25 @@ struct ReplicationTests {
         #expect(repeats() == 1)
     }
 
+    @Test("sends a large entry again only when the follower says that it lacks it", arguments: [1, 8])
+    func largeEntry(silentSeconds: Int) {
+        var group = TestGroup(3)
+        group.elect(0)
+        group.run(for: .milliseconds(300))
+        group.deaf = [0: [1]]
+        group.propose(0, bytes: 512 << 10)
+        group.clear()
+        let repeats = {
+            group.sent(0).count { if case .append(let append) = $0.body { !append.entries.isEmpty } else { false } }
+        }
+        group.run(for: .seconds(silentSeconds))
+        #expect(repeats() == 0)
+        group.deaf = [:]
+        group.run(for: .seconds(3))
+        #expect(repeats() == 1)
+        #expect(group.rafts[1].commit == group.rafts[0].commit)
+    }
+
     @Test("a follower acknowledges an entry when it is durable, and not before")
     func acknowledgement() {
         var group = TestGroup(3)
