@@ -209,7 +209,8 @@ async def health(options: argparse.Namespace) -> list[Figure]:
 
         def check() -> float:
             began = time.monotonic()
-            with contextlib.closing(http.client.HTTPConnection(bench.access[0][0], timeout=60)) as connection:
+            address = bench.access[0][0].removeprefix("http://")
+            with contextlib.closing(http.client.HTTPConnection(address, timeout=60)) as connection:
                 connection.request("GET", "/healthz")
                 if (status := connection.getresponse().status) != 200:
                     raise Failure(f"/healthz answered with {status}")

@@ -37,7 +37,8 @@ from tool_model import tool_model
 from workers import in_process
 
 LANGGRAPH = "LangGraph with add_messages"
-TARGETS = {(LANGGRAPH, round_name(SHORT)): 0.33, (LANGGRAPH, round_name(LONG)): 0.15}
+DELTAS = "LangGraph with DeltaChannel"
+TARGETS = {(LANGGRAPH, round_name(SHORT)): 0.33, (LANGGRAPH, round_name(LONG)): 0.15, (DELTAS, round_name(SHORT)): 1.0}
 AGENTS = ["Python", "YAML"]
 
 
@@ -47,7 +48,7 @@ def peers_at(url: str, options: argparse.Namespace) -> list[System]:
 
     return [
         peer(LANGGRAPH, "langgraph", "add_messages"),
-        peer("LangGraph with DeltaChannel", "langgraph", "DeltaChannel"),
+        peer(DELTAS, "langgraph", "DeltaChannel"),
         peer("a bare loop", "bare_loop"),
     ]
 

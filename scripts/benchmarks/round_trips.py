@@ -13,7 +13,8 @@ import json
 import statistics
 import threading
 import time
-from collections.abc import Iterator
+import uuid
+from collections.abc import Awaitable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -23,13 +24,14 @@ import meshnode
 from agent_client import apply
 from agents import Figure, Host, measure_all, start_nodes
 from delays import adjustable_hosts
-from meshlocal import Mesh, Node
+from meshlocal import Failure, Mesh, Node
 from run_costs import wait_leaders_spread
 from tool_model import agent_definition
 
 ROUNDS, PORT, CLONE_NEWNET = 4, 8000, 0x40000000
 ROUND, WRITING_ROUND, TURN = "YAML, a round", "workspace, a round that writes a file", "session, a whole turn"
-TARGETS = {ROUND: 2, WRITING_ROUND: 3, TURN: 4}
+KEYLESS_TURN = "session, a whole turn without a key"
+TARGETS = {ROUND: 2, WRITING_ROUND: 3, TURN: 4, KEYLESS_TURN: 4}
 
 
 class Model(BaseHTTPRequestHandler):
@@ -117,31 +119,41 @@ class Times(NamedTuple):
         return (self.asked[-1] - self.asked[1]) / (ROUNDS - 1)
 
 
-async def timed(client: meshnode.Mesh, agent: str, calls: int, session: str | None = None) -> Times:
-    await asyncio.sleep(0.3)  # What the previous run has left behind commits meanwhile.
+async def timed(call: Awaitable[object]) -> Times:
+    await asyncio.sleep(0.5)  # What the previous run has left behind commits meanwhile.
     Model.asked.clear()
     began = time.monotonic()
-    await client.call(agent, str(calls), session=session, timeout=120)
+    await call
     return Times(began, Model.asked.copy(), time.monotonic())
 
 
-async def block(client: meshnode.Mesh, session: str) -> dict[str, float]:
+def turn_without_key(node: Node, session: str) -> None:
+    response = node.request("POST", "/v1/agents/clerk/run", json.dumps({"input": "0", "session": session}))
+    if response.status != 200:
+        raise Failure(f"a turn failed: {response.body!r}")
+
+
+async def block(client: meshnode.Mesh, node: Node, session: str) -> dict[str, float]:
     """The seconds that each kind of work takes."""
-    plain = await timed(client, "clerk", ROUNDS)
-    turn = await timed(client, "clerk", 0, session)
-    writing = await timed(client, "coder", ROUNDS, session)
-    empty = await timed(client, "empty", 0)
+    plain = await timed(client.call("clerk", str(ROUNDS)))
+    turn = await timed(client.call("clerk", "0", session=session))
+    keyless = await timed(asyncio.to_thread(turn_without_key, node, session))
+    keyed = await timed(client.call("clerk", "0", session=session, idempotency_key=uuid.uuid4().hex))
+    writing = await timed(client.call("coder", str(ROUNDS), session=session))
+    empty = await timed(client.call("empty", ""))
     return {
         "YAML, until the model is asked": plain.asked[0] - plain.began,
         ROUND: plain.round,
         "YAML, after the last reply": plain.ended - plain.asked[-1],
         "session, until the model is asked": turn.asked[0] - turn.began,
         TURN: turn.ended - turn.began,
+        KEYLESS_TURN: keyless.ended - keyless.began,
+        "session, a whole turn with the user's own key": keyed.ended - keyed.began,
         "workspace, until the model is asked": writing.asked[0] - writing.began,
         WRITING_ROUND: writing.round,
         "Python, an empty run": empty.ended - empty.began,
         "Python, a short step": await client.call("steps", ""),
-        "Python, a round of ctx.chat": (await timed(client, "chat", ROUNDS)).round,
+        "Python, a round of ctx.chat": (await timed(client.call("chat", str(ROUNDS)))).round,
     }
 
 
@@ -158,14 +170,14 @@ async def count(options: argparse.Namespace) -> list[Figure]:
         nodes = start_nodes(stack.enter_context(Mesh()), hosts=hosts)
         wait_leaders_spread(nodes)
         async with serve_agents(nodes) as client:
-            await block(client, "warm")
+            await block(client, nodes[0], "warm")
             for session in map(str, range(options.repeats)):
                 set_round_trip_ms(0)
-                await timed(client, "clerk", 0, session)
-                await timed(client, "coder", 1, session)
-                near.append(await block(client, session))
+                await timed(client.call("clerk", "0", session=session))
+                await timed(client.call("coder", "1", session=session))
+                near.append(await block(client, nodes[0], session))
                 set_round_trip_ms(options.milliseconds)
-                far.append(await block(client, session))
+                far.append(await block(client, nodes[0], session))
     added = {name: 1000 * (trimmed_mean(far, name) - trimmed_mean(near, name)) for name in near[0]}
     return [Figure(name, round(ms / options.milliseconds, 1), "trips", TARGETS.get(name)) for name, ms in added.items()]
 
