@@ -4,7 +4,7 @@ internal import MeshDocuments
 package import MeshEngine
 internal import MeshModels
 internal import MeshRuns
-package import MeshSandbox
+internal import MeshSandbox
 internal import MeshWorkers
 internal import MeshWorkspaces
 
