@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshEngine
 
 /// What the sandboxes of a run and of its children have sent, for `runs show`.
