@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 from agent_client import FINAL_EVENTS, apply
 from meshlocal import Failure, Mesh, Node
 from run_costs import wait_leaders_spread
-from streams import Script, post, scripted_model
+from streams import Overloaded, Script, post, scripted_model
 
 MEASUREMENT_SECONDS = 600
 QUESTION_BYTES, ANSWER_BYTES, EXCHANGES = 200, 1000, 200
@@ -204,8 +204,12 @@ async def health(options: argparse.Namespace) -> list[Figure]:
     async with bench_with(repeat_until(done, 5)) as bench:
 
         async def read(number: int) -> None:
-            async for _ in bench.tokens(0):
-                streaming.add(number)
+            while number not in streaming:
+                try:
+                    async for _ in bench.tokens(0):
+                        streaming.add(number)
+                except Overloaded:
+                    await asyncio.sleep(2)
 
         def check() -> float:
             began = time.monotonic()

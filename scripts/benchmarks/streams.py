@@ -12,6 +12,10 @@ from meshlocal import Failure
 Script = Callable[[], AsyncIterator[str]]
 
 
+class Overloaded(Failure):
+    """The node has started nothing, and asks for another try later."""
+
+
 def encode_event(data: str) -> bytes:
     event = f"data: {data}\n\n".encode()
     return b"%x\r\n%s\r\n" % (len(event), event)
@@ -55,7 +59,8 @@ async def post(address: str, path: str, body: Any, token: str = "", key: str = "
         )
         head = await reader.readuntil(b"\r\n\r\n")
         if not head.startswith(b"HTTP/1.1 200"):
-            raise Failure(f"{address}{path} answered {head.splitlines()[0]!r}: {await reader.read(1000)!r}")
+            kind = Overloaded if b" 429 " in head.splitlines()[0] else Failure
+            raise kind(f"{address}{path} answered {head.splitlines()[0]!r}: {await reader.read(1000)!r}")
         pending = b""
         while size := int(await reader.readuntil(b"\r\n"), 16):
             *events, pending = (pending + (await reader.readexactly(size + 2))[:-2]).split(b"\n\n")

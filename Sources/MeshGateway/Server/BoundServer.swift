@@ -25,8 +25,12 @@ struct BoundServer: Sendable {
                 address: listener.address.bindAddress, backlog: 4096,
                 availableConnectionsDelegate: MaximumAvailableConnections(
                     limits.connectionsMax + limits.spareConnections, logger: quiet)),
-            onServerRunning: { [address] channel in onBound(address.bound(by: channel)) }, eventLoopGroup: group,
-            logger: quiet)
+            onServerRunning: { [address] channel in
+                do { try await EagerAccept.add(to: channel, batch: max(4, limits.spareConnections / 4)) } catch {
+                    logger.warning("health checks may wait behind new connections", metadata: ["error": "\(error)"])
+                }
+                onBound(address.bound(by: channel))
+            }, eventLoopGroup: group, logger: quiet)
     }
 
     func run() async throws {
