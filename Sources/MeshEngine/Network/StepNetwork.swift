@@ -52,10 +52,7 @@ package final class StepNetwork: Sendable {
     /// Returns the write's number once the journal has it, and no other attempt can have taken the run.
     package func willWrite(method: String, url: String, branches: [String]) async throws -> Int {
         guard self.attempt.record.lineage?.begun?.contains(Lineage.everyStep) != true else {
-            let reason =
-                "\(method) \(url) was not sent: this run repeats one that has expired, and may have sent it already"
-            self.didRefuse(reason)
-            throw AgentError(.outcomeUnknown, reason)
+            throw AgentError(.outcomeUnknown, "this run repeats one that has expired, and may have sent it already")
         }
         let number = self.state.withLock { state in
             defer { state.next += 1 }
