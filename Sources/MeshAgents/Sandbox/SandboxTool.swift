@@ -61,11 +61,13 @@ public struct SandboxTool: Sendable {
         owner: String?, using environment: ToolEnvironment
     ) async throws -> StepResult<String> {
         let network = StepNetwork(of: step, in: workspace)
-        return try await network.recording {
+        let result = try await network.recording {
             try await self.execute(
                 arguments, timeout: timeout, as: step, in: workspace, skills: skills, owner: owner,
                 guardian: environment.guardian, network: network)
-        }.map(network.annotating)
+        }
+        // The output of a program may be parsed.
+        return self.program == nil || network.hasTrouble ? result.map(network.annotating) : result
     }
 
     private func execute(

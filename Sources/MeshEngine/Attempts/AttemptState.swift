@@ -101,6 +101,7 @@ struct AttemptState {
     var mayHaveEffects = false
     /// By the keys of their steps, until these end.
     var networkUse: [String: NetworkUse] = [:]
+    var hasToldEarlierWrites = false
     /// The latest step that had text, and the latest one that was canceled with text.
     var lastText: StepEnd?
     var partialText: StepEnd?

@@ -18,18 +18,31 @@ package final class StepNetwork: Sendable {
 
     private let attempt: Attempt
     private let key: String
+    /// Of earlier runs' writes. Only an attempt's first command has it.
+    private let notice: String?
     private let state = Mutex(State())
 
     package init(of step: RunStep, in workspace: Workspace) {
         self.attempt = workspace.attempt
         self.key = step.key
+        self.notice = workspace.attempt.state.withLock { state in
+            defer { state.hasToldEarlierWrites = true }
+            return state.hasToldEarlierWrites ? nil : state.history.record.lineage?.writesNotice
+        }
+    }
+
+    /// Whether there is more to say than the program itself has seen.
+    package var hasTrouble: Bool {
+        self.notice != nil
+            || self.state.withLock { !$0.use.refusals.isEmpty || $0.writes.contains { $0.status == nil } }
     }
 
     /// A result with the writes before it, since a list of calls shows only its start, and the refusals after it.
     package func annotating(_ result: String) -> String {
         let state = self.state.withLock { $0 }
         let writes = state.writes.isEmpty ? [] : ["[\(state.writes.note)]"]
-        return (writes + [result] + state.use.refusals.map { "[\($0)]" }).joined(separator: "\n")
+        let notes = state.use.refusals + [self.notice].compactMap(\.self)
+        return (writes + [result] + notes.map { "[\($0)]" }).joined(separator: "\n")
     }
 
     /// Executes the part of the step that may use the network. Its error names the writes and the refusals.

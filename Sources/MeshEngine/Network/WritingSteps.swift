@@ -24,6 +24,20 @@ extension RunHistory.Step {
 }
 
 extension Lineage {
+    /// Every turn of a run decodes its lineage.
+    private static let earlierWritesBytesMax = 1_000
+
+    /// What a model is told of `earlierWrites`.
+    var writesNotice: String? {
+        self.earlierWrites.map { "an earlier run has sent writes that were not undone: \($0)" }
+    }
+
+    package mutating func noteWrites(of steps: [RunHistory.Step], after earlier: Lineage?) {
+        let texts = [earlier?.earlierWrites].compactMap(\.self) + steps.flatMap(\.writes).map(\.brief)
+        guard !texts.isEmpty else { return }
+        self.earlierWrites = texts.joined(separator: "; ").shortened(to: Self.earlierWritesBytesMax) { _ in " … " }
+    }
+
     /// For `begun`: the place of a step that has written, and its command. A model that is asked again may keep either.
     package static func marks(ofWriting step: StepStart) -> (place: String, command: String) {
         ("w" + Self.mark(step), "c" + digest(step.name ?? "", step.digest ?? step.key).prefix(10))
@@ -41,8 +55,8 @@ extension Attempt {
         else { return nil }
         return AgentError(
             .outcomeUnknown,
-            "\(start.name ?? "the command") was not executed: this call has sent network writes in an earlier run, "
-                + "and they may have taken effect",
+            "\(start.name ?? "the command") was not executed, since it may repeat a command that wrote to the network; "
+                + (self.record.lineage?.writesNotice ?? "an earlier run has executed one at this place"),
             hint: "look at what the server has before you repeat a write")
     }
 }

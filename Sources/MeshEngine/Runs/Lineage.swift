@@ -29,6 +29,8 @@ package struct Lineage: Codable, Sendable {
     package var undone: [String]?
     /// Digests of steps that an earlier run has begun. Those that are marked `once` are not executed.
     package var begun: [String]?
+    /// In words, the network writes of earlier runs that this run's model may not know.
+    var earlierWrites: String?
     /// What a child starts with that replaces one of an earlier run, by the digest of its step.
     package var children: [String: Lineage]?
     /// For the children that it retries later.
@@ -52,7 +54,7 @@ package struct Lineage: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case origin, continuedFrom, forkedFrom, next, latest, isOpen, identity, undone, acceptsChanges
-        case begun, children, earlier, steps, seed, hasLentWorkspace, position
+        case begun, children, earlier, steps, seed, hasLentWorkspace, position, earlierWrites
     }
 
     var successor: String? { self.latest ?? self.next }

@@ -44,6 +44,7 @@ struct RetryLineage {
         if let row = plan.repeatedRow {
             children[Lineage.mark(row.start)] = Lineage(identity: digest(self.seed, row.start.key))
         }
+        self.lineage.noteWrites(of: plan.forgottenWriters, after: run.record.lineage)
         self.lineage.begun = begun.isEmpty ? nil : begun.sorted()
         self.lineage.children = children.isEmpty ? nil : children
         guard JSON.encode(self.lineage).count <= Self.bytesMax else {

@@ -35,16 +35,25 @@ struct RetryPlan {
         (self.unkept + [self.repeatedRow].compactMap(\.self)).filter(\.isDiscardable).map(\.start.key)
     }
 
-    /// For `Lineage.begun`: the commands that have written to the network, and that no copy is sure to answer for.
+    /// The steps that have written to the network, and that the new run's model may not know: they are not copied, or
+    /// the answer that asked for them is not.
+    var forgottenWriters: [RunHistory.Step] {
+        let askedAgain = Set(self.unkept.map(\.start.key))
+        let copies = self.kept.filter { $0.hasWritten && askedAgain.contains($0.start.call?.step ?? "") }
+        return copies + self.unkept.filter { $0.hasWritten && !self.isUndone($0) }
+    }
+
+    /// For `Lineage.begun`: the commands that have written, and that no copy is sure to answer for.
     var writeMarks: [String] {
         let copies = self.kept.filter { $0.hasWritten && $0.start.copy == .optional }
-        let lost = self.isFork ? [] : self.unkept.filter { $0.hasWritten && !self.isUndone($0) }
-        return (copies + lost).map { Lineage.marks(ofWriting: $0.start).place }
-            + lost.map { Lineage.marks(ofWriting: $0.start).command }
+        let forgotten = self.isFork ? [] : self.forgottenWriters
+        return (copies + forgotten).map { Lineage.marks(ofWriting: $0.start).place }
+            + forgotten.map { Lineage.marks(ofWriting: $0.start).command }
     }
 
     /// Whether a step that is not copied, or a child that starts anew, may have written to the network.
     var mayLeaveWrites: Bool {
+        guard self.forgottenWriters.isEmpty else { return true }
         let resumed = Set(self.children.map(\.start.key))
         return (self.unkept + [self.repeatedRow].compactMap(\.self)).contains {
             $0.hasWritten || $0.account?.isEmpty == false && !resumed.contains($0.start.key)

@@ -48,6 +48,7 @@ package struct RetryPreview: Codable, Sendable {
             let isAnew = plan.isFork || plan.isUndone(step) || step.index == plan.repeatedRow?.index
             try await self.add(step, isAnew ? .all : .exceptOnce, below: prefix, in: service)
         }
+        for step in plan.forgottenWriters { self.noteWrites(at: prefix + step.start.key) }
         // The steps before a stall have already matched the new code.
         let matched = run.record.open?.stall?.step.flatMap { run.steps[$0]?.index } ?? 0
         for step in plan.kept where step.start.copy == .optional || step.start.copy == .loose && step.index >= matched {
@@ -66,9 +67,7 @@ package struct RetryPreview: Codable, Sendable {
         _ step: RunHistory.Step, _ restart: Restart, below prefix: String, in service: AgentService
     ) async throws {
         let key = prefix + step.start.key
-        if step.hasWritten, restart != .ifChanged, self.stayingWrites?.count ?? 0 < Self.keysMax {
-            self.stayingWrites = (self.stayingWrites ?? []) + [key]
-        }
+        if step.hasWritten, restart != .ifChanged { self.noteWrites(at: key) }
         let restart = restart == .exceptOnce && step.start.once == true ? .ifChanged : restart
         if step.isDiscardable {
             if self.repeats.count + self.repeatsIfChanged.count >= Self.keysMax {
@@ -86,6 +85,11 @@ package struct RetryPreview: Codable, Sendable {
             let isFreed = restart == .exceptOnce && plan.isUndone(inner)
             try await self.add(inner, isFreed ? .all : restart, below: key + "/", in: service)
         }
+    }
+
+    private mutating func noteWrites(at key: String) {
+        let keys = self.stayingWrites ?? []
+        if keys.count < Self.keysMax, !keys.contains(key) { self.stayingWrites = keys + [key] }
     }
 
     private mutating func read(_ id: String, isLatest: Bool, in service: AgentService) async throws -> RunHistory? {
