@@ -1,4 +1,5 @@
 internal import Glibc
+internal import Logging
 internal import Synchronization
 
 /// Keeps compactions from filling the disk, which would end the process.
@@ -82,6 +83,13 @@ final class CompactionGuard: Sendable {
         database.compact(family, rewritesAll: rewritesAll)
         progress.isOver.store(true, ordering: .relaxed)
         watch.close()
-        return !progress.wasInterrupted.load(ordering: .relaxed)
+        guard progress.wasInterrupted.load(ordering: .relaxed) else { return true }
+        Logger(label: "storage").warning(
+            "a compaction lacked room, and is tried again later",
+            metadata: [
+                "table": "\(family.name)", "free": "\(FreeSpace.bytes(at: database.path) >> 20) MiB",
+                "merge": "\(database.largestMergeBytes(of: family) >> 20) MiB",
+            ])
+        return false
     }
 }

@@ -11,9 +11,11 @@ extension ProjectService {
     /// A version with open runs stays, because a low disk could not install it again.
     func dropIdleVersions() async -> Bool {
         guard !self.runtime.isCatchingUp, await !self.installer.idleVersions().isEmpty,
-            let open = try? await self.engine.gather(OpenRuns())
+            let open = try? await self.engine.gather(OpenRuns()),
+            let projects = try? Project.all(in: self.runtime.definitionSnapshot)
         else { return false }
-        return await self.installer.dropIdleVersions(except: Set(open.compactMap(\.release)))
+        let needed = projects.flatMap { project in open.compactMap { project.release(of: $0) } }
+        return await self.installer.dropIdleVersions(except: Set(needed))
     }
 }
 
