@@ -20,13 +20,19 @@ final class Rollouts: Sendable {
             old.awaited[code.agent, default: []].insert(code.version)
         }
         hub.oldCode = old
+        self.learnCode(of: replicas)
+        let kept = Set(ledger.replicas.filter { $0.isKept == true && $0.isReady }.map(\.id))
+        for replica in replicas where kept.contains(replica.entry.id) {
+            hub.retire(replica.code.withLock { $0.retire() })
+        }
+    }
+
+    func learnCode(of replicas: [LocalReplica]) {
+        guard let hub = self.fleet.withLock({ $0 })?.hub else { return }
         for replica in replicas where replica.deployment.kind == .worker {
             let isStarting = replica.phase == .starting
             let workers = hub.localWorkers.filter { $0.worker == replica.deployment.name }
             replica.code.withLock { $0.observe(workers, of: replica.entry.id, isStarting: isStarting) }
-            if ledger.replicas.contains(where: { $0.id == replica.entry.id && $0.isKept == true && $0.isReady }) {
-                hub.retire(replica.code.withLock { $0.retire() })
-            }
         }
     }
 
@@ -49,14 +55,19 @@ final class Rollouts: Sendable {
 
     /// What `apply` says about the open runs of a worker that it changes.
     func warnings(for deployment: Deployment, in round: Round) async -> [String] {
-        guard deployment.kind == .worker, let started = round.ledger.started[deployment.key],
+        let replicas = round.ledger.replicas(of: deployment.key).filter { !$0.isStopping }
+        guard deployment.kind == .worker,
+            let started = round.ledger.started[deployment.key] ?? replicas.first?.revision,
             started != deployment.revision, let fleet = self.fleet.withLock({ $0 })
         else { return [] }
         guard let open = try? await fleet.openRuns() else {
             return ["its open runs could not be counted; 'meshnode workers' shows them"]
         }
         let agents = fleet.agents(of: deployment.name)
-        var kept = round.survey.keepsReplicas ? round.code(of: round.ledger.replicas(of: deployment.key)) : []
+        var kept: Set<AgentCode> = []
+        for replica in replicas where round.survey.keepsReplicas {
+            kept.formUnion(round.activity(of: replica)?.code ?? [])
+        }
         kept.formUnion(round.ledger.earlier(of: deployment.key).flatMap(\.awaited))
         let exception = deployment.gpu == nil ? "" : ", or another replica needs its GPU memory"
         return open.filter { agents.contains($0.key.agent) }.map { code, count in

@@ -12,7 +12,8 @@ extension ServingService {
     private static let reportTimeout = Duration.seconds(2)
 
     var report: NodeReport {
-        NodeReport(
+        self.rollouts.learnCode(of: self.supervisor.replicas)
+        return NodeReport(
             boot: self.host.boot, definitions: Self.digest(of: self.catalog.all),
             isDraining: self.mesh.isDraining || self.supervisor.isClosed, isPaused: self.mesh.isPaused ? true : nil,
             devices: self.host.gpus, demand: self.router.demand,

@@ -135,8 +135,7 @@ public final class ServingService: Sendable {
     var isInUse: Bool {
         let ledger = self.ledger.current
         // The planner must still remove what the ledger knows about the last deleted definition.
-        return !ledger.replicas.isEmpty || !ledger.failures.isEmpty || !ledger.started.isEmpty
-            || !self.catalog.all.isEmpty
+        return !ledger.replicas.isEmpty || !ledger.remembered.isEmpty || !self.catalog.all.isEmpty
     }
 
     private static func configuration(silenceMax: TimeAmount) -> HTTPClient.Configuration {

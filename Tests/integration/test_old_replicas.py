@@ -31,6 +31,14 @@ class OneNode(OldReplicaCase):
     def warning(self):
         return self.node.wait_until("status warns", self.failing, poll=0.2)
 
+    def test_a_replica_that_has_only_just_connected_keeps_its_run(self):
+        self.roll_out("early", "1")
+        self.node.wait_until("it connects", lambda: self.get("/v1/workers")["workers"], poll=0.01)
+        run = self.start("early", "sofa", until="question")
+        self.assertIn("an old replica stays", self.roll_out("early", "2"))
+        self.wait_kept()
+        self.assertEqual(self.finish(run), "11")
+
     def test_both_versions_return_after_a_restart_of_their_node(self):
         run = self.replace("boot")
         self.mesh.restart([self.node])

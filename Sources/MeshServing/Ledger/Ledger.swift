@@ -71,6 +71,11 @@ struct Ledger: Codable, Hashable, Sendable {
     private(set) var started: [String: String] = [:]
     private(set) var earlier: [EarlierRevision]?
 
+    /// The keys of which it has a history, until they are forgotten.
+    var remembered: Set<String> {
+        Set(self.started.keys).union(self.failures.map(\.key)).union((self.earlier ?? []).map(\.key))
+    }
+
     func earlier(of key: String) -> [EarlierRevision] { self.earlier?.filter { $0.key == key } ?? [] }
 
     func earlier(of replica: Replica) -> EarlierRevision? {
@@ -119,8 +124,8 @@ struct Ledger: Codable, Hashable, Sendable {
             guard let index = self.replicas.firstIndex(where: { $0.id == id }) else { return false }
             self.recordEnd(of: self.replicas.remove(at: index), failure: failure, at: now)
         case .forget(let key):
-            guard self.started.removeValue(forKey: key) != nil || self.failures.contains(where: { $0.key == key })
-            else { return false }
+            guard self.remembered.contains(key) else { return false }
+            self.started[key] = nil
             self.failures.removeAll { $0.key == key }
             self.earlier?.removeAll { $0.key == key }
         }

@@ -28,7 +28,7 @@ struct Planner: Sendable {
         for replica in round.ledger.replicas where !keys.contains(replica.key) {
             round.stop(replica, "its definition was deleted")
         }
-        for key in Set(Array(ledger.started.keys) + ledger.failures.map(\.key)).subtracting(keys).sorted() {
+        for key in ledger.remembered.subtracting(keys).sorted() {
             round.apply(.forget(key: key))
         }
         self.histories = self.histories.filter { keys.contains($0.key) }

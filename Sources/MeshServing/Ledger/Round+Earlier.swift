@@ -3,13 +3,13 @@ internal import MeshWorkers
 // The ledger remembers a worker's replaced definitions while runs need their code. If the last replica of one ends, a
 // kept replica starts in its place. The mesh does not have the files, so only that start shows whether the code is there.
 extension Round {
-    /// Must precede the stop of any replica in this round.
+    /// A replica that is starting or stopping may also have taken runs.
     mutating func rememberEarlier(of deployment: Deployment) {
         guard deployment.kind == .worker, self.survey.keepsReplicas, ReleaseID(deployment.name) == nil else { return }
-        let live = self.live(deployment.key)
-        let current = self.code(of: live.filter { $0.revision == deployment.revision })
-        for replica in live where replica.isReady && replica.revision != deployment.revision {
-            guard let activity = self.activity(of: replica), let code = activity.code else { continue }
+        let replicas = self.ledger.replicas(of: deployment.key).filter { $0.isKept != true }
+        let current = self.code(of: replicas.filter { $0.revision == deployment.revision })
+        for replica in replicas where replica.revision != deployment.revision {
+            guard let activity = self.activity(of: replica), let code = activity.code, !code.isEmpty else { continue }
             var earlier =
                 self.ledger.earlier(of: replica) ?? EarlierRevision(key: replica.key, revision: replica.revision)
             earlier.definition = activity.definition

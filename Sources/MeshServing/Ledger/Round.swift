@@ -59,10 +59,13 @@ struct Round {
                 continue
             }
             // A worker on a drained node gets no more work.
-            if replica.isStarting || (deployment.kind == .worker && self.isDraining(replica.node)) {
+            if deployment.kind == .worker, self.isDraining(replica.node) {
                 self.stop(replica, reason)
-            } else {
+            } else if replica.isReady {
                 outgoing.append((replica, reason))
+            } else if self.activity(of: replica)?.code?.isEmpty != false {
+                // A worker that has connected is about to be ready, and may have taken runs already.
+                self.stop(replica, reason)
             }
         }
         current = current.filter(\.isReady) + current.filter(\.isStarting)

@@ -23,7 +23,7 @@ struct ReplicaCode {
         let earlier = self.earlier ?? Set(workers.map(\.instance))
         let named = workers.filter { $0.replica == String(replica) }
         let nameless = workers.filter { $0.replica == nil && !earlier.contains($0.instance) }
-        let own = (named.isEmpty ? nameless : named).filter { !$0.draining }
+        let own = named.isEmpty ? nameless.filter { !$0.draining } : named
         self.namesReplica = !named.isEmpty
         self.earlier = earlier
         self.instances = Set(own.map(\.instance))
