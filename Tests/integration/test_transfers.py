@@ -1,9 +1,12 @@
-"""How many bytes travel between the nodes for the files of a workspace."""
+"""How many bytes travel between the nodes for the files of a workspace, and what they do to a slow link."""
 
 import base64
 import random
+import subprocess
 import unittest
+from pathlib import Path
 
+from namespaces import unavailable
 from sandbox_support import SandboxCase, rounds, shell
 from scripted import Call
 from workspace_support import Working, read, search
@@ -49,6 +52,17 @@ class NoReplicas(Counting, SandboxCase):
         agent = self.coder(requires='label("pool") == "desk"')
         self.put(agent, self.texts)
         self.assert_fetches_nothing(agent, shell("true"))
+
+
+class SlowLink(unittest.TestCase):
+    def test_puts_and_runs_complete_when_a_chunk_takes_longer_than_an_election_timeout(self):
+        if reason := unavailable():
+            self.skipTest(reason)
+        bench = Path(__file__).resolve().parents[2] / "scripts/bench"
+        command = ["env", "-u", "MESHLOCAL_PARTITIONS", bench, "slow_link", "--megabits", "4", "--megabytes", "8"]
+        result = subprocess.run(command, capture_output=True, text=True, timeout=1500, check=False)
+        # It has figures only if every put and every run has succeeded.
+        self.assertIn("time for the puts", result.stdout, result.stderr)
 
 
 if __name__ == "__main__":

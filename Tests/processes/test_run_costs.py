@@ -269,6 +269,24 @@ class RunCosts(AgentCase):
             self.assertEqual(len(self.conversation(agent, "s")), before + 2)
             turn("other", headers=headers, status=409)
 
+    def test_a_key_that_names_its_session_asks_no_other_leader_and_starts_one_run(self) -> None:
+        agent, session = self.agent(self.model(["done"])), "ann/é"
+        forwarded = functools.partial(metric_sum, self.nodes, FORWARDED)
+        for node in self.nodes:
+
+            async def turn(node=node, session=session) -> None:
+                async with AgentMesh(data=node.data) as client:
+                    self.assertEqual(await client.call(agent, "go", session=session), "done")
+
+            self.assert_least(0, forwarded, lambda: asyncio.run(turn()))
+        asyncio.run(turn(session="x" * 100))  # This name does not fit into a key.
+        prefix = self.node.request("GET", f"/v1/agents/{agent}").headers["Meshnode-Session-Key-Prefix"]
+        for named in "s", "other", "%zz", "":
+            post = functools.partial(self.post_run, agent, headers={"Idempotency-Key": f"{prefix}{named}/1"})
+            self.assertEqual(len({post({"input": "go", "session": "s"}, node=each)["id"] for each in self.nodes}), 1)
+            post({"input": "go", "session": "other"}, status=409)
+            post({"input": "go"}, status=409)
+
     def test_children_on_other_nodes_keep_their_order_and_every_kind_of_end(self) -> None:
         parent, far = AgentMesh(data=self.nodes[0].data), AgentMesh(data=self.nodes[1].data)
         began = set()
