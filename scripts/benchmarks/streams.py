@@ -12,7 +12,7 @@ from meshlocal import Failure
 Script = Callable[[], AsyncIterator[str]]
 
 
-class Overloaded(Failure):
+class Overloaded(Failure):  # type: ignore[misc]  # meshlocal has no types
     """The node has started nothing, and asks for another try later."""
 
 
