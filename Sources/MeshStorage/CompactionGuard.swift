@@ -19,6 +19,9 @@ final class CompactionGuard: Sendable {
         let wasInterrupted = Atomic(false)
     }
 
+    /// A later range may free the room that an earlier one lacked, but each miss is wasted work.
+    private static let missesMax = 3
+
     private let reserve: Int
     private let survey: Mutex<Survey>
     private let merge = Atomic(0)
@@ -65,8 +68,29 @@ final class CompactionGuard: Sendable {
     /// What a compaction must leave free, for the journal and the next flush.
     func floorBytes(of database: Database) -> Int { max(4 << 20, self.reserve / 16) + database.memtableBytes }
 
-    /// Rewrites a table range by range. Returns false if a range did not fit; the earlier ones stay done.
+    /// Rewrites a table range by range. Returns false if a range did not fit; the others stay done.
+    ///
+    /// RocksDB's own ranges are cheaper, but have no bound: with two distant files it rewrites all that lies between them.
     func compact(_ family: Family, in database: Database, rewritesAll: Bool) -> Bool {
+        func whole() -> Bool { self.fits(in: database) { database.compact(family, rewritesAll: rewritesAll) } }
+        if FreeSpace.bytes(at: database.path) >= 2 * self.reserve, whole() { return true }
+        var misses = 0
+        for (first, last) in database.files(of: family).narrowRanges
+        where misses < Self.missesMax && !self.isClosed.load(ordering: .relaxed) {
+            if !self.fits(in: database, { database.compact(family, from: first, through: last) }) { misses += 1 }
+        }
+        if misses == 0, !rewritesAll || whole() { return true }
+        Logger(label: "storage").warning(
+            "a compaction lacked room, and is tried again later",
+            metadata: [
+                "table": "\(family.name)", "free": "\(FreeSpace.bytes(at: database.path) >> 20) MiB",
+                "merge": "\(database.largestMergeBytes(of: family) >> 20) MiB",
+            ])
+        return false
+    }
+
+    /// Interrupts a compaction before it fills the disk, and then returns false.
+    private func fits(in database: Database, _ compact: () -> Void) -> Bool {
         let progress = Progress()
         let watch = Worker<Void>(name: "storage-watch") { _ in
             while !progress.isOver.load(ordering: .relaxed) {
@@ -80,16 +104,9 @@ final class CompactionGuard: Sendable {
             }
         }
         watch.submit(())
-        database.compact(family, rewritesAll: rewritesAll)
+        compact()
         progress.isOver.store(true, ordering: .relaxed)
         watch.close()
-        guard progress.wasInterrupted.load(ordering: .relaxed) else { return true }
-        Logger(label: "storage").warning(
-            "a compaction lacked room, and is tried again later",
-            metadata: [
-                "table": "\(family.name)", "free": "\(FreeSpace.bytes(at: database.path) >> 20) MiB",
-                "merge": "\(database.largestMergeBytes(of: family) >> 20) MiB",
-            ])
-        return false
+        return !progress.wasInterrupted.load(ordering: .relaxed)
     }
 }

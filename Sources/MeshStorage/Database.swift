@@ -126,6 +126,16 @@ internal import MeshCore
         unsafe rocksdb_compact_range_cf_opt(self.handle, self.families[family], options, nil, 0, nil, 0)
     }
 
+    /// Merges only the files that overlap these keys into the levels below.
+    func compact(_ family: Family, from first: [UInt8], through last: [UInt8]) {
+        unsafe first.withCharacters { first in
+            unsafe last.withCharacters { last in
+                unsafe rocksdb_compact_range_cf(
+                    self.handle, self.families[family], first.baseAddress, first.count, last.baseAddress, last.count)
+            }
+        }
+    }
+
     /// Interrupts `compact`, now and from now on.
     func stopCompacting() { unsafe rocksdb_disable_manual_compaction(self.handle) }
 
@@ -170,6 +180,10 @@ internal import MeshCore
     }
 
     func largestMergeBytes(of family: Family) -> Int {
+        self.files(of: family).largestMergeBytes(baseLevel: self.property("rocksdb.base-level", of: family))
+    }
+
+    func files(of family: Family) -> [TableFile] {
         let list = unsafe rocksdb_livefiles(self.handle)
         defer { unsafe rocksdb_livefiles_destroy(list) }
         let name = family.name
@@ -186,7 +200,7 @@ internal import MeshCore
                 lastKey: [UInt8](copying: UnsafeRawBufferPointer(start: last, count: lastCount)))
             files.append(file)
         }
-        return files.largestMergeBytes(baseLevel: self.property("rocksdb.base-level", of: family))
+        return files
     }
 
     private func property(_ name: String, of family: Family) -> Int {

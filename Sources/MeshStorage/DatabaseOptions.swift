@@ -175,6 +175,8 @@ internal import MeshCore
         unsafe rocksdb_options_set_max_bytes_for_level_base(options, quarter)
         unsafe rocksdb_options_set_max_compaction_bytes(options, quarter)
         unsafe rocksdb_options_set_target_file_size_base(options, quarter / 4)
+        // Otherwise the output of an interrupted compaction stays for six hours, in the last of the disk's room.
+        unsafe rocksdb_options_set_delete_obsolete_files_period_micros(options, 0)
     }
 
     /// RocksDB's own diary, for whoever repairs a database.

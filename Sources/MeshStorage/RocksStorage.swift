@@ -136,8 +136,8 @@ public final class RocksStorage: Storage {
     /// Finishes what was begun and closes the database. A batch that comes later is dropped and never reported as
     /// durable, as if the process had ended before it. Blocks; not to be called from a callback.
     public func close() {
-        self.reclaimer.close()
         self.compactions.isClosed.store(true, ordering: .relaxed)
+        self.reclaimer.close()
         self.surveyor.close()
         self.writer.close()
         self.readers.close()

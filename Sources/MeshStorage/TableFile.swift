@@ -7,6 +7,17 @@ struct TableFile {
 }
 
 extension [TableFile] {
+    /// Ascending ranges that cover all keys, one for each file of the last level.
+    var narrowRanges: [(first: [UInt8], last: [UInt8])] {
+        let isBefore: ([UInt8], [UInt8]) -> Bool = { $0.lexicographicallyPrecedes($1) }
+        guard let level = self.map(\.level).max(), let first = self.map(\.firstKey).min(by: isBefore),
+            let last = self.map(\.lastKey).max(by: isBefore)
+        else { return [] }
+        let inner = self.filter { $0.level == level }.map(\.firstKey).sorted(by: isBefore).dropFirst()
+        let bounds: [[UInt8]] = [first] + inner + [last]
+        return zip(bounds, bounds.dropFirst()).map { ($0, $1) }
+    }
+
     /// The input of the largest compaction of one table that cannot be split. Its output needs up to as much free space.
     ///
     /// Level 0 is merged with the base level as a whole. Any other file is merged with those that it overlaps one level down.
