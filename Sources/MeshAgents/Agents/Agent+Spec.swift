@@ -52,6 +52,7 @@ extension Agent {
         self.retention = spec.retention
         self.needsSandbox = spec.tools.contains(where: \.needsSandbox)
         self.hasScratch = spec.tools.contains(where: \.hasScratch)
+        self.hasNetwork = spec.tools.contains(where: \.hasNetwork)
         self.hasWorkspace = hasWorkspace
         self.isGuarded = spec.guardrails.hidesText
         self.checksInput = !spec.guardrails.inputRules.isEmpty

@@ -203,6 +203,7 @@ extension StepNetwork: NetworkJournal {}
 extension ToolSpec {
     var isSandboxed: Bool { if case .sandboxed = self.action { true } else { false } }
     var hasScratch: Bool { if case .sandboxed(let tool) = self.action { tool.sandbox.scratch != nil } else { false } }
+    var hasNetwork: Bool { if case .sandboxed(let tool) = self.action { tool.sandbox.network != nil } else { false } }
     var scratchPaths: [WorkPath] {
         if case .sandboxed(let tool) = self.action { tool.sandbox.scratch?.paths ?? [] } else { [] }
     }

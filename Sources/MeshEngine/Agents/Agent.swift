@@ -36,6 +36,8 @@ public struct Agent: Sendable {
     package var needsSandbox = false
     /// Its runs prefer the node that has their workspace's scratch space.
     package var hasScratch = false
+    /// One of its sandboxes has a network.
+    package var hasNetwork = false
 
     package static let sandboxField = "mesh.sandbox"
 

@@ -391,6 +391,12 @@ extension Attempt {
     /// A server may show a team's secret to a tool that has not sent it. The team chooses these texts, so they are
     /// removed only where both the run and the agent are its own.
     func teamsRedactor(forStepOfKind kind: StepKind) -> Redactor {
+        // A sandbox's proxy changes no response, so an echo could reach any caller of a shared agent, also in a file.
+        if kind == .tool, !self.record.isDraft, let team = self.service.permissions.namespace(of: self.agent),
+            self.service.engine.agent(self.agent)?.hasNetwork == true
+        {
+            return SecretVault.redactor(of: team)
+        }
         guard kind == .tool, let team = self.record.tags?.namespace,
             case let redactor = SecretVault.redactor(of: team), !redactor.isEmpty,
             self.record.isDraft || self.service.permissions.namespace(of: self.agent) == team

@@ -13,9 +13,9 @@ struct Origin: Hashable, Sendable, CustomStringConvertible {
     let port: Int
 
     /// Nil unless `authority` is a host with an optional port.
-    init?(isSecure: Bool, authority: Substring) {
+    init?(isSecure: Bool, authority: Substring, defaultPort: Int? = nil) {
         var written = authority
-        var port = isSecure ? 443 : 80
+        var port = defaultPort ?? (isSecure ? 443 : 80)
         if !authority.hasSuffix("]"), let colon = authority.lastIndex(of: ":") {
             let digits = authority[colon...].dropFirst()
             guard digits.allSatisfy(\.isNumber), let number = UInt16(digits), number > 0 else { return nil }

@@ -1,5 +1,6 @@
 internal import CLibcrypto
 internal import MeshAPI
+internal import MeshModels
 
 /// An X.509 certificate with a new P-256 key, made with OpenSSL's libcrypto.
 ///
@@ -18,14 +19,14 @@ internal import MeshAPI
             extensions: [NID_basic_constraints: "critical,CA:TRUE,pathlen:0", NID_key_usage: "critical,keyCertSign"])
     }
 
-    /// `host` must be normalized, since libcrypto reads a comma as the start of another name.
-    func issue(for host: String, isAddress: Bool) throws -> Certificate {
+    /// The hosts must be normalized, since libcrypto reads a comma as the start of another name.
+    func issue(for hosts: [String]) throws -> Certificate {
         try Certificate(
             named: "meshnode sandbox proxy", signedBy: self,
             extensions: [
                 NID_basic_constraints: "critical,CA:FALSE", NID_key_usage: "critical,digitalSignature",
                 NID_ext_key_usage: "serverAuth", NID_authority_key_identifier: "keyid",
-                NID_subject_alt_name: (isAddress ? "IP:" : "DNS:") + host,
+                NID_subject_alt_name: hosts.map { (IPNetwork($0) == nil ? "DNS:" : "IP:") + $0 }.joined(separator: ","),
             ])
     }
 

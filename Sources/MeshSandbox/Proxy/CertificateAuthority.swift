@@ -1,4 +1,3 @@
-internal import MeshModels
 internal import NIOCore
 internal import NIOSSL
 internal import Synchronization
@@ -8,14 +7,18 @@ final class CertificateAuthority: Sendable {
     private static let contextsMax = 128
 
     let certificate: Certificate
-    private let contexts = Mutex<[String: NIOSSLContext]>([:])
+    let ruleHosts: [String]
+    private let contexts = Mutex<[[String]: NIOSSLContext]>([:])
 
-    init() throws { self.certificate = try .authority() }
+    init(for network: SandboxNetwork) throws {
+        self.certificate = try .authority()
+        self.ruleHosts = Set(network.rules.map(\.origin.host)).sorted()
+    }
 
     /// A host without a rule gets one too, so that the refusal can name the whole URL.
-    func context(for host: String) throws -> NIOSSLContext {
-        if let known = self.contexts.withLock({ $0[host] }) { return known }
-        let issued = try self.certificate.issue(for: host, isAddress: IPNetwork(host) != nil)
+    func context(for hosts: [String]) throws -> NIOSSLContext {
+        if let known = self.contexts.withLock({ $0[hosts] }) { return known }
+        let issued = try self.certificate.issue(for: hosts)
         var configuration = TLSConfiguration.makeServerConfiguration(
             certificateChain: [.certificate(try NIOSSLCertificate(bytes: issued.bytes, format: .der))],
             privateKey: .privateKey(try NIOSSLPrivateKey(bytes: issued.keyBytes, format: .der)))
@@ -23,7 +26,7 @@ final class CertificateAuthority: Sendable {
         configuration.trustRoots = .certificates([])
         configuration.shutdownTimeout = .zero
         let context = try NIOSSLContext(configuration: configuration)
-        self.contexts.withLock { if $0.count < Self.contextsMax { $0[host] = context } }
+        self.contexts.withLock { if $0.count < Self.contextsMax { $0[hosts] = context } }
         return context
     }
 }

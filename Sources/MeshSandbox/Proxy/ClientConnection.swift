@@ -12,8 +12,8 @@ final class ClientConnection: Sendable {
     /// What the program has connected to.
     private let address: String
     private let port: Int
-    /// The host of the certificate that it got. Nil without TLS.
-    private let certified = Mutex<String?>(nil)
+    /// The hosts of the certificate that it got. Empty without TLS.
+    private let certified = Mutex<[String]>([])
 
     /// Call it on the event loop.
     init(_ channel: any Channel, authority: CertificateAuthority, usage: NetworkUsage) throws {
@@ -21,7 +21,7 @@ final class ClientConnection: Sendable {
         var framing = HTTPResponseEncoder.Configuration()
         framing.automaticallySetFramingHeaders = false
         let encoder = HTTPResponseEncoder(configuration: framing)
-        try pipeline.addHandlers(encoder, ByteToMessageHandler(HTTPRequestDecoder()))
+        try pipeline.addHandlers(encoder, HTTPRequestDecoder.bounded())
         self.requests = try MessageReader(channel)
         self.address = channel.localAddress?.ipAddress ?? ""
         self.port = channel.localAddress?.port ?? 0
@@ -29,11 +29,13 @@ final class ClientConnection: Sendable {
         self.usage = usage
         let greeting = SNIHandler { [weak self, address = self.address] result in
             let name: String? = if case .hostname(let name) = result { name } else { nil }
-            let host = name.flatMap { Origin.normalized(host: $0[...]) } ?? address
-            self?.certified.withLock { $0 = host }
+            // Clients send no name for an address, and Java sends none that lacks a dot.
+            let hosts =
+                name.flatMap { Origin.normalized(host: $0[...]) }.map { [$0] } ?? [address] + authority.ruleHosts
+            self?.certified.withLock { $0 = hosts }
             do {
                 try pipeline.addHandler(
-                    NIOSSLServerHandler(context: authority.context(for: host)), position: .before(encoder))
+                    NIOSSLServerHandler(context: authority.context(for: hosts)), position: .before(encoder))
             } catch { channel.close(promise: nil) }
             return channel.eventLoop.makeSucceededVoidFuture()
         }
@@ -46,17 +48,19 @@ final class ClientConnection: Sendable {
     }
 
     var channel: any Channel { self.requests.channel }
-    var certifiedHost: String? { self.certified.withLock { $0 } }
+    var certifiedHost: String? { self.certified.withLock { $0.first } }
 
     /// The request's `Host`, which must be where the program has connected to.
     func origin(of head: HTTPRequestHead) throws(Refusal) -> Origin {
         let hosts = head.headers["Host"]
-        guard hosts.count == 1, let origin = Origin(isSecure: self.certifiedHost != nil, authority: hosts[0][...])
+        // Cargo leaves out the port.
+        guard hosts.count == 1,
+            let origin = Origin(isSecure: self.certifiedHost != nil, authority: hosts[0][...], defaultPort: self.port)
         else {
             throw Refusal("it needs one Host header, with a plain name or address")
         }
         guard origin.port == self.port, origin.addressInSandbox == self.address,
-            origin.host == self.certifiedHost ?? origin.host
+            self.certified.withLock({ $0.isEmpty || $0.contains(origin.host) })
         else { throw Refusal("its Host header differs from the host and port that it was sent to") }
         return origin
     }

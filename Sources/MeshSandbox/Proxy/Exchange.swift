@@ -10,6 +10,8 @@ struct Exchange: Sendable {
         let isAnswered: Bool
     }
 
+    private static let heldBytesMax = 256 << 10
+
     let admitted: AdmittedRequest
     let client: ClientConnection
     let upstream: Upstream
@@ -26,7 +28,7 @@ struct Exchange: Sendable {
         async let uploaded = self.upload()
         var head: HTTPResponseHead?
         do {
-            let first = try await self.upstream.responses.next()
+            let first = try await self.startOfResponse()
             guard let received = first.head, received.status.code >= 200 else { throw HTTPParserError.invalidStatus }
             head = received
             if let write {
@@ -42,6 +44,18 @@ struct Exchange: Sendable {
         }
         if let failure = await uploaded { throw Interruption(cause: failure, isAnswered: true) }
         return head?.isKeepAlive == true && !self.admitted.endsUpstream
+    }
+
+    /// git's server sends its head before it has read a push, so only the end of that response shows an outcome.
+    private func startOfResponse() async throws -> MessagePiece<HTTPResponseHead> {
+        var piece = try await self.upstream.responses.next()
+        guard !self.admitted.updates.isEmpty, let head = piece.head, head.status.code == 200 else { return piece }
+        var held = ByteBuffer()
+        while !piece.isLast, held.readableBytes < Self.heldBytesMax {
+            for bytes in piece.body { held.writeImmutableBuffer(bytes) }
+            piece = try await self.upstream.responses.next()
+        }
+        return MessagePiece(head: head, body: [held] + piece.body, isLast: piece.isLast)
     }
 
     /// Returns the failure of the program's side. If the server stops reading, the rest of the body is dropped.

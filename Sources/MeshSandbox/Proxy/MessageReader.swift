@@ -104,6 +104,15 @@ struct MessageReader<Head: Equatable & Sendable>: Sendable {
     }
 }
 
+extension HTTPDecoder {
+    /// After a message that offers an upgrade, the decoder keeps all further bytes and passes on nothing.
+    static func bounded() -> ByteToMessageHandler<HTTPDecoder> {
+        var limits = NIOHTTPDecoderLimitConfiguration()
+        limits.maxHeaderListSize = 64 << 10
+        return ByteToMessageHandler(HTTPDecoder(limitConfiguration: limits), maximumBufferSize: 128 << 10)
+    }
+}
+
 extension Channel {
     /// Runs `work` on the event loop. Canceling the task closes the channel, which must complete the future.
     func perform<Value: Sendable>(_ work: @escaping @Sendable () throws -> EventLoopFuture<Value>) async throws -> Value

@@ -32,7 +32,7 @@ struct SandboxProxy: Sendable {
     init(_ network: SandboxNetwork, journal: any NetworkJournal) throws {
         self.network = network
         self.usage = NetworkUsage(journal: journal)
-        self.authority = try CertificateAuthority()
+        self.authority = try CertificateAuthority(for: network)
         self.inbox = try SocketInbox()
     }
 

@@ -4,7 +4,6 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
 internal import NIOSSL
-internal import NIOTLS
 
 /// A connection to a rule's server, by way of the node's `NetworkSettings`. It closes when it is released.
 final class Upstream: Sendable {
@@ -12,6 +11,8 @@ final class Upstream: Sendable {
     /// Loading the system's certificates takes long, so it is done once.
     private static let tls = Result {
         var configuration = NetworkSettings.current.tls
+        // `ServerHandshake` checks the name.
+        configuration.certificateVerification = .noHostnameVerification
         configuration.minimumTLSVersion = .tlsv12
         configuration.shutdownTimeout = .zero
         return try NIOSSLContext(configuration: configuration)
@@ -111,16 +112,16 @@ final class Upstream: Sendable {
         let tls = origin.isSecure ? try Self.tls.get() : nil
         return try await channel.perform {
             let pipeline = channel.pipeline.syncOperations
-            let handshake = Handshake()
+            let handshake = ServerHandshake(host: origin.host)
             if let tls {
-                // TLS has no server name for an IP address. The certificate is then checked against the peer's address.
+                // TLS has no server name for an IP address.
                 let client = try NIOSSLClientHandler(context: tls, serverHostname: origin.isAddress ? nil : origin.host)
                 try pipeline.addHandlers(client, handshake)
             }
             var framing = HTTPRequestEncoder.Configuration()
             framing.automaticallySetFramingHeaders = false
             try pipeline.addHandlers(
-                HTTPRequestEncoder(configuration: framing), ByteToMessageHandler(HTTPResponseDecoder()))
+                HTTPRequestEncoder(configuration: framing), HTTPResponseDecoder.bounded())
             let responses = try MessageReader<HTTPResponseHead>(channel)
             return (handshake.done?.futureResult ?? channel.eventLoop.makeSucceededVoidFuture()).map { responses }
         }
@@ -132,25 +133,5 @@ final class Upstream: Sendable {
         future.whenComplete { continuation.yield(with: $0) }
         for try await value in results { return value }
         throw CancellationError()
-    }
-
-    private final class Handshake: ChannelInboundHandler {
-        typealias InboundIn = NIOAny
-
-        /// Only its first result counts.
-        private(set) var done: EventLoopPromise<Void>?
-
-        func handlerAdded(context: ChannelHandlerContext) { self.done = context.eventLoop.makePromise() }
-
-        func handlerRemoved(context: ChannelHandlerContext) { self.done?.fail(ChannelError.eof) }
-
-        func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-            if case .handshakeCompleted? = event as? TLSUserEvent { self.done?.succeed() }
-        }
-
-        func errorCaught(context: ChannelHandlerContext, error: any Error) {
-            self.done?.fail(error)
-            context.fireErrorCaught(error)
-        }
     }
 }

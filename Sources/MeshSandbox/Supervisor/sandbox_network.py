@@ -47,7 +47,7 @@ QUIET_VARIABLES = {
 
 def java_store(certificate: bytes) -> bytes:
     """A key store in the format JKS, with one trusted certificate and Java's usual password."""
-    import hashlib  # noqa: PLC0415  # Loading it would delay every sandbox.
+    import hashlib  # Loading it would delay every sandbox.
 
     header = struct.pack(">III", 0xFEEDFEED, 2, 1)
     entry = struct.pack(">IH7sQH5sI", 2, 7, b"sandbox", 0, 5, b"X.509", len(certificate)) + certificate
