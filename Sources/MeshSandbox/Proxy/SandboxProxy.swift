@@ -94,7 +94,6 @@ struct SandboxProxy: Sendable {
     > {
         // With one loop, no connection is still being accepted once its listener has closed.
         ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton.next())
-            .serverChannelOption(.backlog, value: 1_024)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {

@@ -110,7 +110,7 @@ def bound(address: str, port: int, kind: int = socket.SOCK_STREAM) -> socket.soc
     made.setsockopt(socket.IPPROTO_IP, IP_FREEBIND, 1)
     made.bind((address, port))
     if kind == socket.SOCK_STREAM:
-        made.listen(1024)
+        made.listen()
     return made
 
 
