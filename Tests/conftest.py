@@ -38,9 +38,13 @@ SLOW = {"test_large_state", "test_swift_library", "test_tutorial_real_model"}
 ALL_PARTITIONS = ALONE - {"test_run_costs"}
 ALL_PARTITIONS |= {"test_doctor", "test_membership", "test_partitions", "test_readiness", "test_relay"}
 ALL_PARTITIONS |= {"test_backup_runs", "test_damage", "test_data", "test_disk", "test_low_disk", "test_resources"}
+# On two cores, four or five debug builds need minutes to spread 256 partitions.
+MANY_NODES = {"test_member_roles", "test_bases_members"}
 
 
 def partitions_of(file):
+    if file.stem in MANY_NODES:
+        return "32"
     is_released = file.stem.startswith("test_released_") and file.stem != "test_released_workers"
     return "256" if is_released or file.stem in ALL_PARTITIONS or file.parent.name == "integration" else "32"
 

@@ -9,9 +9,9 @@ from pathlib import Path
 from agent_support import AgentCase
 from base_support import WithBases, of_base
 from fault_support import WrongClock
-from sandbox_support import rounds
+from sandbox_support import RUN_CODE, rounds
 from support import PATIENCE, Mesh, wait_until
-from workspace_support import of_session, untar, write
+from workspace_support import BROKEN, of_run, of_session, untar, write
 
 FIRST, COUNT = map(int, os.environ.get("BASE_SEEDS", "1:2").split(":"))
 FILE_BYTES = 400_000
@@ -124,6 +124,24 @@ class Search(WithBases, AgentCase):
         for seed in range(FIRST, FIRST + COUNT):
             with self.subTest(seed=seed):
                 self.search(seed)
+
+    def test_a_retry_holds_its_base_before_its_first_step(self):
+        self.begin(1, "")
+        # With the tool `workspace`, every run begins with a step that reads its guidance.
+        self.name = self.coder(RUN_CODE)
+        files, cue = {"a": self.chance.randbytes(FILE_BYTES)}, self.cue(BROKEN)
+        self.put_base(self.name, files)
+        run = self.ask(self.name, rounds(cue), "failed")["id"]
+        cue.parts = ["done"]
+        retry = self.wait_run(self.retry(run))["id"]
+        wait_until("the first run is deleted", lambda: self.node.request("DELETE", f"/v1/runs/{run}").status == 204)
+        self.request("DELETE", of_base(self.name), status=204)
+        # The release passes through two stores, so it may be later than that of the first base that expires.
+        for _ in range(2):
+            self.expire()
+        self.assertEqual(self.files(of_run(retry)), files)
+        self.request("DELETE", f"/v1/runs/{retry}", status=204)
+        self.expire_until(FILE_BYTES)
 
     def test_the_search_finds_a_planted_bug(self):
         with Mesh() as mesh:

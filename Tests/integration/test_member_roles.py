@@ -75,15 +75,20 @@ class Roles(MeshCase):
         desk, *servers = self.servers("desk", "alpha", "beta", "gamma")
         self.mesh.binary = new
         self.restart(desk, FLAG)
-        laptop = self.mesh.join("laptop", FLAG)
+        laptop = self.mesh.node("laptop", FLAG, "--token-file", str(self.mesh.token_file))
         for number, server in enumerate(servers, 1):
             desk.wait_until("all is replicated", lambda: desk.command("status", "--replicated").returncode == 0, poll=1)
             wait_warning(desk, "--no-replicas on desk waits until every member is upgraded")
-            for name in "desk", "laptop":
-                self.assertIn(member(desk, name)["replicas"], ("held", "pending"))
+            self.assertIn(member(desk, "desk")["replicas"], ("held", "pending"))
+            for seed in desk, server:
+                self.assertEqual(laptop.start("--join", seed.address, wait=False).wait_exit(), 1)
+                self.assertIn("cannot join until every member is upgraded", laptop.tail())
+                self.assertIsNone(seed.state_of("laptop"))
             self.assertIn('"desk"', server.request("GET", "/v1/partitions").body.decode())
             self.count(server, number)
             self.restart(server)
+        desk.wait_until("it has handed over", lambda: "this node holds no replicas" in desk.log.read_text())
+        laptop.start("--join", desk.address)
         for node in desk, laptop:
             wait_role(servers, node.name, "none")
             node.kill()

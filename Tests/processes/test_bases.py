@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 import random
 import unittest
 from pathlib import Path
@@ -106,6 +107,21 @@ class Beginnings(BaseCase):
 
 
 class Storage(BaseCase):
+    def test_another_clone_stores_only_the_entries_that_differ_in_more_than_their_times(self):
+        agent, files = self.coder(), {f"src/f{number}": str(number % 300) for number in range(600)}
+        repository = self.directory(files)
+        self.succeed(self.files_command(agent, "put", repository, "--base", "default"))
+        first, before = (repository / "src/f0").stat().st_mtime, self.stored_bytes()
+        for time, options in (1_000, []), (4_000_000_000, ["--replace"]):
+            for path in repository.rglob("*"):
+                os.utime(path, (time, time))
+            self.succeed(self.files_command(agent, "put", repository, "--session", "s", *options))
+        self.assertLess(self.stored_bytes() - before, 10_000)
+        (repository / "src/f1").chmod(0o700)
+        self.succeed(self.files_command(agent, "put", repository, "--session", "s"))
+        self.succeed(self.files_command(agent, "get", copy := self.directory(), "--session", "s"))
+        self.assertEqual([(copy / "src" / name).stat().st_mtime for name in ("f0", "f1")], [first, 4_000_000_000])
+
     def test_the_commands_store_a_repository_once_and_a_backup_has_it(self):
         agent, chance = self.coder(RUN_CODE), random.Random(1)
         files = {f"src/f{number}": chance.randbytes(40_000) for number in range(50)}

@@ -10,7 +10,7 @@ from unittest import mock
 from agent_support import AgentCase
 from role_support import FLAG, member, wait_role, wait_warning
 from serving_support import ENGINE
-from support import ROOT, Mesh, MeshCase
+from support import ROOT, Mesh, MeshCase, Node
 
 GPU = ["--capability", "gpu.count=1", "--capability", "gpu.0.memory.total=24GiB"]
 PREFERS = [{"weight": 1000, "when": 'name == "desk"'}]
@@ -22,9 +22,9 @@ class Refusals(MeshCase):
         self.refuse(self.mesh.command("config", "--tag", "mesh.no_replicas=1"), 2, "reserved")
         self.refuse(self.mesh.command("config", environment={"MESHNODE_NO_REPLICAS": "maybe"}), 2, "true or false")
 
-    def test_it_does_not_count_for_the_bootstrap(self) -> None:
+    def first_of_equals(self, *options: str) -> Node:
         self.mesh.token_file = self.mesh.folder / "equals.token"
-        self.mesh.token_file.write_text(self.succeed(self.mesh.command("token", "--new", "--nodes", "2")).stdout)
+        self.mesh.token_file.write_text(self.succeed(self.mesh.command("token", "--new", *options)).stdout)
         alpha = self.mesh.node("alpha")
         # A first node needs a seed, too. This one refuses every connection.
         seed = self.enterContext(socket.socket())
@@ -33,6 +33,25 @@ class Refusals(MeshCase):
             "--join", f"{self.mesh.address}:{seed.getsockname()[1]}", "--token-file", self.mesh.token_file, wait=False
         )
         alpha.wait_until("it listens", (alpha.data / "addresses.json").exists)
+        return alpha
+
+    def test_init_waits_for_a_server_that_is_off_but_not_for_it(self) -> None:
+        alpha = self.first_of_equals()
+        desk, beta = self.mesh.join("desk", FLAG), self.mesh.join("beta")
+        alpha.wait_ready()
+        remembered = alpha.data / "members"
+        alpha.wait_until("it remembers both", lambda: all(n in remembered.read_bytes() for n in (b"desk", b"beta")))
+        for node in desk, beta:
+            node.kill()
+        self.mesh.restart([alpha])
+        self.refuse(refusal := alpha.command("init"), 1, "beta cannot be reached")
+        self.assertNotIn("desk", refusal.stderr)
+        beta.start()
+        self.mesh.wait_members(2)
+        self.succeed(alpha.command("init"))
+
+    def test_it_does_not_count_for_the_bootstrap(self) -> None:
+        alpha = self.first_of_equals("--nodes", "2")
         desk = self.mesh.join("desk", FLAG)
         self.refuse(desk.command("init", "--force"), 1, "cannot bootstrap")
         wait_warning(desk, "this node sees 1")
