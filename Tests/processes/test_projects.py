@@ -117,7 +117,7 @@ class Projects(ProjectCase):
         kept["models.py"] = 'MODEL = "openai:gpt-5-mini"'
         others = {".env": "TOKEN=1", "a.log": "", "drafts/bad.yaml": "apiVersion: [", "tools/pyvenv.cfg": ""}
         said = self.succeed(self.try_deploy(kept | others)).stderr
-        self.assertIn("variables of .env: TOKEN", said)
+        self.assertIn("variables of .env: TOKEN; configure the nodes", said)
         self.assertIn("OPENAI_API_KEY is not set on alpha", said)
         self.project = shutil.move(self.project, self.project.with_name("elsewhere"))
         self.assertEqual(self.request("POST", "/v1/call/list/1", {}), sorted(kept))

@@ -54,9 +54,11 @@ struct LocalProject {
         let bytes = FileManager.default.contents(atPath: self.directory + "/.env") ?? Data()
         let missing = EnvFile(bytes: Array(bytes), inherited: [:]).variables
             .filter { !$0.value.isEmpty && !names.contains($0.key) }.keys.sorted()
+        // Without workers, only definitions and their programs read variables, and they get those of their node.
+        let isForNodes: (String) -> Bool = { Self.isOfNodes($0) || self.source.workers.isEmpty }
         return [
-            (missing.filter { !Self.isOfNodes($0) }, "the workers will lack", "pass them with --env-file"),
-            (missing.filter(Self.isOfNodes), "a deploy does not set", "configure the nodes themselves"),
+            (missing.filter { !isForNodes($0) }, "the workers will lack", "pass them with --env-file"),
+            (missing.filter(isForNodes), "a deploy does not set", "configure the nodes themselves"),
         ].filter { !$0.0.isEmpty }.map { "\($0.1) these variables of .env: \($0.0.joined(separator: ", ")); \($0.2)" }
     }
 
