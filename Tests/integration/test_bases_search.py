@@ -54,7 +54,8 @@ class Search(WithBases, AgentCase):
     def expire(self):
         """Lets time pass until a base is gone that was deleted after everything else."""
         before = self.stored_bytes()
-        self.put_base(self.name, {"large": self.chance.randbytes(before + 2 * FILE_BYTES)}, "last")
+        # The size varies between runs, so these bytes must not advance the search's generator.
+        self.put_base(self.name, {"large": random.Random(0).randbytes(before + 2 * FILE_BYTES)}, "last")
         self.request("DELETE", of_base(self.name, "last"), status=204)
         self.expire_until(before + FILE_BYTES)
         self.restart(GRACE_SECONDS)
