@@ -43,6 +43,16 @@ class Beginnings(BaseCase):
         self.request("POST", f"/v1/agents/{agent}/sessions/s/rewind", {"before": "0.0"})
         self.assertEqual(self.files(of_session(agent)), {"a": "one", "lib/b": "b"})
 
+    def test_scratch_space_does_not_keep_a_session_from_its_first_base(self):
+        agent = self.coder({**RUN_CODE, "config": {"scratch": []}})
+        for session in "s", "put":
+            self.ask(agent, rounds(shell("touch /tmp/cache")), session=session)
+        self.put_base(agent, {"a": "one"})
+        self.ask(agent, rounds(shell("cp a b")), session="s")
+        self.put(agent, {"b": "one"}, "put")
+        for session in "s", "put":
+            self.assertEqual(self.files(of_session(agent, session)), {"a": "one", "b": "one"})
+
     def test_a_named_base_is_obeyed_or_refused(self):
         agent = self.coder()
         for name, files in {"default": {"a": "1"}, "other": {"b": "2"}, "empty": {}}.items():

@@ -58,7 +58,7 @@ package struct AgentBases: Sendable {
         guard name != nil || self.actors.mesh.supports(.bases) || Self.mayExist(of: self.agent, in: self.actors.mesh)
         else { return nil }
         let table = try await FileTable.read(at: gate, using: self.actors)
-        if table.isEmpty { return try await self.baseOfNewWorkspace(named: name) }
+        if table.takesBase { return try await self.baseOfNewWorkspace(named: name) }
         guard let name, name != table.base else { return nil }
         try Self.check(name: name)
         let start = table.base.map { "with the base '\($0)'" } ?? "without a base"

@@ -51,6 +51,11 @@ package struct FileTable: Codable, Sendable {
         self.files.isEmpty && self.volume == nil && self.snapshot ?? self.origin == nil && self.base == nil
     }
 
+    /// It has neither files nor a base. A command may have left scratch space.
+    package var takesBase: Bool {
+        self.files.isEmpty && self.volume == nil && self.snapshot?.root == nil && self.origin == nil && self.base == nil
+    }
+
     /// The id of a session's `SnapshotActor`.
     static func store(ofSession path: ActorPath) -> String { digest("snapshots", path.description) }
 

@@ -249,7 +249,7 @@ package struct GateActor: CommandActor {
         case .putFiles(let files, let origin, let old, let count, let owner):
             try gate.put(files, origin: origin, replacing: old, of: count, owner: owner, in: &turn)
         case .beginFiles(let run, let files, let callers):
-            guard gate.running.contains(run), !FileTable.exists(in: turn) else { return }
+            guard gate.running.contains(run), try FileTable.load(turn).takesBase else { return }
             gate.noteFilling(for: callers ?? [], in: &turn)
             try FileTable.adopt(files, origin: files, in: &turn)
         case .updateCopy: return gate.updateCopy(in: &turn)

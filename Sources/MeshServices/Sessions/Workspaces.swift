@@ -76,7 +76,7 @@ package struct Workspaces: CallerService {
         let base = try await bases.base(named: baseName, forSessionAt: path)
         guard let upload else { return Put() }
         let (draft, table) = try await SnapshotDraft.ofSession(at: path, using: self.actors)
-        guard revision == nil || revision == Self.revision(of: table, at: gate), base == nil || table.isEmpty else {
+        guard revision == nil || revision == Self.revision(of: table, at: gate), base == nil || table.takesBase else {
             draft.discard()
             throw MeshError(.conflict, "the session's files have changed meanwhile", hint: "put the files again")
         }
