@@ -30,7 +30,10 @@ package struct RequestHeaders: Sendable {
             let named = VariableExpansion(value).secretNames
             self.secrets += named.map { section.secret(named: $0, in: name, sentTo: [url.location]) }
             guard !(Self.secretHeaders + [self.keyHeader?.lowercased()]).contains(header) || !named.isEmpty else {
-                throw section.error(name, "would put a secret into the definition", hint: APIKey.Source.hint)
+                let hint =
+                    "definitions are stored and shown; write ${secret:NAME} in the header after 'meshnode secrets set'. "
+                    + "A model or a webhook also takes api_key_env or api_key_file"
+                throw section.error(name, "would put a secret into the definition", hint: hint)
             }
             guard header != "proxy-authorization", !hasKey || header != self.keyHeader?.lowercased() ?? "authorization"
             else { throw section.error(name, "would replace another credential", hint: "remove the header") }

@@ -49,6 +49,8 @@ package struct SandboxNetwork: Sendable {
             let wanted = branches.count > 1 ? JSONValue(encoding: branches) : .string(branches.first ?? "BRANCH")
             fields += ", push: \(wanted.json)"
         }
+        let similar = self.rules.first { $0.url == request.resource + ".git" || $0.url + ".git" == request.resource }
+        if let similar { lack += ", but there is a rule for \(similar.url)" }
         throw Refusal("\(lack); the tool's network would need the rule {\(fields)}")
     }
 }

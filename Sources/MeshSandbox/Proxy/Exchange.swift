@@ -1,3 +1,4 @@
+internal import MeshModels
 internal import NIOCore
 internal import NIOHTTP1
 
@@ -36,6 +37,7 @@ struct Exchange: Sendable {
             } else {
                 self.usage.didRead(from: self.admitted.rule.origin)
             }
+            if received.status == .unauthorized { self.reportCredentials() }
             try await self.download(first.with(head: self.forwarded(received)))
         } catch {
             self.upstream.close()
@@ -44,6 +46,14 @@ struct Exchange: Sendable {
         }
         if let failure = await uploaded { throw Interruption(cause: failure, isAnswered: true) }
         return head?.isKeepAlive == true && !self.admitted.endsUpstream
+    }
+
+    /// git only says that it could not read a user's name, and no program knows what the rule has added.
+    private func reportCredentials() {
+        let rule = self.admitted.rule
+        let advice =
+            rule.headers.values.isEmpty ? "has no headers with credentials" : "may have a wrong or expired secret"
+        self.usage.report("the server has answered with 401; the rule for \(rule.url) \(advice)")
     }
 
     /// git's server sends its head before it has read a push, so only the end of that response shows an outcome.
