@@ -1,5 +1,6 @@
 """A node that is low on disk drops the downloads that nothing uses, and gets them again later. Needs root."""
 
+import json
 import os
 import threading
 import unittest
@@ -46,7 +47,7 @@ class Caches(ProjectCase):
         self.assertEqual(len(before := installed()), 3)
         self.disk.fill(until=LOW)
         self.node.wait_until("a version is dropped", lambda: "dropped idle versions" in self.node.log.read_text())
-        self.assertEqual(before - installed(), {f"shop@{idle}"})
+        self.assertEqual(before - installed(), {f"shop.deploy-{idle}"})
         self.request("POST", f"/v1/runs/{run}/resume", {"input": True})
         self.wait_run(run)
         self.disk.empty()
@@ -64,9 +65,8 @@ class Caches(ProjectCase):
         (cache / "copied").write_bytes(WEIGHTS)
 
         def ask(name):
-            self.request(
-                "POST", "/v1/chat/completions", {"model": name, "messages": [{"role": "user", "content": "hi"}]}
-            )
+            body = json.dumps({"model": name, "messages": [{"role": "user", "content": "hi"}], "stream": True})
+            self.assertEqual(self.node.request("POST", "/v1/chat/completions", body).status, 200)
 
         for name, least in ("served", 1), ("idle", 0):
             spec = {"command": [*ENGINE, "{source}"], "source": f"hf://o/r/{name}"}

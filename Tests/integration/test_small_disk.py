@@ -52,6 +52,7 @@ class Clients:
     def check_running(self):
         for node in self.node.mesh.nodes:
             assert node.running, f"{node.name} has ended: {node.tail()}\n{(node.data / 'db/LOG').read_text()[-1500:]}"
+            assert "damaged" not in node.log.read_text(), f"{node.name} is damaged: {node.tail()}"
             assert node is self.crowded or not times_down(node), f"{node.name} has filled its disk: {node.tail()}"
 
     def request(self, method, name, body=None):

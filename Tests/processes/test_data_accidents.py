@@ -29,7 +29,7 @@ class Accidents(NodeCase):
         other = self.save("nightly.partial", b"notes")
         self.cli("backup", file := other.with_suffix(""))
         self.cli("backup", "--verify", file)
-        self.refuse(self.mesh.command("backup", file, "--data", self.mesh.folder), 3)
+        self.refuse(self.mesh.command("backup", file, "--data", file.parent), 3)
         self.assertEqual((other.read_bytes(), sorted(file.parent.glob("nightly*"))), (b"notes", [file, other]))
         self.assertEqual(file.stat().st_mode & 0o777, 0o600)
 
