@@ -1,0 +1,28 @@
+"""A worker of test_network_writes.py, whose agents make a model begin its work again."""
+
+from pathlib import Path
+
+from meshnode import Context, Mesh
+
+mesh = Mesh()
+
+
+async def chat(ctx: Context, text: str) -> str:
+    return await ctx.chat(ctx.context["lender"], text, tools_of=ctx.context["lender"])
+
+
+@mesh.agent
+async def changing(text: str, ctx: Context) -> str:
+    """The test changes the argument of its first step, as new code would."""
+    await ctx.step("prepare", str, Path("setting").read_text())
+    answer = await chat(ctx, text)
+    await ctx.ask_human("Is that right?", bool)
+    return answer
+
+
+@mesh.agent
+async def insisting(text: str, ctx: Context) -> None:
+    async def work() -> None:
+        raise ValueError(await chat(ctx, text))
+
+    await (ctx.with_options(retry=2).step("work", work) if ctx.context["durable"] else ctx.step("work", work, retry=2))
