@@ -293,14 +293,15 @@ class AskedAgain(WriteCase):
         start_worker(self.mesh, self.nodes, AGENTS)
         self.request("POST", f"/v1/runs/{run}/resume", {"input": True})
         wait_until("the run stalls", lambda: self.get(f"/v1/runs/{run}").get("stalled"))
-        self.assertEqual(len(self.get(f"/v1/runs/{run}/retry")["staying_writes"]), 1)
+        preview = self.get(f"/v1/runs/{run}/retry")
 
         first.parts, second.parts = [Call(*shell("ls"))], [Call(*command.call)]
         retry = self.retry(run)
         wait_until("the model has both results", lambda: len(self.obedient.requests[-1].contents("tool")) == 2)
+        self.assertEqual(command.arrived, [0])
         for result in self.obedient.requests[-1].contents("tool"):
             self.assertIn(in_words(command.entry(0)), result)
-        self.assertEqual(command.arrived, [0])
+        self.assertEqual(preview["staying_writes"], ["chat#0/run_code#0"])
         self.assertIn("network writes that stay in effect", json.dumps(self.get(f"/v1/runs/{retry}")["warnings"]))
 
     def test_the_tries_of_a_step_list_their_writes(self):
@@ -309,8 +310,8 @@ class AskedAgain(WriteCase):
             run = self.ask(
                 "insisting", rounds(command.call), "failed", context={"lender": self.writer, "durable": durable}
             )
-            print("ARRIVED", command.arrived, run["error"])
-            self.assert_listed(run["id"], [command.entry(index) for index in command.arrived])
+            self.assertEqual(command.arrived, [0, 0])
+            self.assert_listed(run["id"], [command.entry(0)] * 2)
 
 
 if __name__ == "__main__":

@@ -13,9 +13,9 @@ async def chat(ctx: Context, text: str) -> str:
 
 @mesh.agent
 async def changing(text: str, ctx: Context) -> str:
-    """The test changes the argument of its first step, as new code would."""
-    await ctx.step("prepare", str, Path("setting").read_text())
-    answer = await chat(ctx, text)
+    """The test renames the step around its chat, as new code would."""
+    name = await ctx.step("prepare", str, Path("setting").read_text())
+    answer = await ctx.step(name, chat, ctx, text)
     await ctx.ask_human("Is that right?", bool)
     return answer
 
