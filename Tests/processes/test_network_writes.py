@@ -12,7 +12,7 @@ from support import PATIENCE, wait_until
 from workspace_support import BROKEN, WorkspaceCase, of_run
 from write_support import WORKER, Command, Target, in_words, writes_of
 
-AGENTS = WORKER.with_name("write_agents.py")
+AGENTS = WORKER.with_name("write_agents.py").read_text()
 
 
 class WriteCase(WorkspaceCase):
@@ -166,6 +166,11 @@ class Endings:
         self.assert_known(self.retry(retry, accept_changes=True), writes)
         self.assertEqual(command.arrived, [0, 1])
 
+    def test_a_model_that_knows_of_a_write_may_repeat_its_command_in_a_retry(self):
+        run, command, writes = self.half_done(lambda call: self.begin(call, call))
+        self.stop(run)
+        self.assert_known(self.retry(run), [*writes, *map(command.entry, range(3))])
+
     def test_a_retry_repeats_a_canceled_command_that_has_only_read(self):
         command = Command(self.target, "GET", "POST")
         hold, run = command.hold(0), self.begin(command.call)
@@ -278,33 +283,38 @@ class Children(WriteCase):
 
 
 class AskedAgain(WriteCase):
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
-        cls.worker = start_worker(cls.mesh, cls.nodes, AGENTS)
+    def attach(self, source):
+        (file := self.directory() / "agents.py").write_text(source)
+        process = start_worker(self.mesh, self.nodes, file).process
+        self.addCleanup(process.kill)
+        return process
 
-    def test_a_model_learns_the_earlier_writes_and_cannot_repeat_their_command_at_another_place(self):
-        command = Command(self.target, "POST")
+    def check_retry_after(self, old, new):
+        """The model learns the earlier writes, and cannot repeat their command at another place."""
+        worker, command = self.attach(AGENTS), Command(self.target, "POST")
         first, second = self.cue(Call(*command.call)), self.cue("Done.")
-        (self.mesh.folder / "setting").write_text("old")
         run = self.ask("changing", rounds(first, second), "input_required", context={"lender": self.writer})["id"]
-        self.worker.process.kill()
-        (self.mesh.folder / "setting").write_text("new")
-        start_worker(self.mesh, self.nodes, AGENTS)
+        worker.kill()
+        self.attach(AGENTS.replace("str, 1", "str, 2").replace(old, new))
         self.request("POST", f"/v1/runs/{run}/resume", {"input": True})
         wait_until("the run stalls", lambda: self.get(f"/v1/runs/{run}").get("stalled"))
-        preview = self.get(f"/v1/runs/{run}/retry")
 
         first.parts, second.parts = [Call(*shell("ls"))], [Call(*command.call)]
-        retry = self.retry(run)
-        wait_until("the model has both results", lambda: len(self.obedient.requests[-1].contents("tool")) == 2)
+        self.addCleanup(self.stop, retry := self.retry(run))
+        wait_until("the retry has chatted", lambda: self.get(f"/v1/runs/{retry}")["status"] == "input_required")
         self.assertEqual(command.arrived, [0])
-        for result in self.obedient.requests[-1].contents("tool"):
-            self.assertIn(in_words(command.entry(0)), result)
-        self.assertEqual(preview["staying_writes"], ["chat#0/run_code#0"])
-        self.assertIn("network writes that stay in effect", json.dumps(self.get(f"/v1/runs/{retry}")["warnings"]))
+        listed, repeated = self.obedient.requests[-1].contents("tool")
+        self.assertIn(in_words(command.entry(0)), listed)
+        self.assertIn(in_words(command.entry(0)), repeated)
+
+    def test_a_retry_whose_chat_has_moved(self):
+        self.check_retry_after('"work"', '"labor"')
+
+    def test_a_retry_whose_chat_has_another_prompt(self):
+        self.check_retry_after("Begin.", "Start.")
 
     def test_the_tries_of_a_step_list_their_writes(self):
+        self.attach(AGENTS)
         for durable in True, False:
             command = Command(self.target, "POST")
             run = self.ask(

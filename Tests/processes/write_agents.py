@@ -1,21 +1,19 @@
 """A worker of test_network_writes.py, whose agents make a model begin its work again."""
 
-from pathlib import Path
-
 from meshnode import Context, Mesh
 
 mesh = Mesh()
 
 
 async def chat(ctx: Context, text: str) -> str:
-    return await ctx.chat(ctx.context["lender"], text, tools_of=ctx.context["lender"])
+    return await ctx.chat(ctx.context["lender"], f"Begin. {text}", tools_of=ctx.context["lender"])
 
 
 @mesh.agent
 async def changing(text: str, ctx: Context) -> str:
-    """The test renames the step around its chat, as new code would."""
-    name = await ctx.step("prepare", str, Path("setting").read_text())
-    answer = await ctx.step(name, chat, ctx, text)
+    """The tests edit a copy of this function."""
+    await ctx.step("prepare", str, 1)
+    answer = await ctx.step("work", chat, ctx, text)
     await ctx.ask_human("Is that right?", bool)
     return answer
 

@@ -27,7 +27,7 @@ package final class StepNetwork: Sendable {
         self.key = step.key
         self.notice = workspace.attempt.state.withLock { state in
             defer { state.hasToldEarlierWrites = true }
-            return state.hasToldEarlierWrites ? nil : state.history.record.lineage?.writesNotice
+            return state.hasToldEarlierWrites ? nil : state.writesNotice(for: step.key)
         }
     }
 

@@ -33,7 +33,8 @@ extension Lineage {
     }
 
     package mutating func noteWrites(of steps: [RunHistory.Step], after earlier: Lineage?) {
-        let texts = [earlier?.earlierWrites].compactMap(\.self) + steps.flatMap(\.writes).map(\.brief)
+        let added = steps.flatMap(\.writes).map(\.brief).filter { earlier?.earlierWrites?.contains($0) != true }
+        let texts = [earlier?.earlierWrites].compactMap(\.self) + added
         guard !texts.isEmpty else { return }
         self.earlierWrites = texts.joined(separator: "; ").shortened(to: Self.earlierWritesBytesMax) { _ in " … " }
     }
@@ -44,19 +45,43 @@ extension Lineage {
     }
 }
 
+extension AttemptState {
+    /// The copied commands that have written, and of which the model that asks for a step of a worker knows nothing.
+    /// Changed code begins a chat anew if it moves the chat, or gives it another prompt.
+    func copiedWriters(unknownAt key: String) -> [RunHistory.Step] {
+        guard !self.history.uncertainWriters.isEmpty, self.replay.check != nil,
+            let chat = StepKey.outerKeys(of: key).last
+        else { return [] }
+        let isContinued = self.history.steps[chat + "/model#0"]?.start.copy != nil
+        return self.history.uncertainWriters.values.filter { !isContinued || !$0.start.key.hasPrefix(chat + "/") }
+            .sorted { $0.index < $1.index }
+    }
+
+    /// What the model that has asked for a step may not know of earlier runs' writes.
+    func writesNotice(for key: String) -> String? {
+        var lineage = self.history.record.lineage
+        lineage?.noteWrites(of: self.copiedWriters(unknownAt: key), after: self.history.record.lineage)
+        return lineage?.writesNotice
+    }
+}
+
 extension Attempt {
     /// Nil unless executing the step could repeat a write of an earlier attempt or run.
     func errorForEarlierWrites(of start: StepStart, known: RunHistory.Step?) -> AgentError? {
         if let known, known.hasWritten, PlantedBug.current != .repeatedWrite { return known.interruption }
-        guard start.kind == .tool, start.work == nil,
-            let begun = self.state.withLock({ $0.history.record.lineage?.begun }),
-            case let marks = Lineage.marks(ofWriting: start),
+        guard start.kind == .tool, start.work == nil else { return nil }
+        let begun = self.state.withLock { state -> [String] in
+            let copied = state.copiedWriters(unknownAt: start.key).map { Lineage.marks(ofWriting: $0.start) }
+            return (state.history.record.lineage?.begun ?? []) + copied.map { $0.command }
+        }
+        guard !begun.isEmpty, case let marks = Lineage.marks(ofWriting: start),
             begun.contains(marks.place) || begun.contains(marks.command)
         else { return nil }
+        let notice = self.state.withLock { $0.writesNotice(for: start.key) }
         return AgentError(
             .outcomeUnknown,
             "\(start.name ?? "the command") was not executed, since it may repeat a command that wrote to the network; "
-                + (self.record.lineage?.writesNotice ?? "an earlier run has executed one at this place"),
+                + (notice ?? "an earlier run has executed one at this place"),
             hint: "look at what the server has before you repeat a write")
     }
 }

@@ -31,6 +31,8 @@ public struct RunHistory: Sendable {
     package private(set) var steps: [String: Step] = [:]
     /// The last try of each spare step, by its effect. It stays when another step takes its key.
     private(set) var spares: [String: Step] = [:]
+    /// The copies with network writes that changed code need not ask for. They stay here if another step takes their key.
+    private(set) var uncertainWriters: [String: Step] = [:]
     /// The keys of the steps that are in progress.
     package private(set) var openSteps: [String] = []
     /// The keys of the steps that have ended, by position.
@@ -117,6 +119,9 @@ public struct RunHistory: Sendable {
         case .wrote(let key, let write):
             self.steps[key]?.writes.add(write)
             self.steps[key]?.start.markOnce()
+            if let step = self.steps[key], step.start.copy == .optional || step.start.copy == .loose {
+                self.uncertainWriters[key] = step
+            }
         case .asked(let question):
             self.questions.append(question)
             self.asked[question.id] = question
