@@ -49,12 +49,13 @@ extension AttemptState {
     /// The copied commands that have written, and of which the model that asks for a step of a worker knows nothing.
     /// Changed code begins a chat anew if it moves the chat, or gives it another prompt.
     func copiedWriters(unknownAt key: String) -> [RunHistory.Step] {
-        guard !self.history.uncertainWriters.isEmpty, self.replay.check != nil,
-            let chat = StepKey.outerKeys(of: key).last
-        else { return [] }
-        let isContinued = self.history.steps[chat + "/model#0"]?.start.copy != nil
-        return self.history.uncertainWriters.values.filter { !isContinued || !$0.start.key.hasPrefix(chat + "/") }
-            .sorted { $0.index < $1.index }
+        guard self.replay.check != nil else { return [] }
+        return self.history.uncertainWriters.values.filter { writer in
+            // In every SDK, the keys of a chat's steps share what precedes "model#".
+            guard let answer = writer.start.call?.step, let name = answer.ranges(of: "model#").last else { return true }
+            let chat = String(answer[..<name.lowerBound])
+            return !key.hasPrefix(chat) || self.history.steps[chat + "model#0"]?.start.copy == nil
+        }.sorted { $0.index < $1.index }
     }
 
     /// What the model that has asked for a step may not know of earlier runs' writes.
