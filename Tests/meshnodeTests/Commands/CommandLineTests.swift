@@ -40,7 +40,7 @@ struct CommandLineTests {
             (["send", "/a", "--at", "noon"], "such as 2026-12-24T18:00:00Z"),
             (["send", "/a", "--at", "2999-12-24T18:00:00+01:00"], "more than a year away"),
             (["send", "/a", "--delay", "2m", "--ttl", "1m"], "increase --ttl"),
-            (["statsu"], "did you mean 'meshnode status'?"), (["frobnicate"], "the commands are dev, "),
+            (["statsu"], "did you mean 'meshnode status'?"), (["frobnicate"], "the commands are new, dev, "),
             (["event", "snd", "x"], "did you mean 'meshnode event send'?"),
             (["keys", "instal"], "did you mean 'meshnode keys install'?"),
             (["status", "extra"], "'meshnode status' takes no such argument"),
