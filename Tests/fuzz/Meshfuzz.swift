@@ -13,6 +13,7 @@ struct FuzzTarget: Sendable {
         FuzzTarget(name: "documents", run: fuzzDocuments),
         FuzzTarget(name: "http", run: fuzzHTTP),
         FuzzTarget(name: "commands", run: fuzzCommands),
+        FuzzTarget(name: "pushes", run: fuzzPushes),
     ]
 
     /// libFuzzer starts itself again with its own arguments, so what to try is told by the environment.
