@@ -35,11 +35,11 @@ class GitRequest:
         return self.method == "POST" and self.path.endswith("/git-receive-pack") and self.body != b"0000"
 
 
-def self_signed(folder: Path) -> tuple[ssl.SSLContext, Path]:
-    """A server's context for 127.0.0.1 and localhost, and the file that its clients must trust."""
+def self_signed(folder: Path, hosts: str = "DNS:localhost,IP:127.0.0.1") -> tuple[ssl.SSLContext, Path]:
+    """A server's context for these hosts, and the file that its clients must trust."""
     key, certificate = folder / "key.pem", folder / "certificate.pem"
     flags = "req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=localhost"
-    names = ["-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1"]
+    names = ["-addext", f"subjectAltName={hosts}"]
     command = ["openssl", *flags.split(), *names, "-keyout", key, "-out", certificate]
     subprocess.run(command, check=True, capture_output=True)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

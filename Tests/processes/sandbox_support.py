@@ -12,6 +12,7 @@ import unittest
 from pathlib import Path
 
 from agent_support import API_KEY, AgentCase
+from site_server import Site
 from support import wait_until
 
 # isort: split
@@ -103,6 +104,12 @@ class Promises:
     def test_doctor_has_seen_it_work(self):
         (finding,) = (found for found in self.get("/v1/doctor")["findings"] if found["check"] == "sandbox")
         self.assertEqual(finding["severity"], "fine", finding)
+
+    def test_a_rule_opens_the_network_for_its_server_only(self):
+        allowed, other = (self.enterContext(Site({"*": "ok"})) for _ in range(2))
+        tool = {**RUN_CODE, "config": {"network": [{"url": allowed.url}]}}
+        self.assertEqual(self.result(shell(f"curl -s {other.url} {allowed.url}"), tool), "ok")
+        self.assertEqual(other.seen, [])
 
     def test_nothing_of_the_node_is_inside(self):
         code = f"""if True:
