@@ -94,6 +94,8 @@ public struct ConsensusScenario: Sendable {
         settings.appendBytesMax = 512
         settings.applyBytesMax = 1_024
         settings.inFlightMessagesMax = 8
+        // Half of the seeds of scripts/stress treat most entries as large. Tests replay the small seeds.
+        if self.seed > 1_000_000, self.seed.isMultiple(of: 2) { settings.resendBytesMax = 32 }
         // Several chunks for each snapshot.
         settings.chunkBytesMax = 16
         settings.dropEntriesMin = 32
