@@ -95,6 +95,7 @@ REFUSED = [
     (request("GET /pub/docs", "Host: other.test"), "one Host"),
     *((request(f"{method} /pub/docs"), "write: true") for method in ["POST", "PUT", "PATCH", "DELETE"]),
     (request("PUT /shop.git/refs/heads/main"), "write: true"),
+    (request("GET /shop/info/refs?service=git-upload-pack"), "but there is a rule for"),
     (request("TRACE /api"), "this method"),
     (request("CONNECT localhost:PORT"), "this method"),
     *((request("GET /pub/docs", f"{name}: x"), "could override") for name in OVERRIDES),
@@ -207,6 +208,14 @@ class Rules(ProxyCase):
         self.apply_as(None, "Share", "shared", {"agents": ["shared"], "with": ["green"]})
         run = self.run_as(self.key(namespace="green"), "shared", rounds(shell(f"curl -s {site.url}")))
         self.assertEqual(json.loads(run["output"]), ["[redacted]"])
+
+    def test_a_401_points_to_the_rules_credentials(self):
+        site = self.site({"*": lambda handler: handler.send_head(401, {}, 0)})
+        self.store_token(site.host)
+        both = {"url": f"{site.url}/a"}, {"url": f"{site.url}/b", "headers": AUTHORIZED}
+        said = self.sh(f"curl -s {site.url}/{{a,b}}", *both)
+        self.assertIn(f"401; the rule for {site.url}/a has no headers with credentials", said)
+        self.assertIn(f"401; the rule for {site.url}/b may have a wrong or expired secret", said)
 
     def test_a_name_is_checked_after_it_is_resolved(self):
         site = self.site()
