@@ -226,11 +226,13 @@ class Listing(StudioCase):
         page.get_by_label("Select this page").check()
         self.button("Retry").click()
         expect(page.get_by_role("dialog")).to_contain_text("Left out: 1 run")
+        expect(page.get_by_role("dialog")).to_contain_text("No completed step executes again.")
         self.confirm("Retry 3 runs")
         expect(page.get_by_text("Retried 3 runs")).to_be_visible()
         page.get_by_label("Select run").first.check()
         self.button("Select all that match").click()
         self.button("Retry").click()
+        expect(page.get_by_role("dialog")).to_contain_text("No completed step executes again.")
         self.confirm("Retry 25 runs")
         self.runs(f"agent={agent}&status=completed", 29)
 

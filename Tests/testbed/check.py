@@ -366,6 +366,17 @@ def main():
     short = flags == ["--short"]
     if flags and not short:
         sys.exit(f"check: unknown arguments {flags}; the only one is --short")
+    faults = {
+        "partition": lambda: partition(testbed, runs),
+        "crashes": lambda: crashes(testbed, runs),
+        "datagrams": lambda: datagrams_blocked(testbed, 15 if short else 60),
+        "restart": lambda: rolling_restart(testbed),
+        "keys": lambda: key_rotation(testbed),
+        "workstation": lambda: workstation(testbed, runs),
+    }
+    chosen = os.environ.get("TESTBED_FAULTS", "").split() or ["partition"] * (0 if short else 2) + list(faults)
+    if unknown := set(chosen) - set(faults):
+        sys.exit(f"check: TESTBED_FAULTS has {', '.join(sorted(unknown))}; it takes {' '.join(faults)}")
     try:
         testbed = Testbed(script)
         testbed("heal")
@@ -375,13 +386,8 @@ def main():
         sandbox(testbed)
         runs = start_runs(testbed)
         try:
-            for _ in range(1 if short else 3):
-                partition(testbed, runs)
-            crashes(testbed, runs)
-            datagrams_blocked(testbed, 15 if short else 60)
-            rolling_restart(testbed)
-            key_rotation(testbed)
-            workstation(testbed, runs)
+            for name in chosen:
+                faults[name]()
             say(runs("finish"))
         finally:
             run(DOCKER, "rm", "--force", f"{PROJECT}-runs", allow=(0, 1))
