@@ -1,6 +1,6 @@
 """Stands in for the Ollama that the templates expect beside each node.
 
-It answers `call TOOL JSON` with that call, a request for a format with a label, and all else with the messages that it got.
+It answers `call TOOL JSON` with that call, a request for a format with a label, and all else with its messages.
 """
 
 import json
