@@ -44,10 +44,14 @@ class LowDisk(WithBases, MemoryCase):
         return response.status == 429 and int(re.search(rb"(\d+) MiB are left", response.body)[1]) * MIB <= free
 
     def fill(self, free):
-        self.disk.fill(until=free)
+        def is_measured():
+            # The node drops its idle caches when the disk gets low, which may be after the filling.
+            self.disk.fill(until=free)
+            return self.refuses_with_at_most(free) and not cached(self.node) and self.disk.free <= free
+
         self.addCleanup(self.empty)
         # The node measures once a second. If it did so during the filling, it refuses less than it will afterwards.
-        self.node.wait_until("the node has measured the filled disk", lambda: self.refuses_with_at_most(free))
+        self.node.wait_until("the node has measured the filled disk", is_measured)
 
     def empty(self):
         (self.disk.inside / "filler").unlink(missing_ok=True)
