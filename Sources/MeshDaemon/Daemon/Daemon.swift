@@ -86,7 +86,7 @@ package struct Daemon: Sendable {
         try await Self.checkPorts(of: configuration)
         let daemon: Daemon
         do { daemon = try Daemon(configuration, directory, manager, journal, configure) } catch {
-            // Whoever starts a node on a full disk gets the error.
+            // An operator who starts a node on a full disk gets the error.
             if restart.hasHappened { restart.perform(after: "\(error)") }
             throw error
         }
