@@ -95,7 +95,7 @@ final class GossipedDefinitions: DefinitionRegistry {
 
     // MARK: with other members
 
-    /// Tells the members and waits a moment for those that answer, so that whoever applied a definition can use it
+    /// Tells the members and waits a moment for those that answer, so that the author of a definition can use it
     /// anywhere. Returns those that do not answer, which learn of it at the next comparison.
     @discardableResult
     func spread(_ entries: [AppliedDefinition], to members: [NodeID], within timeout: Duration) async -> [NodeID] {
