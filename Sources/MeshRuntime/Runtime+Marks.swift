@@ -7,9 +7,10 @@ extension Runtime {
     private static let confirmationTimeout = Duration.seconds(60)
     private static let acknowledgementTimeout = Duration.seconds(3)
 
-    public var mayLackDefinitions: Bool {
-        if self.sleepDetector.hasJustWoken { return true }
-        return !(0..<self.placement.partitions).contains { index in
+    public var mayLackDefinitions: Bool { self.absenceDetector.wasRecentlyAway() || !self.leadsAnyPartition }
+
+    var leadsAnyPartition: Bool {
+        (0..<self.placement.partitions).contains { index in
             let partition = Partition(index: UInt16(index))
             return self.partitions.surroundings.lane(of: partition)?.service.leads(partition) == true
         }

@@ -19,7 +19,7 @@ public final class Runtime: Sendable {
     let services: Services
     let gate: VersionGate
     let catchUpService = CatchUpService()
-    let sleepDetector = SleepDetector()
+    let absenceDetector = AbsenceDetector()
     let metrics = RuntimeMetrics()
     let isRecovering = Atomic(false)
     let readinessChecks = Atomic(0)
@@ -136,7 +136,7 @@ public final class Runtime: Sendable {
 
     /// Who is in the mesh and how they fare, for placing replicas.
     public func membersChanged(_ members: [MeshMember]) {
-        self.sleepDetector.tick()
+        self.absenceDetector.tick(isLeading: self.leadsAnyPartition)
         self.partitions.membersChanged(members)
     }
 
