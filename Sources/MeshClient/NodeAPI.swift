@@ -56,6 +56,7 @@ package final class NodeAPI: Sendable {
         self.connectTimeout = connectTimeout
         var configuration = HTTPClient.Configuration()
         configuration.tlsConfiguration = address.tls
+        ServerName.require(in: &configuration)
         configuration.timeout.connect = TimeAmount(connectTimeout)
         configuration.redirectConfiguration = .disallow
         configuration.httpVersion = .http1Only

@@ -38,7 +38,11 @@ package struct WebSocketClient: Sendable {
     package static func secure(_ channel: any Channel, with tls: NIOSSLContext, for host: String) throws {
         // TLS has no server name for an IP address. The certificate is then checked against the peer's address.
         let name = (try? SocketAddress(ipAddress: host, port: 0)) == nil ? host : nil
-        try channel.pipeline.syncOperations.addHandler(NIOSSLClientHandler(context: tls, serverHostname: name))
+        let handler = try NIOSSLClientHandler._makeSSLClientHandler(context: tls, serverHostname: name) {
+            certificate, channel in
+            channel.eventLoop.makeCompletedFuture { try ServerName.check(certificate, for: name) }
+        }
+        try channel.pipeline.syncOperations.addHandler(handler)
     }
 
     /// Call it on the event loop.

@@ -24,7 +24,8 @@ class BehindAProxy(MemoryCase):
         cls.addClassCleanup(cls.mesh.close)
         key, certificate = cls.mesh.folder / "key.pem", cls.mesh.folder / "certificate.pem"
         flags = "req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=api.test"
-        names = ["-addext", "subjectAltName=DNS:api.test,DNS:localhost"]
+        # The proxy's address must not make the certificate valid for other names.
+        names = ["-addext", "subjectAltName=DNS:api.test,DNS:localhost,IP:127.0.0.1"]
         subprocess.run(
             ["openssl", *flags.split(), *names, "-keyout", key, "-out", certificate], check=True, capture_output=True
         )

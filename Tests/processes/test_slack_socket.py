@@ -263,7 +263,8 @@ class BehindAProxy(MeshCase):
     def test_the_connection_takes_the_proxy_and_checks_the_certificate(self) -> None:
         key, certificate = self.mesh.folder / "key.pem", self.mesh.folder / "certificate.pem"
         flags = "req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=wss.test"
-        files = ["-addext", "subjectAltName=DNS:wss.test", "-keyout", str(key), "-out", str(certificate)]
+        # The proxy's address must not make the certificate valid for other names.
+        files = ["-addext", "subjectAltName=DNS:wss.test,IP:127.0.0.1", "-keyout", str(key), "-out", str(certificate)]
         subprocess.run(["openssl", *flags.split(), *files], check=True, capture_output=True)
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(certificate, key)

@@ -55,6 +55,8 @@ public struct NetworkFailure: Error, CustomStringConvertible {
                 || codes.contains(ECONNRESET) || codes.contains(EPIPE) || (isTLS && detail == "uncleanShutdown")
             {
                 (.closed, "the connection closed before the response was complete", "check the server's log")
+            } else if isTLS, detail.contains("failedToValidateHostname") {
+                (.tls, "the server's TLS certificate is for another host", "use a name that the certificate has")
             } else if isTLS, detail.contains("CERTIFICATE_VERIFY_FAILED") {
                 (
                     .tls, "the server's certificate is expired or not trusted",

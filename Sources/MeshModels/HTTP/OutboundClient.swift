@@ -1,5 +1,6 @@
 package import AsyncHTTPClient
 internal import FoundationEssentials
+internal import MeshClient
 package import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
@@ -19,6 +20,7 @@ public final class OutboundClient: Sendable {
     package init(_ configuration: HTTPClient.Configuration, network: NetworkSettings = .current) {
         var configuration = configuration
         if network.certificateFile != nil { configuration.tlsConfiguration = network.tls }
+        ServerName.require(in: &configuration)
         func client(through proxy: NetworkSettings.Proxy?, tunnels: Bool) -> HTTPClient? {
             guard let proxy, let server = proxy.server else { return nil }
             var configuration = configuration

@@ -1,3 +1,4 @@
+internal import MeshClient
 internal import MeshModels
 internal import NIOCore
 internal import NIOHTTP1
@@ -42,9 +43,6 @@ final class ServerHandshake: ChannelInboundHandler {
             return name.nameType == .ipAddress
                 && name.contents.elementsEqual(address.suffix(self.host.contains(":") ? 16 : 4))
         }
-        guard name.nameType == .dnsName, name.contents.allSatisfy({ $0 < 0x80 }) else { return false }
-        let text = String(decoding: name.contents, as: UTF8.self).lowercased()
-        let domain = self.host.drop { $0 != "." }
-        return text == self.host || (!domain.isEmpty && text == "*" + domain)
+        return ServerName.matches(self.host, name)
     }
 }
