@@ -53,6 +53,12 @@ class SalesReport(unittest.TestCase):
             self.assertIn(expected, result.stdout)
             self.assertIn(b"line 5 is counted as a sale", result.stderr)
 
+    def test_a_summary_with_any_name_gets_a_note(self):
+        sales = b"month,region,units,price,comment\n1,A,2,10,late\n1,B,3,10,\n"
+        for row in (b",,5,20,", b"Average,,2.5,10,", b"Total Q1,,4,20,"):
+            notes = report(sales + row).stderr.decode().splitlines()
+            self.assertEqual(notes, ["note: line 4 is counted as a sale; delete it if it is a row of totals"])
+
     def test_a_doubtful_file_is_refused_with_the_cause(self):
         causes = {
             b"PK\3\4\0": b"save it as CSV",

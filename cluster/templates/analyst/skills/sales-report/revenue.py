@@ -114,6 +114,9 @@ def without_totals(rows: Rows) -> Rows:
     """A product can be called Total, so a row of totals must also lack a number, or add up the rows above it."""
     sales: Rows = {}
     overall = section = Decimal(0)
+    # Whatever a row of totals or averages is called, it tends to lack a cell that all but a few rows have.
+    gaps = Counter(name for row in rows.values() for name, cell in row.items() if not cell)
+    rarely_empty = [name for name, count in gaps.items() if count <= min(len(rows) / 2, 20)]
     for line, row in rows.items():
         units = list(readings(row["units"]).values())
         adds_up = overall in units or section in units
@@ -122,7 +125,8 @@ def without_totals(rows: Rows) -> Rows:
             note(f"line {line} is a row of totals, and is left out")
             section = Decimal(0)
             continue
-        if any(TOTAL.fullmatch(cell.rstrip(":")) for cell in row.values()) or (adds_up and len(sales) > 2):
+        has_gap = any(not row[name] for name in rarely_empty)
+        if has_gap or any(TOTAL.fullmatch(cell.rstrip(":")) for cell in row.values()) or (adds_up and len(sales) > 2):
             note(f"line {line} is counted as a sale; delete it if it is a row of totals")
         sales[line] = row
         amount = max(units, key=abs, default=0)
