@@ -2,9 +2,9 @@ internal import MeshRuns
 
 /// What the runs that a retry continues have added to the session.
 struct RetriedExchanges {
-    /// The one that the retry replaces, since nothing follows it.
+    /// The exchange that the retry replaces, since nothing follows it.
     var last: Conversation.Entry?
-    /// Those that stay.
+    /// The exchanges that stay in the session.
     var others: [Exchange] = []
     /// The session has no other exchange that the retry has not seen.
     var isAlone: Bool

@@ -193,7 +193,7 @@ extension WorkerExecution {
         return messages
     }
 
-    /// Without its messages.
+    /// The request has no messages yet; the caller adds them.
     private static func request(for frame: WorkerFrame.Chat) throws -> ChatRequest {
         let tools = frame.tools ?? []
         guard !frame.messages.isEmpty, tools.count <= Self.toolsMax else {
