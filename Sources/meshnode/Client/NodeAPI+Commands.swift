@@ -175,7 +175,8 @@ extension NodeAPI {
                     ? "the certificate of \(self.address.description) is not trusted, has expired or names another host"
                     : "the TLS handshake with \(self.address.description) failed",
                 hint: isUntrusted
-                    ? "give its CA with --ca-file or MESHNODE_CA_FILE" : "a node without --tls-cert has an http:// URL",
+                    ? "give its CA with --ca-file or MESHNODE_CA_FILE, and use a host name that it has"
+                    : "a node without --tls-cert has an http:// URL",
                 status: .unreachable)
         case .eventTooLarge: return CommandFailure("an event of the stream is too long")
         case .answerTooLarge:
