@@ -16,6 +16,7 @@ IMPORT = re.compile(r'(?m)^(?:import|export) (?:[^;]*?from )?"(.*)";')
 FOREIGN = re.compile("openai|anthropic|ollama|pydantic|langgraph|langchain|asya|astromesh|a2a", re.I)
 FUNCTION_ALIAS = re.compile(r"typealias (\w+) =\s+(?:@\w+ )*\(.*->")
 MUTEX_CONTENT = re.compile(r"\bMutex<(.*)>")
+TASK_LOCAL_TYPE = re.compile(r"@TaskLocal\s[^:=]*:([^=\n]*)")
 COLLECTION = re.compile(r"\[[^][]*\]")
 TUPLE_TOKEN = re.compile(r"[][(){},]|\bawait\b")
 
@@ -63,18 +64,24 @@ def tuples_that_await() -> Iterator[str]:
                     break
 
 
-def functions_in_mutexes() -> Iterator[str]:
-    """Each `withLock` wraps such a function in two more thunks, so its calls get slower while the node runs."""
+def bare_functions(pattern: re.Pattern[str], place: str) -> Iterator[str]:
     texts = {path: path.read_text() for path in sorted(SOURCES.rglob("*.swift"))}
     aliases = {name for text in texts.values() for name in FUNCTION_ALIAS.findall(text)}
     for path, text in texts.items():
-        for found in MUTEX_CONTENT.finditer(text):
+        for found in pattern.finditer(text):
             content = COLLECTION.sub("", found[1])
             if "->" in content or aliases.intersection(re.findall(r"\w+", content)):
                 line = text.count("\n", 0, found.start()) + 1
-                yield f"{path.relative_to(SOURCES)}:{line} keeps a function in a Mutex; wrap it in a struct"
+                yield f"{path.relative_to(SOURCES)}:{line} keeps a function in {place}; wrap it in a struct"
+
+
+def misplaced_functions() -> Iterator[str]:
+    # Each `withLock` wraps such a function in two more thunks, so its calls get slower while the node runs.
+    yield from bare_functions(MUTEX_CONTENT, "a Mutex")
+    # With -O, `withValue` asks the runtime for a type that it cannot make, and crashes.
+    yield from bare_functions(TASK_LOCAL_TYPE, "a task-local value")
 
 
 if __name__ == "__main__":
-    checks = problems, not_for_browsers, import_circles, tuples_that_await, functions_in_mutexes
+    checks = problems, not_for_browsers, import_circles, tuples_that_await, misplaced_functions
     sys.exit("\n".join(problem for check in checks for problem in check()) or None)

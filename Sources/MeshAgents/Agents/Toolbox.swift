@@ -112,7 +112,7 @@ struct Toolbox: Boxable, Sendable {
             try await run.step("tool", name: tool.name, key: key, input: arguments, once: tool.once) { step in
                 StepActivity.current?.note(toolCall: call.id, arguments: arguments)
                 do {
-                    return try await ToolSecrets.$ofTeam.withValue(run.teamsRedactor) {
+                    return try await ToolSecrets.$ofTeam.withValue(.init(redactor: run.teamsRedactor)) {
                         try await StepFindings.recording(step, in: run) { try await body(step) }
                     }
                 } catch let error as AgentError { throw error.warningOfEffect }
@@ -123,7 +123,7 @@ struct Toolbox: Boxable, Sendable {
             let identity = StepIdentity(key: key, kind: .tool, name: tool.name, input: arguments)
             return try await workspace.step(identity, once: tool.once) { step in
                 StepActivity.current?.note(toolCall: call.id, arguments: arguments)
-                return try await ToolSecrets.$ofTeam.withValue(run.teamsRedactor) {
+                return try await ToolSecrets.$ofTeam.withValue(.init(redactor: run.teamsRedactor)) {
                     try await StepFindings.recording(step, in: run) { try await body(step, workspace) }
                 }
             }

@@ -22,7 +22,7 @@ extension RemoteAgent {
                 suffix.isEmpty ? "tool" : "a2a", name: tool.name, key: key + suffix, input: arguments, once: once
             ) { step -> Reply in
                 do {
-                    return try await ToolSecrets.$ofTeam.withValue(run.teamsRedactor) {
+                    return try await ToolSecrets.$ofTeam.withValue(.init(redactor: run.teamsRedactor)) {
                         try await StepFindings.recording(step, in: run) {
                             try await withTimeout(tool.timeout) { try await body(step.idempotencyKey) }
                         }
