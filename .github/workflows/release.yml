@@ -39,12 +39,14 @@ jobs:
           micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
 
       # The tests install each package in a Debian root of their own, which needs privileges.
+      # The quick tests run again here, because CI has a debug build and cannot see the optimizer's mistakes.
       - name: Build and test the packages
         run: |
           docker run --rm --privileged --volume "$PWD:/source" --workdir /source \
             --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" swift:6.3-bookworm bash -euc '
             git config --global --add safe.directory /source
             scripts/package dist
+            MESHNODE=.build/release/meshnode scripts/test $(grep ^Tests/processes/ Tests/quick.txt)
             apt-get install --yes --no-install-recommends debootstrap
             MESHNODE=.build/release/meshnode MESHNODE_PACKAGES=/source/dist scripts/integration test_packages
             cluster/collect-binary .build/release/meshnode cluster/.image
