@@ -87,7 +87,9 @@ class LongTask(Talking, AgentCase):
         self.traffic[last] = sum(sum(meter.sizes) for meter in self.meters)
         if last == self.calls:
             return [Call("recall", {"query": "the code of 3 is"})]
-        call = look(last + 1, note="checked" if CORRECTION in request.contents("user") else "")
+        # After a cut, a notice follows the correction.
+        is_corrected = any(text.startswith(CORRECTION) for text in request.contents("user"))
+        call = look(last + 1, note="checked" if is_corrected else "")
         if last not in self.pauses:
             return [call]
         reached, gate = self.pauses[last]
