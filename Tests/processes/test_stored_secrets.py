@@ -188,6 +188,12 @@ class StoredSecrets(SecretsCase):
         self.fetch(self.admin, "DELETE", "/v1/secrets/key")
         self.assertIn("does not exist", self.run_as(self.admin, agent)["error"]["message"])
 
+    def test_a_refusal_names_each_missing_secret(self):
+        tool = webhook_tool(self.webhook(["ok"]), api_key="${secret:shop}")
+        refusal = self.own(self.model(echo), 409, primary={"api_key": REFERENCE}, tools=[tool])
+        for name in "key", "shop":
+            self.assertEqual(refusal.count(f"secrets set {name} "), 1, refusal)
+
     def test_a_token_goes_only_where_its_secret_may_go_now(self):
         issuer = self.enterContext(Service(lambda _: {"access_token": "issued-7f3a9c1d5e", "expires_in": 3600}))
         models = self.model(echo), self.model(echo)

@@ -23,6 +23,8 @@ package enum SecretUses {
 
     /// These may speak about the syntax.
     private static let prose = ["prompts", "description"]
+    /// How many further secrets a refusal names, so that one attempt shows all that must be set.
+    private static let otherRefusalsMax = 9
 
     /// Throws for a secret that is missing or bound to other hosts, or that stands where it would stay text. Returns
     /// warnings.
@@ -45,12 +47,18 @@ package enum SecretUses {
         }
         let references = places.flatMap { uses[$0] ?? [] }
         await SecretVault.fetchKeys(for: references)
+        var refusals: [AgentError] = []
         for reference in references {
-            // A conflict, so that a watched directory is tried again until the secret is set.
             do { try reference.check() } catch {
-                throw MeshError(.conflict, "\(name): \(error.message)", hint: error.hint)
+                if !refusals.contains(where: { $0.message == error.message }) { refusals.append(error) }
+                continue
             }
             do { _ = try SecretVault.value(of: reference) } catch { warnings.insert("\(error)") }
+        }
+        if let first = refusals.first {
+            let hints = [first.hint] + refusals.dropFirst().prefix(Self.otherRefusalsMax).map { "also, \($0)" }
+            // A conflict, so that a watched directory is tried again until the secret is set.
+            throw MeshError(.conflict, "\(name): \(first.message)", hint: hints.joined(separator: "; "))
         }
         return warnings.sorted()
     }
