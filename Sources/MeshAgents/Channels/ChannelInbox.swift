@@ -198,7 +198,8 @@ public struct ChannelInbox: Sendable {
             guard !isLacking else { throw Self.lackingSecret }
             throw MeshError(
                 .unauthenticated, "the signature is missing or wrong",
-                hint: "X-Hub-Signature-256 is 'sha256=' and the HMAC-SHA256 of the body, in hexadecimal; "
+                hint: "check that the sender has the channel's secret; "
+                    + "X-Hub-Signature-256 is 'sha256=' and the HMAC-SHA256 of the body, in hexadecimal; "
                     + "an event may have Stripe-Signature, X-Slack-Signature, webhook-signature or svix-signature instead"
             )
         }

@@ -69,8 +69,9 @@ struct RunText {
         fields += Set(run.steps.flatMap { $0.warnings ?? [] }).sorted().map { ("warning", $0) }
         fields += NetworkText.fields(of: run, children: children)
         let files = run.files?.map { "\($0.name) (\($0.mediaType), \(Human.bytes($0.size)))" }
-        let moreFiles = files.flatMap {
-            $0.count > Self.filesMax ? ["and \($0.count - Self.filesMax) more; -o json lists all"] : nil
+        let moreFiles = files.flatMap { files in
+            let rest = "-o json lists them, and 'meshnode files diff --run \(run.id)' shows the changes"
+            return files.count > Self.filesMax ? ["and \(files.count - Self.filesMax) more; \(rest)"] : nil
         }
         fields.append(("files", files.map { ($0.prefix(Self.filesMax) + (moreFiles ?? [])).joined(separator: "\n") }))
         fields.append(("sources", run.sources?.map(\.source).joined(separator: "\n")))
