@@ -11,7 +11,7 @@ import unittest
 from support import PATIENCE, Failure, MeshCase
 
 ESCAPES = re.compile(r"\x1b(\[[0-9;?]*[ -/]*[@-~]|\][^\x07]*\x07|[()].|[=>78M])|\r|\x08")
-# One TAB costs fish seconds of CPU time, so on a busy machine more frequent ones would pile up.
+# On a busy machine, more frequent TABs would pile up in fish.
 AGAIN_SECONDS = 25
 
 

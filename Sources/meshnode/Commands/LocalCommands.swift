@@ -83,6 +83,19 @@ struct CompletionCommand: ParsableCommand {
             case .zsh: .zsh
             case .fish: .fish
             }
-        printLine(Meshnode.completionScript(for: shell))
+        let script = Meshnode.completionScript(for: shell)
+        guard self.shell == .fish else { return printLine(script) }
+        let lines = script.split(separator: "\n", omittingEmptySubsequences: false)
+        printLine(lines.map(Self.limitedToItsCommand).joined(separator: "\n"))
+    }
+
+    /// The condition of each of fish's rules parses the whole line, which adds up to seconds for one TAB. This puts a
+    /// cheap condition before it.
+    private static func limitedToItsCommand(_ rule: Substring) -> String {
+        let start = "complete -c 'meshnode' "
+        guard rule.hasPrefix(start + "-n "), let path = rule.split(separator: "\"").dropFirst().first,
+            let command = path.split(separator: " ").dropFirst().first
+        else { return String(rule) }
+        return "\(start)-n '__fish_seen_subcommand_from \(command)' \(rule.dropFirst(start.count))"
     }
 }
