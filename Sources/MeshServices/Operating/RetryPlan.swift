@@ -102,7 +102,7 @@ struct RetryPlan {
             if let cut { Self.redo(cut..<cut + 1, of: steps, calls, in: &marks) }
         } else if history.end?.error?.has(.invalidInput) == true, steps.last?.start.kind == .signal {
             (marks[steps.count - 1], discarded) = (nil, steps.count - 1)
-        } else if let failures = Self.failures(in: steps, before: history.end) {
+        } else if let failures = Self.failures(in: steps, calls, before: history.end) {
             Self.redo(failures, of: steps, calls, in: &marks)
             Self.keepEarlierTries(in: failures, of: steps, in: &marks)
             redone = failures
@@ -279,7 +279,9 @@ struct RetryPlan {
     }
 
     /// From the first to the last of the failures that have ended the run. Nil if it failed outside its steps.
-    private static func failures(in steps: [RunHistory.Step], before end: RunEnd?) -> Range<Int>? {
+    private static func failures(in steps: [RunHistory.Step], _ calls: RetriedCalls, before end: RunEnd?)
+        -> Range<Int>?
+    {
         let cause =
             steps.lastIndex { $0.start.key == end?.failedStep && !$0.hasSucceeded }
             ?? end?.guessFailedStep(among: steps)
@@ -312,7 +314,9 @@ struct RetryPlan {
         for index in (0..<last).reversed() {
             if isDecision(steps[index]) || steps[index].hasRequested(unsent: steps[last]) { break }
             let isInner = steps[index].start.key.hasPrefix(steps[last].start.key + "/")
-            let precedesNext = steps[index + 1].start.isBeside != true || steps[index].start.key == answer
+            // An answer precedes its calls, even if the journal marks all of them as concurrent.
+            let isAnswer = steps[index].start.key == answer || calls.keptAnswers.contains(steps[index].start.key)
+            let precedesNext = steps[index + 1].start.isBeside != true || isAnswer
             if isSettled(steps[index]), precedesNext, !isInner { break }
             if !steps[index].hasSucceeded { first = index }
         }
