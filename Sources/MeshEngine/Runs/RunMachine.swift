@@ -393,7 +393,10 @@ package struct RunMachine {
             for blob in [end.sessionBlob, end.change?.body] + (end.joined ?? []).map(\.blob) { self.turn.release(blob) }
             return
         }
-        guard claim != nil || !self.beginClosing(before: end) else { return }
+        // A failed attempt may add nothing to the session, but a run that was canceled meanwhile must keep its message.
+        let hasFailedByItself = end.status == .failed && end.error != .canceled && open.undoing == nil
+        let lacksMessage = hasFailedByItself && open.stop?.status == .canceled && end.change == nil && exchange.isEmpty
+        if claim == nil || lacksMessage, self.beginClosing(before: end) { return }
         self.dropWaits()
         var end = end
         if let closing = open.closing {
