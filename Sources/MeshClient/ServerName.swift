@@ -4,8 +4,8 @@ package import NIOSSL
 
 /// Checks that a server's certificate has the host name that the client asked for (RFC 9525).
 ///
-/// NIOSSL also accepts a certificate for the IP address that the name has resolved to. Whoever can forge a DNS answer
-/// could then get the requests, with a valid certificate for an address of their own.
+/// NIOSSL also accepts a certificate for the IP address that the name has resolved to. An attacker who forges a DNS
+/// answer could then get the requests, with a valid certificate for the attacker's own address.
 package enum ServerName {
     package static func matches(_ host: String, _ name: _SubjectAlternativeName) -> Bool {
         guard name.nameType == .dnsName, name.contents.allSatisfy({ $0 < 0x80 }) else { return false }
