@@ -37,7 +37,8 @@ extension Attempt: RunHost {
         var start = self.state.withLock { StepStart(step, in: $0.history) }
         if self.state.withLock({ $0.children.areHidden }) { start.childCall?.isHidden = true }
         if let end = try await self.substitute(for: start, step) { return try Self.recorded(end).value }
-        if let end = try await self.place(&start) { return try Self.recorded(end).value }
+        let nature: StepSlots.Nature = child.session == nil && child.variables.isEmpty ? .callByInput : .plain
+        if let end = try await self.place(&start, nature) { return try Self.recorded(end).value }
         let end = try await self.wait(start) {
             let version = InheritedVersion(
                 of: child.agent, from: self.state.withLock { $0.history.record.release == nil ? $0.worker : nil },

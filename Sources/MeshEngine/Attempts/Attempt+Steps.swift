@@ -39,7 +39,7 @@ extension Attempt {
         async throws -> StepEnd
     {
         var start = start
-        if let end = try await self.place(&start, once: mode == .once) { return self.noted(end) }
+        if let end = try await self.place(&start, mode == .once ? .once : .plain) { return self.noted(end) }
         let known = try await self.knownStep(start)
         if let end = known?.end { return self.noted(try await self.values.whole(end)) }
         try await self.stopIfDryRun(at: start)
@@ -116,9 +116,9 @@ extension Attempt {
     }
 
     /// Gives a retry's step its slot. Returns its end if an earlier run has completed it under another key.
-    func place(_ start: inout StepStart, once: Bool = false) async throws -> StepEnd? {
+    func place(_ start: inout StepStart, _ nature: StepSlots.Nature) async throws -> StepEnd? {
         let placed = self.state.withLock { [start] state -> (StepSlots.Choice, OutcomeOrder?, RunHistory.Step?)? in
-            guard state.worker != nil, let choice = state.replay.copied.slot(for: start, once: once, in: state.history)
+            guard state.worker != nil, let choice = state.replay.copied.slot(for: start, nature, in: state.history)
             else { return nil }
             guard choice.isNew, choice.stall == nil else { return (choice, nil, nil) }
             state.history.forget(start.key)
@@ -136,6 +136,7 @@ extension Attempt {
         start.copy = .exact
         if spare?.start.once == true { start.markOnce() }
         start.ranOn = spare?.start.ranOn
+        start.childCall?.earlierRun = spare?.start.earlierChild
         // A record may refer to those of the steps before it.
         end.key = start.key
         end.record = nil
@@ -218,7 +219,8 @@ extension Attempt {
         defer { self.leaveQueue(start.key) }
         if known?.start.isWait != true {
             var start = try await self.queue(start, in: start.kind == .agent ? .children : .timers)
-            start.childCall?.earlierRun = known?.start.earlierChild
+            let earlier = known?.start.earlierChild ?? self.record.lineage?.failedChild(calledLike: start)
+            start.childCall?.earlierRun = earlier
             let wait: RunActor.Wait
             do { wait = try makeWait() } catch {
                 // The failure is recorded, so that a replay sees it even if its cause is gone.

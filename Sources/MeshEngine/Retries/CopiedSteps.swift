@@ -10,10 +10,10 @@ struct CopiedSteps: Sendable {
     private var slots: StepSlots?
 
     /// Nil unless the run recognizes earlier steps by their inputs.
-    mutating func slot(for start: StepStart, once: Bool, in history: RunHistory) -> StepSlots.Choice? {
+    mutating func slot(for start: StepStart, _ nature: StepSlots.Nature, in history: RunHistory) -> StepSlots.Choice? {
         guard let steps = history.record.lineage?.steps else { return nil }
         if self.slots == nil { self.slots = StepSlots(steps, in: history) }
-        return self.slots?.choose(for: start, once: once, in: history)
+        return self.slots?.choose(for: start, nature, in: history)
     }
 
     /// For the end of the function: an effect that it has not asked for may have been a reaction to the failure.

@@ -3,6 +3,14 @@ internal import MeshRuns
 
 /// Gives a retry's step the slot of the earlier step with its name and input, and never the slot of another input.
 struct StepSlots: Sendable {
+    /// Decides whether a step may take the slot of an equal step in another task.
+    enum Nature {
+        case plain
+        case once
+        /// The call of a child that gets neither a session nor variables, which its digest would not cover.
+        case callByInput
+    }
+
     struct Choice {
         var slot: String?
         /// The step is new: a copy under its key gives way, and it takes the recorded end of its slot, if there is one.
@@ -45,7 +53,7 @@ struct StepSlots: Sendable {
         }
     }
 
-    mutating func choose(for start: StepStart, once: Bool, in history: RunHistory) -> Choice {
+    mutating func choose(for start: StepStart, _ nature: Nature, in history: RunHistory) -> Choice {
         let key = start.of ?? start.key
         let known = history.steps[start.key]
         if start.kind == .undo {
@@ -58,7 +66,7 @@ struct StepSlots: Sendable {
         }
         var choice = Choice(slot: known?.start.slot)
         if known?.isSpare != false, history.record.open?.undoing == nil {
-            choice = self.recognize(step, in: history, or: self.place(step, of: start, once: once, in: history))
+            choice = self.recognize(step, in: history, or: self.place(step, of: start, nature, in: history))
         }
         if let slot = choice.slot, !(slot + "@").hasPrefix(key + "@"), known?.attempt != nil || choice.isNew {
             self.moved.insert(step.name)
@@ -114,7 +122,9 @@ struct StepSlots: Sendable {
         return choice
     }
 
-    private func place(_ step: EarlierSteps.Step, of start: StepStart, once: Bool, in history: RunHistory) -> Choice {
+    private func place(_ step: EarlierSteps.Step, of start: StepStart, _ nature: Nature, in history: RunHistory)
+        -> Choice
+    {
         let key = start.key
         let copy = history.steps[start.key]?.start
         let own = copy?.effect ?? key
@@ -125,6 +135,13 @@ struct StepSlots: Sendable {
         if self.distinct.contains(step.name), let slot = same.first { return Choice(slot: slot, isNew: true) }
         guard self.earlier[own] != nil || self.taken.contains(own) else {
             let twin = self.byInput[[step.name, step.digest]]?.count == 1 ? same.first : nil
+            // Another task has taken over the item, or the task has another number than before.
+            if let twin, nature != .plain, step.item == nil, self.earlier[twin]?.item == nil,
+                history.spares[twin]?.start.copy != .loose, [twin, key].allSatisfy({ $0.contains("/") }),
+                StepKey.branch(of: twin) != StepKey.branch(of: key)
+            {
+                return Choice(slot: twin, isNew: true)
+            }
             return Choice(
                 warning: twin.map { "step \(key) has the input of the earlier step \($0), but its own idempotency key" }
             )
@@ -133,7 +150,7 @@ struct StepSlots: Sendable {
         guard !self.taken.contains(own), !self.moved.contains(step.name) else { return choice }
         // It may be the same item with a changed input.
         if copy?.copy == .loose || copy?.digest?.split(separator: ".").first == step.digest.split(separator: ".").first
-            || once && history.record.lineage?.hasBegun(copy ?? start) == true
+            || nature == .once && history.record.lineage?.hasBegun(copy ?? start) == true
         {
             return Choice(slot: own)
         }

@@ -33,6 +33,8 @@ package struct Lineage: Codable, Sendable {
     var earlierWrites: String?
     /// What a child starts with that replaces one of an earlier run, by the digest of its step.
     package var children: [String: Lineage]?
+    /// The ids of failed children that are retried only if the function calls them again, by `mark(ofCall:input:)`.
+    package var failedChildren: [String: String]?
     /// For the children that it retries later.
     package var acceptsChanges: Bool?
     /// The runs that may have executed its copied steps, the first one first.
@@ -54,7 +56,7 @@ package struct Lineage: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case origin, continuedFrom, forkedFrom, next, latest, isOpen, identity, undone, acceptsChanges
-        case begun, children, earlier, steps, seed, hasLentWorkspace, position, earlierWrites
+        case begun, children, earlier, steps, seed, hasLentWorkspace, position, earlierWrites, failedChildren
     }
 
     var successor: String? { self.latest ?? self.next }
@@ -67,6 +69,17 @@ package struct Lineage: Codable, Sendable {
     package static func mark(_ step: StepStart) -> String {
         let key = step.slot.map { $0 + step.key.dropFirst((step.of ?? step.key).count) } ?? step.key
         return String(digest(key, step.name ?? "").prefix(10))
+    }
+
+    /// - Parameter input: the digest of the call's input.
+    package static func mark(ofCall step: StepStart, input: String?) -> String {
+        String(digest(self.mark(step), input ?? "").prefix(16))
+    }
+
+    func failedChild(calledLike step: StepStart) -> String? {
+        guard let children = self.failedChildren, step.kind == .agent else { return nil }
+        return ([step.digest ?? ""] + step.earlierDigests).compactMap { children[Self.mark(ofCall: step, input: $0)] }
+            .first
     }
 
     func hasBegun(_ step: StepStart) -> Bool {

@@ -76,7 +76,7 @@ package struct BatchReport: Sendable {
         fields["output"] = step?.end?.result?.value ?? .null
         fields["error"] =
             (step?.end == nil ? self.history.end?.error : step?.end?.error).map { JSONValue(encoding: $0) } ?? .null
-        fields["run"] = (step?.start.child ?? step?.start.earlierChild).map(JSONValue.string) ?? .null
+        fields["run"] = step?.calledRun.map(JSONValue.string) ?? .null
         return .object(fields)
     }
 }

@@ -202,7 +202,7 @@ package struct Retries: CallerService {
         if self.engine.mesh.supports(.undoOnFailure) {
             lineage.earlier = (history.record.lineage?.earlier ?? []).prefix(Lineage.earlierMax - 1) + [history.id]
         }
-        if plan.defersChildren, copy.acceptsChanges { lineage.acceptsChanges = true }
+        if plan.defersChildren || lineage.failedChildren != nil, copy.acceptsChanges { lineage.acceptsChanges = true }
         if history.record.hasLentWorkspace, self.engine.mesh.supports(.lentWorkspaces) {
             lineage.hasLentWorkspace = true
         }

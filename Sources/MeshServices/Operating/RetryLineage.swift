@@ -44,6 +44,7 @@ struct RetryLineage {
         if let row = plan.repeatedRow {
             children[Lineage.mark(row.start)] = Lineage(identity: digest(self.seed, row.start.key))
         }
+        if actors.mesh.supports(.callRecords) { self.noteFailedChildren(of: run, plan, after: inherited) }
         self.lineage.noteWrites(of: plan.forgottenWriters, after: run.record.lineage)
         self.lineage.begun = begun.isEmpty ? nil : begun.sorted()
         self.lineage.children = children.isEmpty ? nil : children
@@ -55,12 +56,23 @@ struct RetryLineage {
         }
     }
 
+    private mutating func noteFailedChildren(of run: RunHistory, _ plan: RetryPlan, after inherited: Lineage?) {
+        func mark(_ step: RunHistory.Step) -> String { Lineage.mark(ofCall: step.start, input: step.start.digest) }
+        // A child may have built on a step that was undone.
+        var children = plan.undone.isEmpty ? inherited?.failedChildren ?? [:] : [:]
+        for step in run.steps.values where !children.isEmpty { children[mark(step)] = nil }
+        for step in plan.unkept where plan.conditionalChildren.contains(step.start.key) {
+            children[mark(step)] = step.start.child
+        }
+        self.lineage.failedChildren = children.isEmpty ? nil : children
+    }
+
     /// For the child that the retry starts from the beginning if it reaches the step.
     private mutating func lineage(
         ofChildAt step: RunHistory.Step, of run: RunHistory, _ plan: RetryPlan, through actors: ActorClient
     ) async throws -> Lineage? {
         let undoing = run.steps[WorkerFrame.undoPrefix + step.start.key]?.start.child
-        guard var id = undoing ?? step.start.child else { return nil }
+        guard var id = undoing ?? step.calledRun else { return nil }
         var found = try await actors.history(ofStopping: id, detail: .none)
         for _ in 0..<Lineage.hopsMax {
             guard let next = found?.record.lineage?.next, found?.status != .completed else { break }
@@ -71,8 +83,10 @@ struct RetryLineage {
         let last = step.end?.effects?.undoableRun
         // The steps of a child that has continued as new runs are as unknown as those of one that has expired.
         let hasContinued =
-            found?.record.lineage?.next != nil || Set([last, step.start.child].compactMap(\.self)).count > 1
-        guard let child = found, isResumed || !hasContinued else {
+            found?.record.lineage?.next != nil || Set([last, step.calledRun].compactMap(\.self)).count > 1
+        // The run that a fork has copied the child from may be retrying it.
+        let isInUse = step.start.child == nil && undoing == nil && found?.end == nil
+        guard let child = found, !isInUse, isResumed || !hasContinued else {
             var lineage = run.record.lineage(ofChildAt: step.start, in: run.id)
             lineage.begun = [Lineage.everyStep]
             if undoing != nil || !isIntact && step.end?.effects != nil {
@@ -90,7 +104,9 @@ struct RetryLineage {
             return isKnown ? nil : Lineage(identity: identity)
         }
         var inner = try await RetryLineage(of: child, RetryPlan(restarting: child), as: self.seed, through: actors)
-        self.discards += inner.discards.map { "\(step.start.key)/\($0)" }
+        let mayResume = plan.conditionalChildren.contains(step.start.key) && actors.mesh.supports(.callRecords)
+        let discards = mayResume ? try RetryPlan(child, from: nil, acceptsChanges: false).discards : inner.discards
+        self.discards += discards.map { "\(step.start.key)/\($0)" }
         guard isIntact else { return inner.lineage }
         // With another input it is another effect, and the input then gives it other keys.
         inner.lineage.identity = nil

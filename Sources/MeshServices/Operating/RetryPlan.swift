@@ -11,6 +11,9 @@ struct RetryPlan {
     private(set) var children: [RunHistory.Step] = []
     /// Those steps are in `kept` instead, and each child is retried when the function reaches it.
     private(set) var defersChildren = false
+    /// The keys of unkept calls that a task made after its own failure. Their children are retried only if the task
+    /// calls them again, since it may take another way this time.
+    private(set) var conditionalChildren: Set<String> = []
     /// The signals that the other steps had received.
     private(set) var signals: [RunSignal] = []
     /// The steps that are not copied.
@@ -108,6 +111,8 @@ struct RetryPlan {
             redone = failures
         }
         var isAfterGap = false
+        // For each task, the position of its first failure that the retry executes again.
+        var firstFailures: [Substring: Int] = [:]
         var hasLeftOutFiles = false
         var askedAgain: Set<String> = []
         let firstUndone = steps.filter(self.isUndone).compactMap(\.position).min() ?? .max
@@ -153,7 +158,12 @@ struct RetryPlan {
                 let isDue =
                     index >= redone?.lowerBound ?? .max && (!isAfterGap || step.start.isBeside == true || isAskedFor)
                     && step.index < firstUndone
-                if index != discarded { self.leaveOut(step, retriesChild: isDue && !self.isUndone(step)) }
+                let task = StepKey.branch(of: step.start.key)
+                let followsFailure = !isAskedFor && firstFailures[task] ?? .max < step.index
+                if step.end?.error != nil { firstFailures[task] = firstFailures[task] ?? step.position }
+                if index != discarded {
+                    self.leaveOut(step, retriesChild: isDue && !self.isUndone(step), onlyIfCalled: followsFailure)
+                }
                 isAfterGap = isAfterGap || step.start.kind != .timeout
                 continue
             }
@@ -197,12 +207,15 @@ struct RetryPlan {
     }
 
     private static func steps(of history: RunHistory) -> [RunHistory.Step] {
-        history.orderedSteps.filter {
+        // The children that a fork has copied still belong to the run that it was forked from.
+        let lineage = history.record.lineage
+        let ownsCopies = history.record.parent != nil || lineage?.origin.map { $0 == lineage?.earlier?.first } == true
+        return history.orderedSteps.filter {
             $0.start.key != WorkerFrame.body && !$0.start.key.hasPrefix(WorkerFrame.undoPrefix)
         }.map { step in
-            // The run may have ended before it came to retry a child.
-            guard let earlier = step.start.earlierChild, !step.hasSucceeded, step.start.copy ?? .resumed == .resumed
-            else { return step }
+            // The run may have ended before it came to retry a child, or with the error of a child that it has copied.
+            let mayResume = step.start.copy ?? .resumed == .resumed || ownsCopies && step.start.copy != .optional
+            guard let earlier = step.start.earlierChild, !step.hasSucceeded, mayResume else { return step }
             var step = step
             if step.start.child == nil { step.start.childCall?.run = earlier }
             step.start.childCall?.isAwaited = true
@@ -227,11 +240,17 @@ struct RetryPlan {
         return Set(keys + keys.compactMap { history.steps[$0]?.start.of })
     }
 
-    private mutating func leaveOut(_ step: RunHistory.Step, retriesChild: Bool) {
+    private mutating func leaveOut(_ step: RunHistory.Step, retriesChild: Bool, onlyIfCalled: Bool) {
         if step.start.kind == .signal, step.hasSucceeded, let name = step.start.name {
             self.signals.append(RunSignal(name: name, input: step.end?.result ?? RawJSON.null))
         }
-        if retriesChild, step.start.child != nil, !step.hasSucceeded { self.children.append(step) }
+        guard retriesChild, step.start.child != nil, !step.hasSucceeded else { return }
+        // Independent calls may share the root branch, as the tasks of a Swift task group do.
+        if onlyIfCalled, step.start.key.contains("/") {
+            self.conditionalChildren.insert(step.start.key)
+        } else {
+            self.children.append(step)
+        }
     }
 
     /// Leaves out the steps in the range that did not succeed, and all that came of them. A step that only ran beside
@@ -344,6 +363,8 @@ struct RetryPlan {
 
 extension RunHistory.Step {
     var hasSucceeded: Bool { self.end != nil && self.end?.error == nil }
+    /// The run that executed this call of an agent. For a copied step, that is the child of an earlier run.
+    var calledRun: String? { self.start.child ?? self.start.earlierChild }
     /// It has completed, and is not one that an SDK adds to a function's steps.
     var isDiscardable: Bool { self.hasSucceeded && self.start.kind != .timeout && !self.start.key.hasSuffix("~wait") }
 

@@ -42,7 +42,10 @@ package struct RetryPreview: Codable, Sendable {
     private mutating func add(_ run: RunHistory, _ plan: RetryPlan, below prefix: String, in service: AgentService)
         async throws
     {
-        let resumed = plan.children + plan.kept.filter { $0.start.copy == .resumed && $0.end == nil }
+        var resumed = plan.children + plan.kept.filter { $0.start.copy == .resumed && $0.end == nil }
+        if service.engine.mesh.supports(.callRecords) {
+            resumed += plan.unkept.filter { plan.conditionalChildren.contains($0.start.key) }
+        }
         let resumedKeys = Set(resumed.map(\.start.key))
         for step in plan.unkept + [plan.repeatedRow].compactMap(\.self) where !resumedKeys.contains(step.start.key) {
             let isAnew = plan.isFork || plan.isUndone(step) || step.index == plan.repeatedRow?.index
@@ -55,7 +58,7 @@ package struct RetryPreview: Codable, Sendable {
             try await self.add(step, .ifChanged, below: prefix, in: service)
         }
         for step in resumed {
-            guard let id = step.start.child ?? step.start.earlierChild,
+            guard let id = step.calledRun,
                 let child = try await self.read(id, isLatest: true, in: service), child.status != .completed
             else { continue }
             let inner = try RetryPlan(child, from: nil, acceptsChanges: plan.acceptsChanges)
@@ -78,7 +81,7 @@ package struct RetryPreview: Codable, Sendable {
                 self.repeats.append(key)
             }
         }
-        guard let id = step.start.child, let child = try await self.read(id, isLatest: false, in: service)
+        guard let id = step.calledRun, let child = try await self.read(id, isLatest: false, in: service)
         else { return }
         let plan = RetryPlan(restarting: child)
         for inner in plan.unkept {
