@@ -117,7 +117,7 @@ import Testing
             while steps.count < historyLength { steps += history.next() }
             var begin = 0
             var flushed = 0
-            for life in 0..<3 as Range<Int> {
+            for life in 0..<4 as Range<Int> {
                 await #expect(processExitsWith: .signal(SIGKILL)) {
                     [directory = directory as String, seed = seed as UInt64, begin = begin as Int, life = life as Int]
                     in
@@ -197,6 +197,12 @@ private func runUntilKilled(_ directory: String, seed: UInt64, from begin: Int, 
         guard let model = steps[..<begin].last(where: { $0.job.group == replica.group })?.after else { exit(5) }
         await storage.perform(replica.group, model.restored)
     }
+    // This life waits for a background flush, because on a slow disk the others are killed before one ends.
+    if life == 1 {
+        // The last step is fixed, so that the flushed states are the same in every run.
+        await performAndFlush(steps[begin..<400], in: storage, at: directory)
+        kill(getpid(), SIGKILL)
+    }
     var random = RandomSource(seed: seed &* 31 &+ UInt64(life))
     // However slow the disk, every life gets somewhere: to the first answer.
     var next = begin
@@ -227,6 +233,27 @@ private func runUntilKilled(_ directory: String, seed: UInt64, from begin: Int, 
         }
     }
     pause()
+}
+
+/// Returns when the storage has begun a flush by itself, and the states after the last step are in table files.
+private func performAndFlush(_ steps: ArraySlice<GroupHistory.Step>, in storage: RocksStorage, at directory: String)
+    async
+{
+    func tables() -> Set<String> {
+        Set((FileManager.default.subpaths(atPath: directory + "/db") ?? []).filter { $0.hasSuffix(".sst") })
+    }
+    let before = tables()
+    for step in steps { await storage.perform([step.job]) }
+    let deadline = ContinuousClock.now + .seconds(120)
+    while tables().isSubset(of: before) {
+        guard .now < deadline else { exit(6) }
+        try? await Task.sleep(for: .milliseconds(10))
+    }
+    // A checkpoint waits for the flush of all tables.
+    let copy = await withCheckedContinuation { continuation in
+        storage.checkpoint(to: directory + "/checkpoint") { continuation.resume(returning: $0) }
+    }
+    guard case .success = copy else { exit(7) }
 }
 
 private let historyLength = 1_500
