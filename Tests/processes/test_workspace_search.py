@@ -46,6 +46,8 @@ class Plan:
     before: list[PlainDirectory] = field(default_factory=list)
     """The files before each reply."""
     run: str = ""
+    retried_after: str = ""
+    """The session's last turn when this one was retried. A rewind that removes that turn also removes the retry."""
     asked: set[int] = field(default_factory=set)
 
     def add(self, make: Callable[[PlainDirectory], Reply]) -> None:
@@ -331,7 +333,7 @@ class Search:
         plan = self.unfinished.pop(0)
         self.log.append(f"-- a retry of {plan.name}")
         plan.cut(len(plan.replies) - 1)
-        ancestor = plan.files.read()
+        ancestor, plan.retried_after = plan.files.read(), self.turns[-1].name
         is_last = plan is self.turns[-1] and ancestor == self.files.read()
         plan.add(lambda files: [self.program(files, simple=not is_last)])
         plan.add(lambda _: ["done"])
@@ -349,12 +351,15 @@ class Search:
         plan = self.random.choice(ended)
         count = self.random.randrange(1, len(plan.replies))
         self.log.append(f"-- a fork of {plan.name} from model#{count}")
+        body = {"from": f"model#{count}"}
+        if plan.retried_after and all(turn.name != plan.retried_after for turn in self.turns):
+            refusal = self.case.request("POST", f"/v1/runs/{plan.run}/retry", body, status=409)
+            return self.case.assertIn("was rewound to before it", refusal["error"]["message"])
         self.check_archive(f"/v1/runs/{plan.run}/workspace/archive?step=model%23{count - 1}", plan.before[count])
         plan.cut(count)
         plan.add(lambda files: [self.program(files)])
         self.work(plan)
         plan.add(lambda _: ["done"])
-        body = {"from": f"model#{count}"}
         plan.run = self.case.request("POST", f"/v1/runs/{plan.run}/retry", body, status=202)["id"]
         self.check_end(plan, "completed")
 
