@@ -13,6 +13,8 @@ internal import CLZ4Frame
         _ = try checked(unsafe LZ4F_createCompressionContext(&self.context, UInt32(LZ4F_VERSION)))
         self.preferences.frameInfo.blockSizeID = LZ4F_max256KB
         self.preferences.frameInfo.contentChecksumFlag = LZ4F_contentChecksumEnabled
+        // A flipped bit in the offset of a match may leave the content as it is, but shows that the medium is failing.
+        self.preferences.frameInfo.blockChecksumFlag = LZ4F_blockChecksumEnabled
     }
 
     deinit { unsafe LZ4F_freeCompressionContext(self.context) }
