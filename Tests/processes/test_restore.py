@@ -139,7 +139,13 @@ class Restore(AgentCase):
 
     def finish(self, runs):
         for run in runs:
-            wait_until(f"{run} completes", lambda r=run: self.get(f"/v1/runs/{r}?follow=true")["status"] == "completed")
+            route = f"/v1/runs/{run}?follow=true"
+            try:
+                wait_until(f"{run} completes", lambda route=route: self.get(route)["status"] == "completed")
+            except Exception as error:
+                others = [each for each in self.get("/v1/runs?limit=500")["runs"] if each["status"] != "completed"]
+                error.add_note("\n".join(map(json.dumps, [self.get(route), *others])))
+                raise
         wait_until("the side branch pays", lambda: "flow+" in self.charges())
 
     def test_a_paused_restore_waits_and_then_repeats_every_step_with_its_key(self):
