@@ -108,7 +108,7 @@ def expires(node: Node, kind: str, seconds: float) -> bool:
     try:
         node.wait_until(f"all {kind} have expired", is_empty, seconds, poll=1)
     except Failure as failure:
-        print(failure)
+        print(failure, node.request("GET", f"/v1/{kind}?limit=5").body.decode(), sep="\n")
         return False
     print(f"all {kind} have expired")
     return True
