@@ -28,6 +28,15 @@ async def test_generated_programs_see_the_same_in_every_execution(grants):
     assert await search([*range(10), *have_failed], grants=grants) == []
 
 
+async def test_the_tasks_of_a_resumed_step_come_to_rest_before_its_first_recorded_chunk(monkeypatch):
+    def generate(seed, *_):
+        tasks = [[("stream", 0, 4, []), ("step", 1, 0, [])], [("yield", 2, seed, [])]]
+        return [("nested", 4, 0, [[("as_completed", 3, 4, tasks)]])]
+
+    monkeypatch.setattr("replay_programs.generate", generate)
+    assert await search(range(4)) == []
+
+
 async def test_a_planted_reordering_is_caught(monkeypatch):
     recorded = FakeOrder.recorded
 

@@ -51,9 +51,10 @@ def _call_soon(
         return asyncio.get_running_loop().call_later(0, callback)
     if scope.step is not None:
         scope.step.callbacks += 1
+    is_watched = scope.step is None or scope.step.has_steps or scope.step.is_resumed
     if is_delivery(callback) and (wakeups := scope.timeouts.wakeups_for(scope)):
         wakeups.note_delivery()
-    elif not scope.is_plain_step and not _spins(scope, callback, arguments):
+    elif is_watched and not _spins(scope, callback, arguments):
         scope.timeouts.note_callback()
     if observer := current_observer.get() if context is None else context.get(current_observer):
         return schedule(run_observed, observer, callback, *arguments, context=context)

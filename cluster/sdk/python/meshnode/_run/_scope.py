@@ -123,6 +123,8 @@ class StepScope:
 
     key: str
     has_steps: bool = False
+    is_resumed: bool = False
+    """The journal has positions inside it, which its function may reach before it takes a step."""
     has_ended: bool = False
     is_canceled: bool = False
     """A cancel has ended its function. Tasks that the function has created may go on."""

@@ -188,7 +188,9 @@ async def _execute(
     task = asyncio.current_task()
     assert task is not None
     outer_scope, outer_step = current_scope.get(), current_step.get()
-    scope.step = own = StepScope(step.key)
+    order = execution.order
+    is_resumed = order is not None and not order.is_live and order.encloses(step.key)
+    scope.step = own = StepScope(step.key, is_resumed=is_resumed)
     current_scope.set(scope)
     current_step.set(step)
     outer_view = current_view.get(None) or View(execution.files)
