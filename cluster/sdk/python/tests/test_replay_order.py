@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import logging
 import time
+from collections.abc import AsyncIterator
 
 import pytest
 
@@ -156,6 +157,43 @@ async def test_a_task_that_outlives_a_canceled_step_does_not_stall_a_replay(mesh
         run = await (await mesh.start(job)).wait()
     assert (run.error, run.attempts) == (None, 2)
     assert ["outlived the canceled step outer#0" in each.message for each in run.warnings] == [True]
+
+
+async def test_a_step_that_has_read_a_child_late_gets_the_same_chunks_again(mesh):
+    has_begun, may_end, has_passed, reads = asyncio.Event(), asyncio.Event(), asyncio.Event(), []
+
+    @mesh.agent
+    async def words(_: None) -> AsyncIterator[str]:
+        has_begun.set()
+        await may_end.wait()
+        yield "a"
+        yield "b"
+
+    @mesh.agent
+    async def job(ctx: Context) -> None:
+        async def read():
+            if ctx.attempt == 2:  # The child ends, and then another step, before this one asks for the child again.
+                may_end.set()
+                await has_passed.wait()
+            reads.append([chunk async for chunk in ctx.stream(words, None)])
+            await ctx.now()
+
+        async def outlast_child():
+            await has_begun.wait()
+            if ctx.attempt == 1:
+                ctx._execution.stop()
+            await may_end.wait()
+            while node.runs[ctx.run_id].steps["read#0/words#0"].result is None:
+                await asyncio.sleep(0.01)
+
+        reading = asyncio.create_task(ctx.step("read", read))
+        await ctx.step("other", outlast_child)
+        has_passed.set()
+        await reading
+
+    async with FakeNode(mesh, crash_at=Boundary("job", "read#0/now#0", "after")) as node:
+        run = await (await mesh.start(job)).wait()
+    assert (run.error, run.attempts, reads) == (None, 3, [["a", "b"]] * 2)
 
 
 async def test_a_canceled_program_undoes_or_names_every_booking():

@@ -14,6 +14,8 @@ from .._network._connection import Frame
 OUTCOME = "outcome"
 REQUEST = "request"
 """The function has asked for a step after an `asyncio.sleep`, so no outcome tells when."""
+READ = "read"
+"""The function has read chunks of a child."""
 FORMAT = "format"
 """An event without a position, which names a Python that has executed the run, or a feature that its worker needs."""
 CLEANUP = "cleanup"
@@ -70,8 +72,14 @@ def recorded_positions(order: Frame, events: list[Frame]) -> list[Position]:
         return []
     ended, optional = set(order["ended"]), set(order["optional"])
     following = defaultdict(list)
+    anchors = ["", *order["ended"]]
+    places = {key: index for index, key in enumerate(anchors)}
     for event in events:
-        following[event["after"]].append(event)
+        after, end = event["after"], places.get(event["key"])
+        # A resumed step may read a child after later outcomes. The chunks must still come before the child's end.
+        if event["kind"] == READ and end and places.get(after, 0) >= end:
+            after = anchors[end - 1]
+        following[after].append(event)
 
     def is_closed(key: str) -> bool:
         return any(outer in ended and not DECISION.search(outer) for outer in outer_keys(key))
@@ -84,7 +92,7 @@ def recorded_positions(order: Frame, events: list[Frame]) -> list[Position]:
         return Need.LIKELY if is_inside or index < order["copied"] or not order["exact"] else Need.REQUIRED
 
     positions: list[Position] = []
-    for index, key in enumerate(["", *order["ended"]], start=-1):
+    for index, key in enumerate(anchors, start=-1):
         if key:
             was_seen = index < order["seen"] or key in following
             positions.append(Position(len(positions), OUTCOME, key, need=need_of(key, index), was_seen=was_seen))

@@ -13,8 +13,8 @@ from .._values import _json
 from .._values._chunks import ChunkFilter
 from ._execution import Execution
 from ._handover import replay_again
+from ._positions import READ
 
-_READ = "read"
 # An item is `[step, data]` for a chunk, `[step]` for a reset, or one of these.
 _AGAIN, _END = "again", "end"
 
@@ -34,9 +34,9 @@ class ChildStream:
     async def read(self, call: Callable[[bool], Coroutine[Any, Any, Any]]) -> AsyncGenerator[Any]:
         """`call` runs the child, and is told whether to ask for its chunks."""
         order, key, is_complete = self._order, self._key, False
-        if order is not None and order.take(_READ, key, lambda event: functools.partial(self._put, event.data)):
+        if order is not None and order.take(READ, key, lambda event: functools.partial(self._put, event.data)):
             self._is_resumed = True
-            is_complete = order.has_recorded(key) and _json.decode(order.events[_READ, key][-1].data)[-1] == _END
+            is_complete = order.has_recorded(key) and _json.decode(order.events[READ, key][-1].data)[-1] == _END
         if not is_complete:
             self._execution.listeners[key] = self._receive
         result = asyncio.create_task(call(not is_complete))
@@ -85,7 +85,7 @@ class ChildStream:
         if self._order is None:
             return self._items.put_nowait(item)
         if not self._arrived:
-            self._order.happen(_READ, self._key, self._hand_out)
+            self._order.happen(READ, self._key, self._hand_out)
         self._arrived += [_AGAIN, item] if self._is_resumed else [item]
         self._is_resumed = False
 
@@ -93,7 +93,7 @@ class ChildStream:
         if self._order is not None and self._key in self._execution.listeners:
             # As text, since the function may change a chunk before the note is sent.
             batch, self._arrived = _json.encode(self._arrived).decode(), []
-            self._order.record(_READ, self._key, [self._key], batch)
+            self._order.record(READ, self._key, [self._key], batch)
             self._put(batch)
 
     def _put(self, batch: str) -> None:
