@@ -6,14 +6,15 @@ internal import MeshStore
 /// Deletes the sessions that have outlasted their retention, in the partitions that this node leads.
 ///
 /// It reads the list of sessions and sets no timers, so a changed retention also applies to the sessions that exist.
-package struct SessionSweeper {
+package struct SessionSweeper: Sendable {
     private typealias Due = (path: ActorPath, milliseconds: UInt64)
 
     private static let periods = Duration.seconds(1)...Duration.seconds(600)
-    /// A sweep is followed by a pause of at least so many times as long as it has read. Its deletions do not count, since
-    /// a longer pause would only leave more of them to the next sweep.
-    private static let pauseFactor = 4
-    private static let deletionsAtOnce = 16
+    /// The least pause after a sweep, for each session that it has read and kept. The sweep's duration is no measure
+    /// of its work, since it mostly waits on a busy node.
+    private static let pausePerSession = Duration.microseconds(100)
+    private static let partitionsAtOnce = 8
+    private static let deletionsAtOnce = 8
     /// How many sweeps take place within the shortest retention.
     private static let sweepsPerRetention = 10
 
@@ -27,21 +28,20 @@ package struct SessionSweeper {
     /// Until the task is cancelled.
     package mutating func run() async {
         var lastEnd = ContinuousClock.now
-        var lastLength = Duration.zero
+        var keptCount = 0
         while (try? await Task.sleep(for: Self.periods.lowerBound)) != nil {
             self.readDefinitions()
             guard self.engine.mesh.supports(.sessionExpiry), !self.engine.mesh.isPaused,
                 let shortest = ([self.engine.settings.sessionRetention].compactMap(\.self) + self.retentions.values)
                     .min(),
-                case let pause = max(shortest / Self.sweepsPerRetention, lastLength * Self.pauseFactor),
+                case let pause = max(shortest / Self.sweepsPerRetention, Self.pausePerSession * keptCount),
                 .now - lastEnd >= min(pause, Self.periods.upperBound)
             else { continue }
-            lastLength = .zero
-            for partition in self.engine.mesh.leaderships.keys {
-                let began = ContinuousClock.now
-                let due = try? await self.dueSessions(in: partition, olderThan: shortest)
-                lastLength += .now - began
-                try? await self.delete(due ?? [])
+            keptCount = 0
+            try? await forEach(Array(self.engine.mesh.leaderships.keys), atOnce: Self.partitionsAtOnce) { [self] in
+                try? await self.sweep($0, olderThan: shortest)
+            } then: {
+                keptCount += $0 ?? 0
             }
             lastEnd = .now
         }
@@ -58,19 +58,23 @@ package struct SessionSweeper {
         }
     }
 
-    private func dueSessions(in partition: Partition, olderThan age: Duration) async throws -> [Due] {
+    /// Returns how many sessions it has read and kept.
+    private func sweep(_ partition: Partition, olderThan age: Duration) async throws -> Int {
         let now = wallClock()
         var due: [Due] = []
+        var count = 0
         try await SessionIndex.forEach(
             usedUntil: now - min(now, age.wholeMilliseconds), in: partition, of: self.engine.mesh
         ) { entry, used in
+            count += 1
             guard entry.open == 0, let kept = self.retentions[entry.agent] ?? self.engine.settings.sessionRetention,
                 used + kept.wholeMilliseconds <= now,
                 let path = try? AgentService.path(ofSession: entry.session, agent: entry.agent, owner: entry.owner)
             else { return }
             due.append((path, kept.wholeMilliseconds))
         }
-        return due
+        try await self.delete(due)
+        return count - due.count
     }
 
     private func delete(_ due: [Due]) async throws {
