@@ -23,8 +23,9 @@ extension RecordedOrder {
         }.map(\.start.key)
         self.open = steps.filter { $0.end == nil }.map(\.start.key).sorted()
         let latest = steps.map(\.index).max() ?? 0
-        self.seen = ended.count { $0.position ?? 0 < latest || $0.attempt == nil && $0.start.copy != .resumed }
-        self.copied = ended.count { $0.attempt == nil && $0.start.copy != .resumed }
+        // The copies come first. Among them may be a child that is still marked as resumed by an earlier retry.
+        self.copied = ended.lastIndex { $0.attempt == nil && $0.start.copy != .resumed }.map { $0 + 1 } ?? 0
+        self.seen = max(self.copied, ended.count { $0.position ?? 0 < latest })
         self.exact = unordered.isEmpty
         self.notes = unordered.isEmpty ? history.notes.count : 0
     }
