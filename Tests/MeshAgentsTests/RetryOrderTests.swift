@@ -45,6 +45,25 @@ import Testing
         }
     }
 
+    @Test("keeps the loser of a race, however late it enters the journal", arguments: 0..<3)
+    func lateLoser(place: Int) throws {
+        var history = RunHistory(id: "r", record: RunRecord(agent: "a", fingerprint: "f", created: 1, retention: 2))
+        var steps: [(StepKind, StepEnd)] = [
+            (.step, StepEnd(key: "winner#0")), (.note, ReplayNote([["needs": ["loser#0"]]]).end),
+            (.race, StepEnd(key: "race#0")), (.step, StepEnd(key: "ship#0", error: AgentError(.unavailable, "down"))),
+        ]
+        steps.insert((.step, StepEnd(key: "loser#0", error: .canceled)), at: 2 + place)
+        for (kind, end) in steps {
+            history.apply(.began(StepStart(key: end.key, kind: kind)))
+            history.apply(.ended(end))
+        }
+        var end = RunEnd(status: .failed)
+        end.failedStep = "ship#0"
+        history.apply(.finished(end))
+        let plan = try RetryPlan(history, from: nil, acceptsChanges: false)
+        #expect(plan.kept.map(\.start.key) == ["winner#0", "loser#0", "race#0"])
+    }
+
     @Test("keeps a short step that enters the journal after the stop", arguments: [[0], [1], [0, 1], [1, 2]])
     func plainSteps(canceled: [Int]) throws {
         let completed = (0..<3).filter { !canceled.contains($0) }.map { "step#\($0)" }

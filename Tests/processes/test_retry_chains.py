@@ -10,6 +10,8 @@ from test_run_engine import EngineCase
 
 # A copied child fails the run (26), a task calls a child after its failure (35), and tasks change their numbers (61).
 KNOWN_SEEDS = (26, 35, 61)
+# A new `once` step follows the copy of a resumed child.
+KNOWN_SHARING_SEEDS = (44,)
 AGENTS = """
 from meshnode import OutcomeUnknown
 
@@ -20,9 +22,9 @@ async def need(gate: str) -> None:
 async def perform(program: list, ctx: Context) -> None:
     for operation in program:
         match operation:
-            case ["once", name]:
+            case ["once" | "shared" as kind, name]:
                 try:
-                    await ctx.step(name.replace(".", "-"), note, name, once=True)
+                    await ctx.step(name.replace(".", "-") if kind == "once" else kind, note, name, once=True)
                 except OutcomeUnknown:
                     pass
             case ["plain", name]:
@@ -34,10 +36,25 @@ async def perform(program: list, ctx: Context) -> None:
                 await ctx.step(gate, need, gate)
             case ["call", agent, inner]:
                 await ctx.call(agent, inner)
+            case ["session", name, inner]:
+                await ctx.call("scripted", inner, session=name)
             case ["both", *branches]:
                 for error in await asyncio.gather(*(perform(each, ctx) for each in branches), return_exceptions=True):
                     if error:
                         raise error
+            case ["beside", task, main]:
+                other = asyncio.create_task(perform(task, ctx))
+                try:
+                    await perform(main, ctx)
+                finally:
+                    await other
+            case ["finally", body, cleanup]:
+                try:
+                    await perform(body, ctx)
+                except Exception:
+                    await perform(cleanup, ctx)
+                    raise
+                await perform(cleanup, ctx)
             case ["catch" | "reraise" as kind, body, handler]:
                 try:
                     await perform(body, ctx)
@@ -51,15 +68,18 @@ for name in ["scripted", *(f"child{number}" for number in range(32))]:
 """
 
 
-def generate(tag, draw):
-    """A program, and the gates without which its steps fail. Each step and each child has its own name."""
+def generate(tag, draw, shares_names):
+    """A program, and the gates without which its steps fail. Steps that share a name may change their keys."""
     numbers, children, gates = itertools.count(), itertools.count(), []
+    kinds = ["call", "call", "reraise", "reraise", "catch", "both", "need"]
+    if shares_names:
+        children, kinds = itertools.repeat(0), [*kinds, "finally", "finally", "beside"]
 
     def once():
-        return ["once", f"{tag}.{next(numbers)}"]
+        return ["shared" if shares_names else "once", f"{tag}.{next(numbers)}"]
 
     def operation(depth):
-        kind = draw.choice(["call", "call", "reraise", "reraise", "catch", "both", "need"] if depth else ["need", ""])
+        kind = draw.choice(kinds if depth else ["need", ""])
         if kind == "need":
             gates.append(f"{tag}-gate{len(gates)}")
             return [kind, gates[-1]]
@@ -81,6 +101,16 @@ class RetryChains(EngineCase):
 
     def retry(self, run, body=None):
         return self.request("POST", f"/v1/runs/{run['id']}/retry", body or {}, status=202)
+
+    def complete(self, program, *fixes):
+        """Each fix names the gates to open before a retry."""
+        run = self.start("scripted", program)
+        for gates in fixes:
+            failed = self.wait_run(run, "failed")
+            for gate in gates:
+                self.open(gate)
+            run = self.retry(failed)["id"]
+        self.wait_run(run)
 
     def fail_in_cleanup(self, tag):
         """A child fails, and then the handler that would raise its error again."""
@@ -107,8 +137,9 @@ class RetryChains(EngineCase):
         self.assertEqual(self.notes("fork"), ["fork.wire", "fork.mail"])
         self.assertIsNone(self.view(self.view(first["id"])["steps"][0]["child"]).get("retried_as"))
 
-    def test_a_fallback_in_a_task_is_resumed_only_if_it_is_needed_again(self):
-        for tag, fixed, paid in (("first", ["card", "bill"], "card"), ("second", ["bill"], "bill")):
+    def test_a_concurrent_fallback_is_resumed_only_if_it_is_needed_again(self):
+        for kind, fixed in itertools.product(("both", "beside"), (["card", "bill"], ["bill"])):
+            tag, paid = f"{kind}-{len(fixed)}", fixed[0]
             with self.subTest(tag):
                 card, bill = (
                     [
@@ -118,19 +149,59 @@ class RetryChains(EngineCase):
                     ]
                     for way in ("card", "bill")
                 )
-                program = [["both", [["catch", [card], [bill]]], [["wait", f"{tag}.bill"]]]]
+                program = [[kind, [["wait", f"{tag}.bill"]], [["catch", [card], [bill]]]]]
                 run = self.wait_run(self.start("scripted", program), "failed")
                 for way in fixed:
                     self.open(f"{tag}-{way}")
                 self.wait_run(self.retry(run)["id"])
                 self.assertEqual(self.notes(tag), [f"{tag}.card", f"{tag}.bill", f"{tag}.by-{paid}"])
 
+    def test_a_step_or_child_that_gets_another_key_does_not_take_effect_again(self):
+        forms = {"step": lambda name: ["shared", name], "child": lambda name: ["call", "scripted", [["once", name]]]}
+        for tag, form in forms.items():
+            with self.subTest(tag):
+                body = [["need", f"{tag}-gate"], form(f"{tag}.body")]
+                program = [["finally", body, [form(f"{tag}.cleanup")]], form(f"{tag}.later")]
+                self.complete(program, [f"{tag}-gate"])
+                self.assertEqual([self.notes(tag).count(f"{tag}.{name}") for name in ("cleanup", "later")], [1, 1])
+
+    def test_equal_once_steps_each_take_effect(self):
+        beep = ["shared", "equal.beep"]
+        program = [beep, ["finally", [["need", "equal-gate"], beep], [beep]], beep]
+        self.complete(program, ["equal-gate"])
+        self.assertEqual(self.notes("equal"), ["equal.beep"] * 4)
+
+    def test_a_child_with_another_key_takes_the_once_steps_that_had_not_begun(self):
+        cleanup = ["call", "scripted", [["once", "rest.a"], ["need", "rest-inner"], ["once", "rest.b"]]]
+        body = [["need", "rest-gate"], ["call", "scripted", []]]
+        self.complete([["finally", body, [["catch", [cleanup], []]]]], ["rest-gate", "rest-inner"])
+        self.assertEqual(self.notes("rest"), ["rest.a", "rest.b"])
+
+    def test_a_child_that_has_moved_does_not_hold_back_an_equal_one_in_the_next_retry(self):
+        child = ["call", "scripted", [["once", "next.mail"]]]
+        body = [["need", "next-1"], ["call", "scripted", []]]
+        self.complete([["finally", body, [child]], ["need", "next-2"], child], ["next-1"], ["next-2"])
+        self.assertEqual(self.notes("next"), ["next.mail"] * 2)
+
+    def test_tasks_call_equal_children_in_their_own_sessions(self):
+        al, bo = (["session", name, [["once", "own.mail"]]] for name in ("al", "bo"))
+        first = [["need", "own-gate"], al, ["plain", "own.sent"]]
+        second = [["catch", [["need", "own-gate"], ["wait", "own.sent"]], []], bo]
+        self.complete([["both", first, second]], ["own-gate"])
+        self.assertEqual(self.notes("own").count("own.mail"), 2)
+
     def test_random_programs_repeat_no_once_step(self):
+        self.search("s", KNOWN_SEEDS, shares_names=False)
+
+    def test_random_programs_with_shared_names_repeat_no_once_step(self):
+        self.search("n", KNOWN_SHARING_SEEDS, shares_names=True)
+
+    def search(self, prefix, known_seeds, shares_names):
         first, count = map(int, os.environ.get("RETRY_SEEDS", "0:4").split(":"))
-        for seed in sorted({*range(first, first + count), *KNOWN_SEEDS}):
+        for seed in sorted({*range(first, first + count), *known_seeds}):
             with self.subTest(seed=seed):
-                draw, tag = random.Random(seed), f"s{seed}"
-                program, gates = generate(tag, draw)
+                draw, tag = random.Random(seed), f"{prefix}{seed}"
+                program, gates = generate(tag, draw, shares_names)
                 run = self.ended(self.start("scripted", program))
                 for _ in range(4 * len(gates) + 8):
                     if run["status"] == "completed":

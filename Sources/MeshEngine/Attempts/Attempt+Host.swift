@@ -67,7 +67,7 @@ extension Attempt: RunHost {
             }
             if self.record.undo != nil { request.undo = .onFailure }
             if self.service.engine.mesh.supports(.retries) {
-                request.lineage = self.record.lineage(ofChildAt: start, in: self.id)
+                request.lineage = self.record.lineage(ofChildAt: start, in: self.id, movedFrom: self.twin(of: start))
             }
             request.attachments = self.attachments(forChildWith: child.input)
             request.applyTimeout(of: child, by: self.record, in: self.service.engine)

@@ -47,7 +47,7 @@ extension Attempt {
         let mode = afterWrites == nil ? mode : .once
         if mode == .once, self.service.engine.mesh.supports(.undoOnFailure) { start.markOnce() }
         if mode == .once { self.state.withLock { $0.mayHaveEffects = true } }
-        let wasRetried = mode == .once && self.record.lineage?.hasBegun(start) == true
+        let wasRetried = mode == .once && (self.record.lineage?.hasBegun(start) == true || self.twin(of: start) != nil)
         if mode == .background {
             self.mark(&start)
             return try await self.executeLazily(start, body)
@@ -146,6 +146,8 @@ extension Attempt {
             return end
         }
     }
+
+    func twin(of start: StepStart) -> MovedSteps.Twin? { self.state.withLock { $0.replay.copied.twin(of: start.key) } }
 
     /// Returns once no other attempt can have taken the run, and none can for a moment.
     ///

@@ -65,7 +65,7 @@ package final class StepNetwork: Sendable {
     /// Returns the write's number once the journal has it, and no other attempt can have taken the run.
     package func willWrite(method: String, url: String, branches: [String]) async throws -> Int {
         guard self.attempt.record.lineage?.begun?.contains(Lineage.everyStep) != true else {
-            throw AgentError(.outcomeUnknown, "this run repeats one that has expired, and may have sent it already")
+            throw AgentError(.outcomeUnknown, "this run repeats an earlier one, which may have sent it already")
         }
         let number = self.state.withLock { state in
             defer { state.next += 1 }

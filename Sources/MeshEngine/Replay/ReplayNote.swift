@@ -17,6 +17,24 @@ package struct ReplayNote: Sendable {
 
     package static var start: StepStart { StepStart(key: self.key, kind: .note) }
 
+    /// The run's steps, with each canceled one no later than the note of its cancel.
+    ///
+    /// A short step enters the journal only when it ends, and the function does not wait for that after a cancel.
+    package static func orderedSteps(of history: RunHistory) -> [RunHistory.Step] {
+        var steps = history.steps
+        // A copied note is about an earlier execution of its step.
+        let lastCopy = steps.values.filter { $0.start.copy != nil && $0.attempt == nil }.map(\.index).max() ?? 0
+        for note in history.notes where note.index > lastCopy {
+            for key in note.events.flatMap({ $0["needs"]?.array ?? [] }).map(\.text) {
+                guard let step = steps[key], step.end?.error == .canceled, step.index > note.index,
+                    step.start.kind == .step || step.start.kind == .tool
+                else { continue }
+                steps[key]?.index = note.index
+            }
+        }
+        return steps.values.sorted { ($0.index, $0.position ?? 0) < ($1.index, $1.position ?? 0) }
+    }
+
     /// The notes of a retry that copies these steps. A timeout that has failed the run must not fire again.
     package static func kept(of history: RunHistory, with steps: [RunHistory.Step]) -> [ReplayNote] {
         let kept = Set(steps.filter { !$0.start.isNodes }.map(\.start.key))

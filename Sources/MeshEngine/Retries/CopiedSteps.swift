@@ -8,13 +8,22 @@ struct CopiedSteps: Sendable {
     /// The keys of those that the function has asked for.
     private var asked: Set<String> = []
     private var slots: StepSlots?
+    private var moved: MovedSteps.Search?
 
     /// Nil unless the run recognizes earlier steps by their inputs.
     mutating func slot(for start: StepStart, _ nature: StepSlots.Nature, in history: RunHistory) -> StepSlots.Choice? {
-        guard let steps = history.record.lineage?.steps else { return nil }
-        if self.slots == nil { self.slots = StepSlots(steps, in: history) }
-        return self.slots?.choose(for: start, nature, in: history)
+        if self.slots == nil, let steps = history.record.lineage?.steps { self.slots = StepSlots(steps, in: history) }
+        let choice = self.slots?.choose(for: start, nature, in: history)
+        guard let steps = history.record.lineage?.moved else { return choice }
+        if self.moved == nil { self.moved = MovedSteps.Search(steps, in: history) }
+        var start = start
+        start.slot = choice?.slot
+        self.moved?.note(start, mayChangeTask: nature != .plain, in: history)
+        return choice
     }
+
+    /// Nil unless an earlier run has begun this step in another slot.
+    func twin(of key: String) -> MovedSteps.Twin? { self.moved?.twins[key] }
 
     /// For the end of the function: an effect that it has not asked for may have been a reaction to the failure.
     func unusedEffects(in history: RunHistory) -> [String] {

@@ -9,7 +9,7 @@ internal import MeshRuns
 package struct Lineage: Codable, Sendable {
     /// How often a caller follows a successor before it gives up.
     package static let hopsMax = 1_000
-    /// In `begun`, if the earlier run has expired.
+    /// An entry of `begun` that stands for all steps, if those of the earlier run are not known.
     package static let everyStep = "*"
     package static let earlierMax = 32
 
@@ -40,6 +40,7 @@ package struct Lineage: Codable, Sendable {
     /// The runs that may have executed its copied steps, the first one first.
     package var earlier: [String]?
     package var steps: EarlierSteps?
+    package var moved: MovedSteps?
     /// The seed of a child that starts again in a retry. It names new slots in place of the run's id, which a restore
     /// may change.
     var seed: String?
@@ -56,10 +57,18 @@ package struct Lineage: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case origin, continuedFrom, forkedFrom, next, latest, isOpen, identity, undone, acceptsChanges
-        case begun, children, earlier, steps, seed, hasLentWorkspace, position, earlierWrites, failedChildren
+        case begun, children, earlier, steps, seed, hasLentWorkspace, position, earlierWrites, failedChildren, moved
     }
 
     var successor: String? { self.latest ?? self.next }
+
+    fileprivate var withoutIdentities: Lineage {
+        var copy = self
+        copy.identity = nil
+        copy.failedChildren = nil
+        copy.children = self.children?.mapValues(\.withoutIdentities)
+        return copy
+    }
 
     /// The same for a step and for its undo.
     package static func mark(_ key: String) -> String {
@@ -104,7 +113,21 @@ extension RunRecord {
 
     /// A child's idempotency keys come from its parent's, so a retry of the parent has them without the child's record.
     package func lineage(ofChildAt step: StepStart, in run: String) -> Lineage {
+        self.lineage(ofChildAt: step, in: run, movedFrom: nil)
+    }
+
+    func lineage(ofChildAt step: StepStart, in run: String, movedFrom twin: MovedSteps.Twin?) -> Lineage {
         var child = self.lineage?.children?[Lineage.mark(step)] ?? Lineage()
+        if let twin {
+            var earlier = step
+            earlier.slot = twin.slot
+            if !twin.isCopy, let known = self.lineage?.children?[Lineage.mark(earlier)] {
+                // Another child may have taken over the earlier key, and with it the idempotency keys.
+                child = known.withoutIdentities
+            } else {
+                child.begun = [Lineage.everyStep]
+            }
+        }
         child.identity = child.identity ?? digest(self.idempotencyKey(of: step, in: run), step.digest ?? "")
         if self.lineage?.begun?.contains(Lineage.everyStep) == true { child.begun = [Lineage.everyStep] }
         if child.steps != nil || child.children != nil {

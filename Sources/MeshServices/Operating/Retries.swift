@@ -38,7 +38,7 @@ package struct Retries: CallerService {
     /// What `retry` would execute again. It changes nothing.
     package func preview(_ id: String, from step: String?, acceptsChanges: Bool) async throws -> RetryPreview {
         let history = try await self.source(id, from: step).history
-        let plan = try RetryPlan(history, from: step, acceptsChanges: acceptsChanges)
+        let plan = try self.service.retryPlan(history, from: step, acceptsChanges: acceptsChanges)
         return try await RetryPreview(of: history, plan, in: self.service)
     }
 
@@ -71,7 +71,7 @@ package struct Retries: CallerService {
         try await self.service.budgets.check(funding)
         let retry = self.id(ofRetryOf: history.id)
         let parent = takesOver && history.record.open != nil ? history.record.parent : nil
-        let plan = try RetryPlan(history, from: step, acceptsChanges: acceptsChanges)
+        let plan = try self.service.retryPlan(history, from: step, acceptsChanges: acceptsChanges)
         if step != nil { try await self.service.questions.checkMayReuseAnswers(of: plan.kept, in: history) }
         let copy = Copy(
             id: retry, parent: parent, origin: takesOver ? history.record.lineage?.origin ?? history.id : nil,
@@ -120,7 +120,8 @@ package struct Retries: CallerService {
         let copy = Copy(
             id: self.id(ofRetryOf: child.id, below: call.parent), parent: call.parent, takesOver: true,
             acceptsChanges: parent.lineage?.acceptsChanges == true, funding: Funding(call))
-        _ = try await self.start(copy, of: child, RetryPlan(child, from: nil, acceptsChanges: copy.acceptsChanges))
+        _ = try await self.start(
+            copy, of: child, self.service.retryPlan(child, from: nil, acceptsChanges: copy.acceptsChanges))
         return .held(RunFork.Child(step: step.key, old: child.id, new: copy.id, progress: child.record.progress))
     }
 
@@ -235,7 +236,7 @@ package struct Retries: CallerService {
                     gates: (copy.parent?.gates ?? []) + request.gates.map(\.path),
                     budgets: budgets.isEmpty ? nil : budgets)
                 parent.descend(from: copy.parent, budget: request.budget, in: self.engine.mesh)
-                let plan = try RetryPlan(child, from: nil, acceptsChanges: copy.acceptsChanges)
+                let plan = try self.service.retryPlan(child, from: nil, acceptsChanges: copy.acceptsChanges)
                 let retry = Copy(
                     id: self.id(ofRetryOf: child.id, below: parent), parent: parent, takesOver: true,
                     acceptsChanges: copy.acceptsChanges, funding: copy.funding)

@@ -44,7 +44,10 @@ struct RetryLineage {
         if let row = plan.repeatedRow {
             children[Lineage.mark(row.start)] = Lineage(identity: digest(self.seed, row.start.key))
         }
-        if actors.mesh.supports(.callRecords) { self.noteFailedChildren(of: run, plan, after: inherited) }
+        if actors.mesh.supports(.callRecords) {
+            self.noteFailedChildren(of: run, plan, after: inherited)
+            if !plan.isFork { self.lineage.moved = Self.movedSteps(of: run, plan, children: children) }
+        }
         self.lineage.noteWrites(of: plan.forgottenWriters, after: run.record.lineage)
         self.lineage.begun = begun.isEmpty ? nil : begun.sorted()
         self.lineage.children = children.isEmpty ? nil : children
@@ -54,6 +57,18 @@ struct RetryLineage {
                 "a retry of \(run.id) would repeat too many children, concurrent steps and steps marked 'once' to protect them",
                 hint: "name a step to retry from, or start a new run")
         }
+    }
+
+    private static func movedSteps(of run: RunHistory, _ plan: RetryPlan, children: [String: Lineage]) -> MovedSteps? {
+        let unkept = plan.unkept.map(\.start)
+        let restarted = unkept.filter { start in
+            guard start.kind == .agent, let child = children[Lineage.mark(start)] else { return false }
+            return child.begun != nil || child.children != nil || child.moved != nil
+        }
+        return MovedSteps(
+            of: run, kept: plan.kept.map(\.start), unkept: unkept,
+            guarded: plan.begun + restarted,
+            undone: plan.unkept.filter(plan.isUndone).map(\.start))
     }
 
     private mutating func noteFailedChildren(of run: RunHistory, _ plan: RetryPlan, after inherited: Lineage?) {
@@ -104,7 +119,7 @@ struct RetryLineage {
             return isKnown ? nil : Lineage(identity: identity)
         }
         var inner = try await RetryLineage(of: child, RetryPlan(restarting: child), as: self.seed, through: actors)
-        let mayResume = plan.conditionalChildren.contains(step.start.key) && actors.mesh.supports(.callRecords)
+        let mayResume = plan.conditionalChildren.contains(step.start.key)
         let discards = mayResume ? try RetryPlan(child, from: nil, acceptsChanges: false).discards : inner.discards
         self.discards += discards.map { "\(step.start.key)/\($0)" }
         guard isIntact else { return inner.lineage }

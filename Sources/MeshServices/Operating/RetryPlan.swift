@@ -70,7 +70,9 @@ struct RetryPlan {
         self.begun = self.unkept.filter(\.mayForbidRepeat).map(\.start)
     }
 
-    init(_ history: RunHistory, from name: String?, acceptsChanges: Bool) throws(MeshError) {
+    /// - Parameter holdsChildren: false if the retry could not store its `conditionalChildren`.
+    init(_ history: RunHistory, from name: String?, acceptsChanges: Bool, holdsChildren: Bool = true) throws(MeshError)
+    {
         self.undoneKeys = Self.undoneKeys(in: history)
         self.isFork = name != nil && history.record.rows == nil
         self.acceptsChanges = acceptsChanges
@@ -159,7 +161,7 @@ struct RetryPlan {
                     index >= redone?.lowerBound ?? .max && (!isAfterGap || step.start.isBeside == true || isAskedFor)
                     && step.index < firstUndone
                 let task = StepKey.branch(of: step.start.key)
-                let followsFailure = !isAskedFor && firstFailures[task] ?? .max < step.index
+                let followsFailure = holdsChildren && !isAskedFor && firstFailures[task] ?? .max < step.index
                 if step.end?.error != nil { firstFailures[task] = firstFailures[task] ?? step.position }
                 if index != discarded {
                     self.leaveOut(step, retriesChild: isDue && !self.isUndone(step), onlyIfCalled: followsFailure)
@@ -177,7 +179,11 @@ struct RetryPlan {
             self.kept.append(step)
             if isOptional, step.start.once == true, step.mayForbidRepeat { self.begun.append(step.start) }
         }
-        if self.children.count > AgentLimits.openStepsMax { self.deferChildren(after: history.count) }
+        guard self.children.count + self.conditionalChildren.count > AgentLimits.openStepsMax else { return }
+        // A deferred child also waits for its call, and takes no room in the lineage.
+        self.children += self.unkept.filter { self.conditionalChildren.contains($0.start.key) }
+        self.conditionalChildren = []
+        self.deferChildren(after: history.count)
     }
 
     /// They come last in the journal, so that its readers have few steps open at a time.
@@ -210,7 +216,7 @@ struct RetryPlan {
         // The children that a fork has copied still belong to the run that it was forked from.
         let lineage = history.record.lineage
         let ownsCopies = history.record.parent != nil || lineage?.origin.map { $0 == lineage?.earlier?.first } == true
-        return history.orderedSteps.filter {
+        return ReplayNote.orderedSteps(of: history).filter {
             $0.start.key != WorkerFrame.body && !$0.start.key.hasPrefix(WorkerFrame.undoPrefix)
         }.map { step in
             // The run may have ended before it came to retry a child, or with the error of a child that it has copied.
@@ -245,8 +251,7 @@ struct RetryPlan {
             self.signals.append(RunSignal(name: name, input: step.end?.result ?? RawJSON.null))
         }
         guard retriesChild, step.start.child != nil, !step.hasSucceeded else { return }
-        // Independent calls may share the root branch, as the tasks of a Swift task group do.
-        if onlyIfCalled, step.start.key.contains("/") {
+        if onlyIfCalled {
             self.conditionalChildren.insert(step.start.key)
         } else {
             self.children.append(step)
@@ -358,6 +363,13 @@ struct RetryPlan {
             named.isEmpty
                 ? "the run has no step '\(name.prefix(64))'" : "the run has several steps '\(name.prefix(64))'",
             hint: keys.isEmpty ? "it has no steps at all" : "name one of: \(StepKey.list(keys, atMost: 50))")
+    }
+}
+
+extension AgentService {
+    func retryPlan(_ run: RunHistory, from step: String?, acceptsChanges: Bool) throws(MeshError) -> RetryPlan {
+        let holdsChildren = self.engine.mesh.supports(.callRecords)
+        return try RetryPlan(run, from: step, acceptsChanges: acceptsChanges, holdsChildren: holdsChildren)
     }
 }
 

@@ -43,9 +43,7 @@ package struct RetryPreview: Codable, Sendable {
         async throws
     {
         var resumed = plan.children + plan.kept.filter { $0.start.copy == .resumed && $0.end == nil }
-        if service.engine.mesh.supports(.callRecords) {
-            resumed += plan.unkept.filter { plan.conditionalChildren.contains($0.start.key) }
-        }
+        resumed += plan.unkept.filter { plan.conditionalChildren.contains($0.start.key) }
         let resumedKeys = Set(resumed.map(\.start.key))
         for step in plan.unkept + [plan.repeatedRow].compactMap(\.self) where !resumedKeys.contains(step.start.key) {
             let isAnew = plan.isFork || plan.isUndone(step) || step.index == plan.repeatedRow?.index
@@ -61,7 +59,7 @@ package struct RetryPreview: Codable, Sendable {
             guard let id = step.calledRun,
                 let child = try await self.read(id, isLatest: true, in: service), child.status != .completed
             else { continue }
-            let inner = try RetryPlan(child, from: nil, acceptsChanges: plan.acceptsChanges)
+            let inner = try service.retryPlan(child, from: nil, acceptsChanges: plan.acceptsChanges)
             try await self.add(child, inner, below: prefix + step.start.key + "/", in: service)
         }
     }
