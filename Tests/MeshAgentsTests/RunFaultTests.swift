@@ -122,12 +122,16 @@ struct RunFaultTests {
                 try await group.waitForAll()
             }
             for parity in 0..<2 {
-                let inputs = try await service.sessions.session("s\(parity)", of: "main").messages.map(\.chat)
-                    .compactMap {
-                        Int($0.content)
-                    }
+                let messages = try await service.sessions.session("s\(parity)", of: "main").messages.map(\.chat)
+                let inputs = messages.compactMap { Int($0.content) }
                 #expect(inputs.filter { $0 != victim } == stride(from: parity, to: 8, by: 2).filter { $0 != victim })
-                for (count, number) in inputs.enumerated() where number != victim {
+                for (count, message) in messages.enumerated() {
+                    guard let number = Int(message.content) else {
+                        // If the node closes the canceled run, it adds the message and a note in place of an answer.
+                        #expect(message.content == "[canceled]" && messages[..<count].last?.content == "\(victim)")
+                        continue
+                    }
+                    guard number != victim else { continue }
                     #expect(try await service.run(ids[number]).view.output?["history"] == .integer(count))
                 }
             }
