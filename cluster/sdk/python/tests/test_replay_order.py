@@ -12,6 +12,7 @@ import pytest
 
 from meshnode import Context, Mesh
 from meshnode._run import _parking
+from meshnode._run._order import Order
 from meshnode._run._undo import Undo
 from meshnode.testing import Boundary, FakeNode
 from meshnode.testing._replay import FakeOrder
@@ -194,6 +195,43 @@ async def test_a_step_that_has_read_a_child_late_gets_the_same_chunks_again(mesh
     async with FakeNode(mesh, crash_at=Boundary("job", "read#0/now#0", "after")) as node:
         run = await (await mesh.start(job)).wait()
     assert (run.error, run.attempts, reads) == (None, 3, [["a", "b"]] * 2)
+
+
+@pytest.mark.skipif(not hasattr(asyncio, "timeout"), reason="it came with Python 3.11")
+@pytest.mark.parametrize("limits", [(60, 0), (0, 60)])
+async def test_a_timeout_that_is_over_at_its_start_does_not_follow_the_clock(mesh, limits):
+    outcomes = []
+
+    @mesh.agent
+    async def job(ctx: Context) -> None:
+        try:
+            async with asyncio.timeout(limits[ctx.attempt - 1]):
+                for _ in range(5):
+                    await asyncio.sleep(0)
+                outcomes.append(await ctx.sleep(0.2))
+        except TimeoutError:
+            outcomes.append("late")
+        await ctx.now()
+
+    async with FakeNode(mesh, crash_at=Boundary("job", "now#0", "after"), skip_sleeps=False):
+        run = await (await mesh.start(job)).wait(timeout=30)
+    assert (run.error, outcomes) == (None, [None if limits[0] else "late"] * 2)
+
+
+@pytest.mark.skipif(not hasattr(asyncio, "timeout"), reason="it came with Python 3.11")
+async def test_such_a_timeout_also_fires_in_a_journal_that_lacks_its_event(mesh, monkeypatch):
+    monkeypatch.setattr(Order, "record", lambda *_: None)
+
+    @mesh.agent
+    async def job(ctx: Context) -> None:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(0):
+                await asyncio.Queue().get()
+        await ctx.now()
+
+    async with FakeNode(mesh, crash_at=Boundary("job", "now#0", "after")):
+        run = await (await mesh.start(job)).wait(timeout=30)
+    assert (run.error, run.attempts) == (None, 2)
 
 
 async def test_a_canceled_program_undoes_or_names_every_booking():

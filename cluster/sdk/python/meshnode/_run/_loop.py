@@ -48,7 +48,10 @@ def _call_soon(
         return schedule(callback, *arguments, context=context)
     if getattr(callback, "__func__", None) is _ON_TIMEOUT and scope.timeouts.is_ordered:
         # Its time was over when its block began, which need not be so in another execution.
-        return asyncio.get_running_loop().call_later(0, callback)
+        handle = asyncio.get_running_loop().call_later(0, callback)
+        for timer in scope.timers:
+            timer.was_overdue |= timer.handle is handle
+        return handle
     if scope.step is not None:
         scope.step.callbacks += 1
     is_watched = scope.step is None or scope.step.has_steps or scope.step.is_resumed

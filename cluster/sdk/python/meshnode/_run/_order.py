@@ -23,6 +23,8 @@ Taker = Callable[[Position], Action | None]
 """Says what to do with a recorded event, or None if the function is not ready for it."""
 
 CANCEL = "cancel"
+OVERDUE = "overdue"
+"""A timeout that 0.4.0 may have fired without an event, so it also fires in a replay that cannot go on."""
 LOOKUPS = ("peek", "history", "file", "patch")
 """Requests without a position. Their answers come before any further outcome."""
 # Tasks may wake each other without end.
@@ -290,7 +292,7 @@ class Order:
             return frame is not None
         if first is not None and (ready is None or first.number < ready[0].number):
             # The function may have canceled a step that it did not reach before, and needs to hear of that to go on.
-            return not self.unanswered and self._hand_out_fresh(lambda kind, _: kind == CANCEL)
+            return not self.unanswered and self._hand_out_fresh(lambda kind, _: kind in (CANCEL, OVERDUE))
         if ready is None:
             return self._hand_out_fresh(lambda *_: True)
         position, action = ready

@@ -44,7 +44,7 @@ _KEYED_MODULES = frozenset(
     ]
 )
 # These start timeouts only for their callers, or await what they are given.
-_INTERMEDIARIES = ("asyncio.", "async_timeout", f"{__package__}._branches", f"{__package__}._steps")
+_INTERMEDIARIES = ("asyncio.", "async_timeout", *(f"{__package__}.{each}" for each in ("_branches", "_steps", "_loop")))
 
 
 class RunFormat(Protocol):
@@ -92,6 +92,8 @@ class Timer:
         self.has_steps = False
         """A step was asked for or answered in its scope since it began."""
         self.has_expired = self.has_fired = False
+        self.was_overdue = False
+        """Its time was over when its block began."""
         self.number = scope.count(f"/timer/{scope.taken}") if not is_foreign else 0
         """How many timeouts its scope has started before it, since its last key."""
 

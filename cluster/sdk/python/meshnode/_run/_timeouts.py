@@ -14,7 +14,7 @@ from typing import Any
 
 from ._execution import Execution
 from ._format import Format
-from ._order import Action, Order
+from ._order import OVERDUE, Action, Order
 from ._positions import Position
 from ._scope import Scope, Timer
 from ._wakeups import Wakeups
@@ -77,10 +77,13 @@ class Timeouts:
         # A library's timeout around its own I/O need not exist in a replay.
         if timer.is_foreign and not timer.has_steps and not self._open_steps(scope):
             return timer.fire()
+        events = order.events.get((TIMEOUT, scope.prefix))
+        may_lack_event = timer.was_overdue and not timer.has_steps and not (events and events[0].data[0] == scope.taken)
+        kind = OVERDUE if may_lack_event else TIMEOUT
 
         def fire() -> None:
             self._held.pop(timer, None)
-            if self.must_wait(timer):
+            if self.must_wait(timer) or (kind == OVERDUE and timer.has_steps):
                 timer.expire()
             elif timer in (timers := _pending(scope)):
                 data = [scope.taken, timers.index(timer), timer.number, scope.open_tasks]
@@ -88,7 +91,7 @@ class Timeouts:
                 timer.fire()
 
         self._held[timer] = None
-        order.happen(TIMEOUT, scope.prefix, fire)
+        order.happen(kind, scope.prefix, fire)
 
     def _fire_at_rest(self, timer: Timer, turns: int, callbacks: int = -1) -> None:
         """The step's function may be about to take its first step, and the timeout then needs a position."""
