@@ -63,6 +63,20 @@ async def perform(program: list, ctx: Context) -> None:
                     if kind == "reraise":
                         raise
 
+@mesh.agent
+async def pool(tag: str, ctx: Context) -> None:
+    items = [[["once", f"{tag}.pay"], ["plain", f"{tag}-paid"], ["need", f"{tag}-ship"]]]
+
+    async def clerk(program: list, after: list) -> None:
+        await asyncio.gather(*after, return_exceptions=True)
+        await perform(program, ctx)
+        while items:
+            await ctx.call("scripted", items.pop())
+
+    first = asyncio.create_task(clerk([["need", f"{tag}-desk"]], []))
+    await asyncio.gather(clerk([], [first]), perform([["wait", f"{tag}-paid"]], ctx), return_exceptions=True)
+    await first
+
 for name in ["scripted", *(f"child{number}" for number in range(32))]:
     mesh.agent(name=name)(perform)
 """
@@ -182,6 +196,13 @@ class RetryChains(EngineCase):
         body = [["need", "next-1"], ["call", "scripted", []]]
         self.complete([["finally", body, [child]], ["need", "next-2"], child], ["next-1"], ["next-2"])
         self.assertEqual(self.notes("next"), ["next.mail"] * 2)
+
+    def test_a_resumed_child_that_another_task_takes_repeats_no_once_step(self):
+        run = self.wait_run(self.start("pool", "pool"), "failed")
+        self.open("pool-desk")
+        self.open("pool-ship")
+        self.wait_run(self.retry(run)["id"])
+        self.assertEqual(self.notes("pool").count("pool.pay"), 1)
 
     def test_tasks_call_equal_children_in_their_own_sessions(self):
         al, bo = (["session", name, [["once", "own.mail"]]] for name in ("al", "bo"))

@@ -65,8 +65,14 @@ struct RetryLineage {
             guard start.kind == .agent, let child = children[Lineage.mark(start)] else { return false }
             return child.begun != nil || child.children != nil || child.moved != nil
         }
+        // These enter the retry's journal too.
+        let resumed = plan.children.map { step in
+            var start = step.start
+            start.copy = .resumed
+            return start
+        }
         return MovedSteps(
-            of: run, kept: plan.kept.map(\.start), unkept: unkept,
+            of: run, kept: plan.kept.map(\.start) + resumed, unkept: unkept,
             guarded: plan.begun + restarted,
             undone: plan.unkept.filter(plan.isUndone).map(\.start))
     }
