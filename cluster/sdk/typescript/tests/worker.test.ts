@@ -306,6 +306,28 @@ describe("a worker", { concurrency: true }, () => {
     }
   });
 
+  test("does not repeat a once step that a retry takes under another key", async () => {
+    let isBroken = true;
+    const sent: string[] = [];
+    const { run } = await start(async (ctx) => {
+      const send = (text: string) =>
+        ctx
+          .step("send", () => sent.push(text), { input: text, once: true })
+          .catch((error) => assert.equal(error.code, "outcome_unknown"));
+      try {
+        await ctx.step("flaky", () => (isBroken ? Promise.reject(new Error("broken")) : 1));
+        await send("body");
+      } finally {
+        await send("cleanup");
+      }
+      await send("later");
+    });
+    await assert.rejects(run.result(), /broken/);
+    isBroken = false;
+    await (await run.retry()).result();
+    assert.deepEqual(sent, ["cleanup", "later"]);
+  });
+
   test("finishes a step that was not awaited, and reports such a wait", async () => {
     const forgotten = (ctx: Context) => void ctx.step("mail", () => Promise.reject(new MeshError("bounced")));
     await assert.rejects(outputOf(forgotten), { code: "bounced" });
