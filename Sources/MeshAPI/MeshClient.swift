@@ -35,6 +35,8 @@ public protocol MeshClient: Sendable {
     var usesFourthRunFormat: Bool { get }
     /// Whether every member understands `MeshVersion.fifthRunFormat`. Once true, it stays true.
     var usesFifthRunFormat: Bool { get }
+    /// Whether every member understands `MeshVersion.sixthRunFormat`. Once true, it stays true.
+    var usesSixthRunFormat: Bool { get }
     /// False for a mesh in memory, whose turns may have any size.
     var isDurable: Bool { get }
     /// Nil for a mesh without actors of users.
@@ -47,6 +49,7 @@ extension MeshClient {
     public var usesThirdRunFormat: Bool { self.usesPartitionKeys }
     public var usesFourthRunFormat: Bool { self.usesThirdRunFormat }
     public var usesFifthRunFormat: Bool { self.usesFourthRunFormat }
+    public var usesSixthRunFormat: Bool { self.usesFifthRunFormat }
     public var isDurable: Bool { true }
     public var mayLackDefinitions: Bool { false }
     public func takesOnlyAskedWork(_ node: NodeID) -> Bool { false }

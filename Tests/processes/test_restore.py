@@ -69,7 +69,7 @@ def binary(mesh, *arguments, **options):
 class Pipes(NodeCase):
     def setUp(self):
         self.mesh.wait_replicas()
-        wait_until("the mesh has its version", lambda: (self.node.data / "format").read_text().split()[0] == "5")
+        wait_until("the mesh has its version", lambda: (self.node.data / "format").read_text().split()[0] == "6")
 
     def backup(self, *flags, **options):
         return binary(self.mesh, "backup", "--data", self.node.data, "-", *flags, **options)

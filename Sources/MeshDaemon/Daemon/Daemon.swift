@@ -374,6 +374,8 @@ package struct Daemon: Sendable {
         try await record(.fourthRunFormat)
         while !self.runtime.usesFifthRunFormat { try await Task.sleep(for: .milliseconds(100)) }
         try await record(.fifthRunFormat)
+        while !self.runtime.usesSixthRunFormat { try await Task.sleep(for: .milliseconds(100)) }
+        try await record(.sixthRunFormat)
     }
 
     /// Where a reload looks for a token that is new.

@@ -10,9 +10,10 @@ extension DataDirectory {
         case thirdRunFormat
         case fourthRunFormat
         case fifthRunFormat
+        case sixthRunFormat
     }
 
-    private static let format = Format.fifthRunFormat.rawValue
+    private static let format = Format.sixthRunFormat.rawValue
 
     /// Holds the format and the version of the program that first wrote it, as in `1 0.1.0`.
     private var formatFile: String { self.path + "/format" }

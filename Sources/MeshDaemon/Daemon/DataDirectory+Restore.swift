@@ -69,7 +69,7 @@ extension DataDirectory {
             defer { storage.close() }
             try await backup.install(on: identity.id, in: storage, paused: paused, showing: &scan)
         }
-        try self.record(.fifthRunFormat)
+        try self.record(.sixthRunFormat)
         _ = try self.raiseBootEpoch(mayBegin: true)
         try self.remember(members: MembersFile.encode([]))
         try self.save(.generate(), of: backup.cluster)

@@ -62,6 +62,8 @@ package enum MeshFeature: String {
     case lentWorkspaces, sessionTraces, appliedWrites
     case slackConversations
     case slackOptions = "Slack channels with app_token, replies or senders"
+    // Need protocol 12.
+    case stepTables = "settlements and match_by_input"
 
     fileprivate var needsThirdRunFormat: Bool {
         switch self {
@@ -78,6 +80,7 @@ package enum MeshFeature: String {
 extension MeshClient {
     package func supports(_ feature: MeshFeature) -> Bool {
         switch feature {
+        case .stepTables: self.usesSixthRunFormat
         case .skillCategories: self.usesFifthRunFormat
         case .uninvitedNames, .scratchSpace, .sandboxSettings: self.usesFifthRunFormat
         case .bases: self.usesFifthRunFormat

@@ -8,6 +8,7 @@ extension Runtime: PartitionedMesh {
     public var usesThirdRunFormat: Bool { self.gate.version >= MeshVersion.thirdRunFormat }
     public var usesFourthRunFormat: Bool { self.gate.version >= MeshVersion.fourthRunFormat }
     public var usesFifthRunFormat: Bool { self.gate.version >= MeshVersion.fifthRunFormat }
+    public var usesSixthRunFormat: Bool { self.gate.version >= MeshVersion.sixthRunFormat }
 
     public var leaderships: [Partition: UInt64] {
         var terms: [Partition: UInt64] = [:]

@@ -33,6 +33,7 @@ extension Runtime {
 
     /// Streams to nodes that cannot read the mesh's log entries are refused.
     public var protocols: ClosedRange<UInt8> {
+        if self.usesSixthRunFormat { return ProtocolVersion.sixthRunFormat...ProtocolVersion.current }
         if self.usesFifthRunFormat { return ProtocolVersion.fifthRunFormat...ProtocolVersion.current }
         if self.usesFourthRunFormat { return ProtocolVersion.fourthRunFormat...ProtocolVersion.current }
         if self.usesThirdRunFormat { return ProtocolVersion.thirdRunFormat...ProtocolVersion.current }

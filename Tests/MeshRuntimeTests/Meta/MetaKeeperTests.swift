@@ -330,7 +330,7 @@ struct VersionRaiseTests {
         mesh.members[2].supports = MeshVersion.partitionKeys
         Self.settle(&mesh)
         #expect(mesh.state.entryVersion == MeshVersion.partitionKeys)
-        for version in [MeshVersion.thirdRunFormat, MeshVersion.fourthRunFormat, MeshVersion.fifthRunFormat] {
+        for version in MeshVersion.thirdRunFormat...MeshVersion.entries {
             mesh.members[2].supports = version
             Self.settle(&mesh)
             #expect(mesh.state.entryVersion == version)

@@ -52,7 +52,7 @@ public typealias WallMilliseconds = UInt64
 
 public enum MeshVersion {
     /// The highest version of log entries that this program understands.
-    public static let entries = Self.fifthRunFormat
+    public static let entries = Self.sixthRunFormat
     /// Adds named definitions, prefixed definition keys, and the frames of services.
     public static let extensions: UInt16 = 2
     /// Adds keys that belong to a partition, and that any turn in it may write.
@@ -63,9 +63,12 @@ public enum MeshVersion {
     public static let fourthRunFormat: UInt16 = 5
     /// Adds to what runs store of tool calls and their effects, and the roles of members. An older member would drop it.
     public static let fifthRunFormat: UInt16 = 6
+    /// Adds what a retry recognizes steps by, and the entries of its table. An older member could not read such a journal.
+    public static let sixthRunFormat: UInt16 = 7
 
     /// The highest version of log entries that a node with these protocol versions understands.
     public static func supported(by protocols: ClosedRange<UInt8>) -> UInt16 {
+        if protocols.upperBound >= ProtocolVersion.sixthRunFormat { return Self.sixthRunFormat }
         if protocols.upperBound >= ProtocolVersion.fifthRunFormat { return Self.fifthRunFormat }
         if protocols.upperBound >= ProtocolVersion.fourthRunFormat { return Self.fourthRunFormat }
         if protocols.upperBound >= ProtocolVersion.thirdRunFormat { return Self.thirdRunFormat }
