@@ -7,6 +7,7 @@ from ._client._entries import KVEntry
 from ._client._kv import CASEntry, KVKeyExists, KVStore
 from ._client._observe import LogEvent, Observe, ObserveConfig
 from ._client._operations import AgentVersion, BulkResult
+from ._client._retries import EarlierStep, ReplayedFailure, RetryPreview, UnsettledStep
 from ._client._runs import ChildCounts, Question, Run, RunEvent, RunInfo, RunWarning, Stall
 from ._client._schedules import ScheduleInfo
 from ._client._sessions import BrowserToken, Rewind, SessionEntry, SessionInfo, SessionMessage
@@ -84,6 +85,7 @@ __all__ = [
     "ConnectionFailed",
     "Context",
     "Diff",
+    "EarlierStep",
     "FileChange",
     "Handler",
     "HandlerError",
@@ -111,9 +113,11 @@ __all__ = [
     "Passage",
     "Question",
     "QuestionExpired",
+    "ReplayedFailure",
     "RestartBudget",
     "Retry",
     "RetryAfter",
+    "RetryPreview",
     "Rewind",
     "Run",
     "RunCanceled",
@@ -133,6 +137,7 @@ __all__ = [
     "SyncClient",
     "SyncRun",
     "TooLarge",
+    "UnsettledStep",
     "Usage",
     "Workspace",
     "WorkspaceEntry",

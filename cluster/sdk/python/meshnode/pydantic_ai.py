@@ -186,11 +186,12 @@ class _Steps(JournalCallableOperationBackend[None]):
 
         run = next((each for each in cache_key if isinstance(each, RunContext)), None)
         data = {"deps": run.deps} if run is not None else None
-        name, fields = name.removeprefix(f"{self._agent}__"), {}
+        name = name.removeprefix(f"{self._agent}__")
+        fields: dict[str, Any] = {"hidden": True}
         if call is not None and isinstance(operation_id, ToolsetCallToolId):
             fields = tool_fields(ctx._execution, call.tool_name, call.args_as_json_str())
         elif name.startswith(("model.request", "model.compact_messages", "model.count_tokens")):
-            fields = {"purpose": {"kind": "model"}}
+            fields["purpose"] = {"kind": "model"}
         with thread_call(name):
             result = await on_loop(
                 ctx._execution.loop, lambda: ctx._take_step(name, step, (), {}, None, False, None, None, fields, data)

@@ -13,7 +13,7 @@ export {
 } from "./client/client.ts";
 export type { WaitOptions } from "./client/deadline.ts";
 export type { KVEntry, KVStore, WriteOptions } from "./client/kv.ts";
-export type { ResumeOptions, RetryOptions, Run, StreamOptions } from "./client/run.ts";
+export type { ResumeOptions, RetryOptions, RetryPreviewOptions, Run, Settlement, StreamOptions } from "./client/run.ts";
 export type { Session } from "./client/session.ts";
 export type { PublishOptions, SubscribeOptions } from "./client/subjects.ts";
 export type { TokenSource } from "./client/token.ts";

@@ -5,7 +5,6 @@ from __future__ import annotations
 import dataclasses
 import enum
 import functools
-import itertools
 import operator
 import re
 import sys
@@ -83,15 +82,21 @@ def is_same(old: Any, new: Any) -> bool:
     return all(map(operator.is_, old, new))
 
 
-def mark(value: Any, package: str, depth: int = 3, width: int | None = None) -> int:
+def is_printable(value: Any) -> bool:
+    """Whether its `repr` shows all of it, and is equal in every process."""
+    kind = type(value)
+    return kind in SCALARS or isinstance(value, enum.Enum) or kind.__module__.startswith(_PRINTABLE_MODULES)
+
+
+def mark(value: Any, package: str, depth: int = 3) -> int:
     """A checksum by which another process recognizes an item."""
     kind: type = type(value)
     shown: object = kind.__name__
-    if kind in SCALARS or isinstance(value, enum.Enum) or kind.__module__.startswith(_PRINTABLE_MODULES):
+    if is_printable(value):
         shown = value
     elif depth and (read := reader_of(kind, package)):
-        parts = (each for each in itertools.islice(entries(read(value)), width) if not is_secret(*each))
-        shown = sorted((mark(key, package, 0), mark(item, package, depth - 1, width)) for key, item in parts)
+        parts = (each for each in entries(read(value)) if not is_secret(*each))
+        shown = sorted((mark(key, package, 0), mark(item, package, depth - 1)) for key, item in parts)
     return zlib.crc32(ascii(shown).encode())
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal
@@ -17,6 +17,7 @@ from .._threads import invoke
 from .._values import _json
 from .._values._chunks import ChunkFilter
 from .._values._usage import Usage
+from ._retries import RetryPreview, settlements
 from ._workspaces import Workspace
 
 FINAL = ("completed", "failed", "canceled")
@@ -46,6 +47,8 @@ class Stall(BaseModel):
     recorded: str | None = None
     asked: str | None = None
     hint: str | None = None
+    unsettled: list[str] = Field(default_factory=list)
+    """The keys of the steps that the next retry must settle."""
 
 
 class RunWarning(BaseModel):
@@ -222,14 +225,36 @@ class Run:
                 return
         await self._transport.request("POST", self._path + route, body, headers=headers)
 
-    async def retry(self, *, from_step: str | None = None, accept_changes: bool = False, follow: bool = False) -> Run:
+    async def preview_retry(
+        self, *, from_step: str | None = None, accept_changes: bool = False, follow: bool = False
+    ) -> RetryPreview:
+        """What `retry` with these arguments would repeat, and which steps a person must settle. It changes nothing."""
+        flags = {name: "true" for name, is_set in (("accept_changes", accept_changes), ("follow", follow)) if is_set}
+        response = await self._transport.request("GET", f"{self._path}/retry", query={"from": from_step, **flags})
+        return RetryPreview.model_validate(response.json())
+
+    async def retry(
+        self,
+        *,
+        from_step: str | None = None,
+        accept_changes: bool = False,
+        execute: Iterable[str] = (),
+        results: Mapping[str, Any] | None = None,
+        match_by_input: bool = False,
+        follow: bool = False,
+    ) -> Run:
         """A new run that keeps the steps before the one that failed or stalled, or before `from_step`.
 
         With `accept_changes`, it keeps recorded results although their steps now have other arguments.
+        `execute` and `results` settle steps by their keys: those in `execute` shall execute, and those in `results`
+        have happened, as in `await run.retry(execute=["pay#1"], results={"pay#2": receipt})`.
+        With `match_by_input`, a step with another visible input counts as another effect.
         """
-        body = {"accept_changes": accept_changes, **({} if from_step is None else {"from": from_step})}
+        settle = settlements(execute, results)
+        given = {"from": from_step, "settle": settle or None, "match_by_input": match_by_input or None}
+        body = {"accept_changes": accept_changes, **{name: value for name, value in given.items() if value is not None}}
         response = await self._transport.request(
-            "POST", self._route("/retry", follow), _json.encode(body), repeatable=False
+            "POST", self._route("/retry", follow), _json.encode_input(body, "the retry"), repeatable=False
         )
         answer = response.json()
         retry = Run(self._transport, answer["id"], self._returns)

@@ -8,12 +8,13 @@ import inspect
 import os
 import threading
 import weakref
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from typing import Any, TypeVar
 
 from .._client._bases import BaseInfo
 from .._client._documents import Ingested
 from .._client._operations import AgentVersion, BulkResult
+from .._client._retries import RetryPreview
 from .._client._runs import Question, Run, RunEvent, RunInfo
 from .._client._schedules import ScheduleInfo
 from .._client._sessions import BrowserToken, Rewind, SessionEntry, SessionInfo
@@ -254,9 +255,32 @@ class SyncRun:
     def signal(self, name: str, input: Any = None, *, idempotency_key: str | None = None) -> None:
         self._client._block(lambda: self._run.signal(name, input, idempotency_key=idempotency_key))
 
-    def retry(self, *, from_step: str | None = None, accept_changes: bool = False, follow: bool = False) -> SyncRun:
+    def preview_retry(
+        self, *, from_step: str | None = None, accept_changes: bool = False, follow: bool = False
+    ) -> RetryPreview:
+        return self._client._block(
+            lambda: self._run.preview_retry(from_step=from_step, accept_changes=accept_changes, follow=follow)
+        )
+
+    def retry(
+        self,
+        *,
+        from_step: str | None = None,
+        accept_changes: bool = False,
+        execute: Iterable[str] = (),
+        results: Mapping[str, Any] | None = None,
+        match_by_input: bool = False,
+        follow: bool = False,
+    ) -> SyncRun:
         retried = self._client._block(
-            lambda: self._run.retry(from_step=from_step, accept_changes=accept_changes, follow=follow)
+            lambda: self._run.retry(
+                from_step=from_step,
+                accept_changes=accept_changes,
+                execute=execute,
+                results=results,
+                match_by_input=match_by_input,
+                follow=follow,
+            )
         )
         return SyncRun(self._client, retried)
 

@@ -189,6 +189,7 @@ class Chat:
             except InvalidOutput as error:
                 if (repairs := repairs + 1) > _REPAIRS_MAX:
                     error.hint = "simplify the type, or use a stronger model"
+                    self._context._execution.failed(step, error)
                     raise
                 correction = f"{error.message}. Answer again, with only JSON that matches the schema."
                 self._messages.append({"role": "user", "content": correction})

@@ -57,6 +57,7 @@ class CurrentRun:
         """Inside a step: a key that is the same each time this step is executed, to pass on to an API."""
         if (step := self._step()) is None:
             raise RuntimeError("only a step has an idempotency key; read it inside the step's function")
+        step.is_keyed = True
         if callable(step.idempotency_key):
             step.idempotency_key = step.idempotency_key()
         return step.idempotency_key

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import contextlib
 import functools
 import random
 import uuid
@@ -21,6 +20,7 @@ from .._values._durations import SLEEP_MS_MAX, Seconds, milliseconds
 from ._child_methods import ChildMethods
 from ._current_run import timeout_field
 from ._execution import Execution
+from ._items import Items
 from ._options import Options, Retry
 from ._scope import escaped
 from ._stalls import offer_input
@@ -62,6 +62,7 @@ class Methods(ChildMethods, Steps):
     def __init__(self, execution: Execution) -> None:
         ChildMethods.__init__(self, execution)
         self._options = None
+        self._items = Items(self._identity.step_name)
         self._patches: dict[str, asyncio.Task[bool]] = {}
         self.files: list[RunFile] = [
             RunFile(each["name"], each["media_type"], each["size"], functools.partial(self._read_file, index))
@@ -106,7 +107,8 @@ class Methods(ChildMethods, Steps):
             place = "in an ephemeral run" if self.ephemeral else "inside another step"
             raise ValueError(f"the step '{name}' cannot have `undo` {place}, since no replay would reach it")
         name = self._identity.step_name(name)
-        digest = _arguments.digest(args, kwargs, detailed=self._execution.has_deploys)
+        call = _arguments.Call(args, kwargs, detailed=self._execution.has_deploys)
+        digest = call.digest
         fields: dict[str, Any] = {"kind": "step", "name": name[:128], "digest": digest, **(more_fields or {})}
         fields |= self._identity.earlier_digests(
             digest, lambda old: _arguments.digest(args, kwargs, detailed=True, rewrite=old)
@@ -126,10 +128,11 @@ class Methods(ChildMethods, Steps):
 
         offer_input(body, shown)
         scope = self._scope()
-        if more_fields is None and self._execution.is_ordered and self._execution.timeouts.has_branches:
-            with contextlib.suppress(Exception):  # A value cannot be read.
-                fields["item"] = ""
-                fields["item"] = self._identity.item(scope, name, function, args, kwargs)
+        without_digest = None
+        if more_fields is None and not self.ephemeral:
+            identify = functools.partial(self._items.fields, scope, name, function, call)
+            fields |= identify(has_digest=True)
+            without_digest = functools.partial(identify, has_digest=False)
         policy = Retry(retry) if isinstance(retry, int) else retry
         keeps = returns is not Any and self._execution.handler.keep_types
         if returns is None and adapter is None and not keeps:
@@ -137,23 +140,20 @@ class Methods(ChildMethods, Steps):
         key, data = scope.key(name), data or data_of_call(function, args, kwargs)
         if scope.step is not None and more_fields is None and self._cleanups is not None:
             self._cleanups.note(scope, key, digest, once=once)
-        if options is None:
-            return self._watch(
-                "step", run_step(self._execution, scope, key, fields, body, adapter, policy, keeps, data=data)
-            )
-        tries = run_tries(
+        take = run_step if options is None else functools.partial(run_tries, options=options)
+        step = take(
             self._execution,
             scope,
             key,
             fields,
             body,
-            options,
             adapter=adapter,
             retry=policy,
             keep_types=keeps,
             data=data,
+            without_digest=without_digest,
         )
-        return self._watch("step", tries)
+        return self._watch("step", step)
 
     _take = _take_step  # A bound method in the instance would be a reference cycle.
 

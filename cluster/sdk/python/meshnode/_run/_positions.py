@@ -49,6 +49,8 @@ class Position:
     """An earlier execution has got past it."""
     after: str = field(default="", compare=False)
     """For an event, the key of the outcome before it. A replay may pass over that outcome."""
+    is_copied: bool = field(default=False, compare=False)
+    """A retry has copied it from the earlier run."""
 
     def followed_by(self, kind: str, key: str, needs: list[str], data: object) -> Frame:
         """The event that comes next, for a note."""
@@ -93,14 +95,17 @@ def recorded_positions(order: Frame, events: list[Frame]) -> list[Position]:
 
     positions: list[Position] = []
     for index, key in enumerate(anchors, start=-1):
+        is_copied = max(index, 0) < order["copied"]
         if key:
-            was_seen = index < order["seen"] or key in following
-            positions.append(Position(len(positions), OUTCOME, key, need=need_of(key, index), was_seen=was_seen))
+            need, was_seen = need_of(key, index), index < order["seen"] or key in following
+            positions.append(Position(len(positions), OUTCOME, key, need=need, was_seen=was_seen, is_copied=is_copied))
         for event in following.get(key, ()):
             if not is_closed(event["key"]):
                 needs = [each for each in event["needs"] if not is_closed(each)]
                 need = Need.OPTIONAL if SHORTENED.search(event["key"]) else Need.LIKELY
                 positions.append(
-                    Position(len(positions), event["kind"], event["key"], event["data"], needs, need, True, key)
+                    Position(
+                        len(positions), event["kind"], event["key"], event["data"], needs, need, True, key, is_copied
+                    )
                 )
     return positions

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from .._changes._tracker import Tracker
@@ -34,12 +34,12 @@ class StepChanges:
                 if self._tracker.conflict is not None:
                     _refuse(self._execution, self._key, self._tracker.conflict)
 
-    def step_fields(self, fields: Frame) -> Frame:
+    def step_fields(self, fields: Frame, without_digest: Callable[[], Frame] | None) -> Frame:
         if "@" in self._key and THREAD_SCOPE.search(self._key):
             fields = {**fields, "eager": True}
-        return (
-            {**fields, "digest": "*"} if "digest" in fields and self._tracker and self._tracker.is_unsettled else fields
-        )
+        if "digest" in fields and self._tracker and self._tracker.is_unsettled:
+            return {**fields, "digest": "*", **(without_digest() if without_digest else {})}
+        return fields
 
     def executing(self) -> contextlib.AbstractContextManager[None]:
         return self._tracker.executing() if self._tracker else contextlib.nullcontext()

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import functools
 import inspect
+import sys
 import time
 from collections.abc import Awaitable, Callable, Mapping
 from contextvars import ContextVar
@@ -17,7 +18,7 @@ from pydantic import PydanticUserError, TypeAdapter
 from .. import _tracing
 from .._errors import InvalidOutput
 from .._state._files import View, current_view
-from .._values import _exceptions, _json, _results, _shown
+from .._values import _exceptions, _json, _outcomes, _results, _shown
 from .._values._usage import Usage
 from ._cancels import cancel_count, cancel_step, is_leaked_cancel, note_ignored, was_ignored
 from ._execution import Execution
@@ -25,6 +26,7 @@ from ._handover import hand_over_if_signaled
 from ._options import Retry, RetryAfter, pause_after
 from ._scope import Scope, StepScope, current_scope
 from ._served import ServedCall
+from ._stalls import offer_input
 from ._step_changes import StepChanges, watching
 
 _ARGUMENT_CHARACTERS_MAX = 16 << 10
@@ -45,6 +47,13 @@ class ActiveStep:
     changed_files: set[str] = field(default_factory=set)
     is_recorded: bool = True
     wants_arguments: bool = False
+    is_once: bool = False
+    is_keyed: bool = False
+    """Its function has read the idempotency key."""
+    is_in_doubt: bool = False
+    """A call of its function has timed out or lost a connection, so a failure may still have had an effect."""
+    spare_input: Any = None
+    """The input of a `once` step, which is shown only if its outcome is unknown."""
     shown: dict[str, Any] = field(default_factory=dict)
     """The fields of the `end` frame that no replay reads: `input` and `tries`."""
     cancels: int = field(default_factory=cancel_count)
@@ -52,6 +61,14 @@ class ActiveStep:
 
     def milliseconds(self) -> int:
         return min(int((time.monotonic() - self.began) * 1000), 2**32 - 1)
+
+    def failure_fields(self, error: Exception) -> dict[str, Any]:
+        """Those of the `end` frame."""
+        recorded = _exceptions.record(error)
+        if not self.is_in_doubt:
+            return {"error": recorded}
+        recorded["details"]["outcome"] = "unknown"
+        return {"error": recorded, **({} if self.spare_input is None else {"input": self.spare_input})}
 
     def note_failure(self, error: BaseException, started: int, ended: int) -> None:
         """The function is called again after this error."""
@@ -69,9 +86,13 @@ current_step: ContextVar[ActiveStep | None] = ContextVar("meshnode_step", defaul
 def note_input(make: Callable[[], Any], *, always: bool = False) -> None:
     """Gives the executing step its input, if arguments are recorded. Call it before the function can change them."""
     step = current_step.get()
-    is_wanted = step is not None and step.is_recorded and (always or step.wants_arguments)
-    if step is not None and is_wanted and "input" not in step.shown and (value := make()) is not None:
-        step.shown["input"] = value
+    if step is None or not step.is_recorded or "input" in step.shown:
+        return
+    if always or step.wants_arguments:
+        if (value := make()) is not None:
+            step.shown["input"] = value
+    elif step.is_once:
+        step.spare_input = make()
 
 
 async def run_step(
@@ -86,12 +107,14 @@ async def run_step(
     is_retried: Callable[[Exception], bool] | None = None,
     on_value: Callable[[Any], Awaitable[None]] | None = None,
     data: Mapping[str, Any] | None = None,
+    without_digest: Callable[[], dict[str, Any]] | None = None,
 ) -> Any:
     """The step's value as a replay sees it. `fields` are those of the `step` frame.
 
     `is_retried` tells whether another step will repeat this one after an error, and stream its chunks again.
     `on_value` gets a recorded value, also if the step was canceled while it ended.
     `data` names the objects whose changes are recorded with the step.
+    `without_digest` gives the fields that identify the step if another step is changing its arguments.
     """
     what = f"the result of the step '{key}'"
 
@@ -112,7 +135,7 @@ async def run_step(
         return value
 
     with watching(execution, key, data) as changes:
-        fields = changes.step_fields(fields)
+        fields = changes.step_fields(fields, without_digest)
         try:
             answer = await execution.request("step", key, fields, shield=was_ignored(execution, key))
             if answer["type"] == "execute":
@@ -125,7 +148,7 @@ async def run_step(
         if answer["type"] == "result":
             return await replay(answer)
         step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"))
-        step.is_recorded = execution.handler.records_steps
+        step.is_recorded, step.is_once = execution.handler.records_steps, "once" in fields
         step.wants_arguments = execution.handler.records_arguments or answer.get("record_input", False)
         inner = scope.below(key)
         if "serves" in fields:
@@ -141,7 +164,7 @@ async def run_step(
         except Exception as error:
             if step.has_chunks and is_retried is not None and is_retried(error):
                 execution.send("reset", key, {})
-            await _record(execution, step, changes, {"error": _exceptions.record(error)})
+            await _record(execution, step, changes, step.failure_fields(error))
             execution.failed(key, error)
             raise
         await _record(execution, step, changes, {"value": recorded})
@@ -152,7 +175,7 @@ def tool_fields(execution: Execution, name: str, arguments: str) -> dict[str, An
     """Tells an evaluation which call of a model a step executes."""
     is_sent = execution.handler.records_steps and len(arguments) <= _ARGUMENT_CHARACTERS_MAX
     sent = {"arguments": arguments.encode(errors="replace").decode()} if is_sent else {}
-    return {"purpose": {"kind": "tool", "name": name[:128], **sent}}
+    return {"purpose": {"kind": "tool", "name": name[:128], **sent}, **({} if is_sent else {"hidden": True})}
 
 
 def run_tool(
@@ -179,6 +202,7 @@ def run_tool(
         note_input(lambda: _shown.of_model(arguments), always=True)
         return body()
 
+    offer_input(call, lambda: _shown.of_model(arguments))
     return run_step(execution, scope, key, fields, call, keep_types=True, data=data)
 
 
@@ -197,6 +221,7 @@ async def _execute(
     current_view.set(View(execution.files, (*outer_view.steps, step.changed_files)))
     execution.busy_tasks.append(task)
     execution.busy_scopes.add(scope)
+    handled = sys.exc_info()[1]
 
     async def attempt() -> Any:
         cancels = cancel_count(task)
@@ -207,6 +232,7 @@ async def _execute(
             return result
         except BaseException as error:
             execution.files.discard(step.changed_files)
+            step.is_in_doubt |= _outcomes.is_unknown(error, handled)
             if isinstance(error, asyncio.CancelledError) and is_leaked_cancel(execution, scope, cancels):
                 raise RuntimeError(f"something that the step '{step.key}' awaited was canceled") from error
             raise
@@ -246,6 +272,8 @@ async def _execute(
 async def _record(execution: Execution, step: ActiveStep, changes: StepChanges, outcome: dict[str, Any]) -> None:
     files = execution.files.step_fields(step.changed_files)
     fields = changes.end_fields({**outcome, **step.shown, **step.usage.fields()})
+    if step.is_keyed:
+        fields["keyed"] = True
     if cancel_count() > step.cancels:
         note_ignored(execution, step.key)
     try:

@@ -26,6 +26,8 @@ _SLEEP_SECONDS_MAX = {True: 3600, False: 20}
 _QUEUES = ("Queue.get", "Queue.join", "Event.wait", "Condition.wait")
 _LOCKS = ("Lock.acquire", "Semaphore.acquire")
 _GROUPS = ("_wait", "TaskGroup.__aexit__", "TaskGroup._aexit")
+# The modules in which a task waits for other tasks.
+_PRIMITIVES = ("asyncio.queues", "asyncio.locks", "asyncio.taskgroups")
 
 
 class Watchdog:
@@ -33,9 +35,9 @@ class Watchdog:
         self._execution, self._order = execution, order
         self._handle: asyncio.TimerHandle | None = None
         self._progress = (-1, -1)
-        self._polls = self._awake = self._blocked = 0
-        """Since the last progress: all polls, and the latest ones without a sleep, and with all tasks blocked. Time in
-        which a handler blocks the loop does not count."""
+        self._polls = self._awake = self._blocked = self._resting = 0
+        """Since the last progress: all polls, and the latest ones without a sleep, with all tasks blocked, and with
+        all tasks at rest. Time in which a handler blocks the loop does not count."""
         self._hurried: Position | None = None
 
     def start(self) -> None:
@@ -65,13 +67,16 @@ class Watchdog:
         missing, progress = order.missing(), (order.handed_out, len(order.asked))
         only_waits = canceled and len(canceled) == len(execution.requests) and not execution.busy_tasks
         if progress != self._progress or order.unanswered or not (missing or only_waits):
-            self._progress, self._polls, self._awake, self._blocked = progress, 0, 0, 0
+            self._progress, self._polls, self._awake, self._blocked, self._resting = progress, 0, 0, 0, 0
             return
         self._polls += 1
         sleeps = self._sleeps(missing.key if missing and missing.kind != CANCEL else None)
         self._awake = 0 if sleeps else self._awake + 1
         self._blocked = 0 if sleeps or self._moving_tasks() else self._blocked + 1
-        if missing is not None:
+        self._resting = self._resting + 1 if missing and missing.is_copied and not sleeps and self._rests() else 0
+        if self._resting * _POLL_SECONDS >= _SHORT_SECONDS:
+            order.give_up(lambda each: each.is_copied)
+        elif missing is not None:
             self._check(missing)
         elif execution.undo is None and self._is_overdue(is_changed=execution.has_changed):
             scope = execution.requests[canceled[0]].scope
@@ -96,6 +101,8 @@ class Watchdog:
         if not self._is_overdue(is_changed=execution.has_changed and rival is not None):
             return
         self._progress = (-1, -1)
+        if missing.is_copied and missing.kind == OUTCOME and execution.is_ordered:
+            return order.give_up(lambda each: each.is_copied)
         if missing.need is not Need.REQUIRED:
             place = key.rpartition("/")[0] if execution.is_ordered else ""
             is_outcome = missing.kind == OUTCOME
@@ -112,6 +119,13 @@ class Watchdog:
         if rival is None:  # Otherwise the node stalls the run.
             execution.warn(key, f"{reason}, so the replay goes on in another order")
         order.give_up(lambda _: True)
+
+    def _rests(self) -> bool:
+        """Whether a new request is held back, and each task waits for the node or for another task.
+
+        A retry may reach its later copies only after the step that it executes again.
+        """
+        return bool(self._order.waiting()[1]) and all(map(_waits_for_tasks, self._moving_tasks()))
 
     def _is_overdue(self, is_changed: bool) -> bool:
         if (self._blocked if self._execution.is_ordered else self._polls) * _POLL_SECONDS >= _SHORT_SECONDS:
@@ -164,6 +178,12 @@ def _waits_in(task: asyncio.Task[Any], functions: tuple[str, ...]) -> bool:
     while hasattr(inner := getattr(coroutine, "cr_await", None), "cr_frame"):
         coroutine = inner
     return getattr(coroutine, "__qualname__", "") in functions
+
+
+def _waits_for_tasks(task: asyncio.Task[Any]) -> bool:
+    frames = [each for each in awaiting(task.get_coro()) if type(each) is FrameType]
+    module, name = (frames[-1].f_globals.get("__name__"), frames[-1].f_code.co_name) if frames else ("", "")
+    return module in _PRIMITIVES or (module == "asyncio.tasks" and name in ("_wait", "wait_for"))
 
 
 def _functions(task: asyncio.Task[Any]) -> list[CodeType]:

@@ -17,16 +17,37 @@ from pydantic import BaseModel
 from . import _json
 
 _SCALARS = frozenset({str, int, float, bool, type(None)})
+_EMPTY_FACTORIES = (list, dict, set, tuple)
+
+
+class Call:
+    """A step's arguments, with their digest."""
+
+    def __init__(self, args: tuple[Any, ...], kwargs: Mapping[str, Any], *, detailed: bool) -> None:
+        self.args, self.kwargs, self.values = args, kwargs, (*args, *kwargs.values())
+        self._others: dict[str, Any] = {}
+        self.digest = digest(args, kwargs, detailed=detailed, others=self._others)
+
+    def covers(self, argument: Any) -> bool:
+        """Whether the digest depends on all of this argument."""
+        is_plain = all(argument is not each for each in self._others.values())
+        return is_plain or ("." in self.digest and _is_covered(argument))
 
 
 def digest(
-    arguments: tuple[Any, ...], keywords: Mapping[str, Any], *, detailed: bool, rewrite: Callable[[str], str] = str
+    arguments: tuple[Any, ...],
+    keywords: Mapping[str, Any],
+    *,
+    detailed: bool,
+    rewrite: Callable[[str], str] = str,
+    others: dict[str, Any] | None = None,
 ) -> str:
     """The digest of the plain data. With `detailed`, a dot and the digest of the other arguments may follow.
 
-    Journals of earlier releases have only the first part, so it must never change.
+    Journals of earlier releases have only the first part, so it must never change. `others` gets the other
+    arguments.
     """
-    others: dict[str, Any] = {}
+    others = {} if others is None else others
     plain = _json.digest(arguments, keywords, others, rewrite)
     if not detailed or not others:
         return plain
@@ -76,11 +97,26 @@ def _stable(value: Any) -> Any:
     return str(value) if isinstance(value, timedelta | Decimal | UUID) else ...
 
 
+def _is_covered(value: Any) -> bool:
+    """Whether `_stable` leaves out nothing that varies."""
+    if isinstance(value, dict | list | tuple | set | frozenset):
+        return all(map(_is_covered, value.items() if isinstance(value, dict) else value))
+    if isinstance(value, BaseModel):
+        factories: list[Any] = [field.default_factory for field in type(value).model_fields.values()]
+        items = [item for _, item in value]
+    elif dataclasses.is_dataclass(value) and not isinstance(value, type):
+        factories = [field.default_factory for field in dataclasses.fields(value)]
+        items = [getattr(value, field.name, None) for field in dataclasses.fields(value)]
+    else:
+        return _stable(value) is not ...
+    return all(each in (None, dataclasses.MISSING, *_EMPTY_FACTORIES) for each in factories) and _is_covered(items)
+
+
 def _is_given(value: Any, default: Any, factory: Any) -> bool:
     if factory is None:
         return not _json.is_equal(value, default)
     # Any other factory may make an id or read the clock.
-    return factory in (list, dict, set, tuple) and not _json.is_equal(value, factory())
+    return factory in _EMPTY_FACTORIES and not _json.is_equal(value, factory())
 
 
 _text = json.JSONEncoder(sort_keys=True, separators=(",", ":"), default=lambda _: "?").encode

@@ -38,7 +38,7 @@ def add_routes(node: Served) -> None:
             web.post("/v1/runs/{id}/cancel", api.cancel),
             web.post("/v1/runs/{id}/resume", api.resume),
             web.post("/v1/runs/{id}/signals/{name}", api.signal),
-            web.post("/v1/runs/{id}/retry", _unsupported),
+            web.route("*", "/v1/runs/{id}/retry", _unsupported),
             web.post("/v1/runs/{verb:cancel|retry|delete}", _unsupported),
             web.put("/v1/agents/{name}/version", _unsupported),
             web.route("*", "/v1/{what:versions|sessions|schedules.*}", _unsupported),

@@ -5,7 +5,7 @@ import { ChunkFilter, sequenceError } from "./chunks.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
 import { idempotencyKey } from "./keys.ts";
 import { segment, type Transport, withQuery } from "./transport.ts";
-import type { AgentInfo, Question, RunEvent, RunInfo, StepDetail } from "./types.ts";
+import type { AgentInfo, Question, RetryPreview, RunEvent, RunInfo, StepDetail } from "./types.ts";
 import { Workspace } from "./workspace.ts";
 
 export interface StreamOptions extends WaitOptions {
@@ -25,11 +25,21 @@ export interface ResumeOptions extends WaitOptions {
   comment?: string;
 }
 
-export interface RetryOptions extends WaitOptions {
+export interface RetryPreviewOptions extends WaitOptions {
   /** The key or the unique name of the first step to execute again. */
   from?: string;
   /** Keeps recorded results although their steps now have other arguments. */
   acceptChanges?: boolean;
+}
+
+/** A person's decision about a step: it shall execute, or it has happened with this result. */
+export type Settlement = { execute: true } | { result: unknown };
+
+export interface RetryOptions extends RetryPreviewOptions {
+  /** Settles steps by their keys: `{ "pay#1": { execute: true }, "pay#2": { result: receipt } }`. */
+  settle?: Record<string, Settlement>;
+  /** A step with another visible input counts as another effect. */
+  matchByInput?: boolean;
 }
 
 /**
@@ -140,10 +150,22 @@ export class Run<Output = unknown, Chunk = unknown> {
     await this.#transport.json({ method: "POST", path, body, headers }, deadline);
   }
 
+  /** What `retry` with these options would repeat, and which steps a person must settle. It changes nothing. */
+  async previewRetry(options: RetryPreviewOptions = {}): Promise<RetryPreview> {
+    const deadline = this.#deadline(options, ["from", "acceptChanges"]);
+    const query = { from: options.from, accept_changes: options.acceptChanges ? "true" : undefined };
+    const request = { path: withQuery(`${this.#path}/retry`, query) };
+    const preview = await this.#transport.json<Partial<RetryPreview>>(request, deadline);
+    // A node may omit an empty list, and one of 0.5.0 lacks the last three.
+    return { staying_writes: [], unsettled: [], interrupted: [], replayed_failures: [], ...preview } as RetryPreview;
+  }
+
   /** A new run that keeps the steps before the one that failed or stalled, or before `from`. */
   async retry(options: RetryOptions = {}): Promise<Run<Output, Chunk>> {
-    const deadline = this.#deadline(options, ["from", "acceptChanges"]);
-    const body = JSON.stringify({ from: options.from, accept_changes: options.acceptChanges });
+    const deadline = this.#deadline(options, ["from", "acceptChanges", "settle", "matchByInput"]);
+    const { from, acceptChanges, settle, matchByInput } = options;
+    for (const [key, each] of Object.entries(settle ?? {})) checkSettlement(key, each);
+    const body = encode({ from, accept_changes: acceptChanges, settle, match_by_input: matchByInput }, "the retry");
     const request = { method: "POST", path: `${this.#path}/retry`, body, once: true } as const;
     return new Run(this.#transport, (await this.#transport.json<RunInfo>(request, deadline)).id);
   }
@@ -168,6 +190,13 @@ export class Run<Output = unknown, Chunk = unknown> {
 
 /** @internal */
 export const pathOf = (id: string): string => `/v1/runs/${segment(id, "a run's id")}`;
+
+/** JSON would drop a result that is undefined. */
+function checkSettlement(key: string, settlement: Settlement): void {
+  const { execute, result } = (settlement ?? {}) as { execute?: unknown; result?: unknown };
+  if (execute === true ? result === undefined : execute === undefined && result !== undefined) return;
+  throw new TypeError(`the step '${key}' is settled with { execute: true } or with { result }, which may be null`);
+}
 
 /** The node takes a prefix of eight characters for an id. */
 const names = (given: string, id: string) => id === given || (given.length >= 8 && id.startsWith(given));

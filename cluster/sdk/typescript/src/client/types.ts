@@ -99,13 +99,40 @@ export interface RunInfo<Output = unknown> {
   version?: string | null;
   labels?: Record<string, string>;
   progress?: unknown;
-  stalled?: { step: string | null; reason: string; hint?: string } | null;
+  stalled?: { step: string | null; reason: string; hint?: string; unsettled?: string[] } | null;
   warnings?: { step: string | null; message: string }[];
   files?: { name: string; media_type: string; size: number; step?: string | null }[];
   continued_as?: string;
   /** The run that has taken this run's message with `onBusy: "steer"`. Only that run has chunks and usage. */
   joined?: string;
   [field: string]: unknown;
+}
+
+/** A step that a retry does not execute until a person has settled it. A child's step is `CHILD-STEP/STEP`. */
+export interface UnsettledStep {
+  step: string;
+  name: string;
+  input?: unknown;
+  reason: string;
+  /** The steps of earlier runs that it could be. */
+  candidates: { step: string; state: "completed" | "unknown"; input?: unknown; result?: unknown }[];
+}
+
+/** What a retry would do. */
+export interface RetryPreview {
+  /** The steps that may have had an effect, and would execute again. */
+  repeats: string[];
+  /** Those that would execute again if their input has changed. */
+  repeats_if_changed: string[];
+  /** The steps whose writes to the network stay, although the retry does not keep those steps. */
+  staying_writes: string[];
+  /** False if the lists may lack steps. */
+  complete: boolean;
+  unsettled: UnsettledStep[];
+  /** The `once` steps that would fail with `outcome_unknown` unless they are settled. */
+  interrupted: string[];
+  /** The failures that a retry only replays, unless it settles them with `execute`. */
+  replayed_failures: { step: string; name: string; error: string }[];
 }
 
 /** An event of a run or of one of its children. Pass `id` as `after` to continue from it. */

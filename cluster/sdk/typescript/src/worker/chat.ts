@@ -211,7 +211,7 @@ export class Chat<Context extends { readonly files: readonly RunFile[] }> {
       } catch (error) {
         if (!(error instanceof MeshError)) throw error;
         const hint = "simplify the schema, or use a stronger model";
-        if (++repairs > REPAIRS_MAX) throw new MeshError(error.code, error.message, { hint });
+        if (++repairs > REPAIRS_MAX) throw execution.blame(new MeshError(error.code, error.message, { hint }), step);
         const content = `${error.message}. Answer again, with only JSON that matches the schema.`;
         this.#messages.push({ role: "user", content: content.toWellFormed() });
       }

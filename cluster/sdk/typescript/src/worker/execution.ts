@@ -140,7 +140,7 @@ export class Execution implements Host<Scope> {
     const { type, key } = frame;
     const request = this.#requests.get(key);
     if (type === "stop") return void this.stop(frame.reason === "canceled");
-    if (type === "describe") this.#write({ type: "described", key, location: locationIn(request?.stack) });
+    if (type === "describe") this.#describe(frame, request);
     if (this.isOver) return;
     this.#grant.renew(frame);
     this.undo?.receive(frame);
@@ -160,9 +160,10 @@ export class Execution implements Host<Scope> {
       setImmediate(() => this.#execute(request, { idempotencyKey, traceparent, wantsInput: !!frame.record_input }));
     } else if (request && type === "absent") {
       const isBlind = request.step && request.step.plan.fields.digest === undefined && request.scope.isConcurrent;
-      if (isBlind && this.journal.ended.has(key)) {
+      // With `retries`, the node itself stops before a step that is in doubt.
+      if (isBlind && this.journal.ended.has(key) && !this.frame.retries) {
         // The node begins the step all the same, and would wait for its end unless the stall lies inside it.
-        this.stall(request.scope, `${key}/item`, UNSURE, request);
+        this.stall(request.scope, `${key}/item`, UNSURE, request.trace);
         request.step?.abort();
       }
       this.journal.withdraw(key);
@@ -174,6 +175,12 @@ export class Execution implements Host<Scope> {
       this.journal.list(key);
       request.scope.wake();
     }
+  }
+
+  #describe({ key, input: wantsInput }: Frame, request: Request | undefined): void {
+    const isShown = wantsInput && this.definition.recordSteps !== false;
+    const input = isShown ? request?.step?.plan.shown?.input : undefined;
+    this.#write({ type: "described", key, location: locationIn(request?.trace?.stack), input });
   }
 
   #feed({ scope, key, fields }: Request, { type, step = null, data = null }: Frame): void {
@@ -273,7 +280,7 @@ export class Execution implements Host<Scope> {
   }
 
   /** The journal does not fit this code. The node stops the execution once the steps in progress have ended. */
-  stall(scope: Scope, key: string, reason: string, at?: { stack?: string | undefined }): void {
+  stall(scope: Scope, key: string, reason: string, at?: Error): void {
     const location = locationIn(at?.stack);
     this.tell("stall", key, { reason: clipped(location ? `${reason} (at ${location})` : reason, 1000) });
     this.root.isStalled = scope.isStalled = true;

@@ -38,6 +38,7 @@ export interface Frame extends Outcome {
   reason?: string;
   step?: string | null;
   data?: unknown;
+  input?: unknown;
   changes?: unknown;
   events?: Note[];
 }
@@ -47,7 +48,6 @@ export interface RunFrame extends Frame {
   agent: string;
   run: string;
   attempt: number;
-  input?: unknown;
   session?: string | null;
   owner?: string | null;
   parent?: string | null;
@@ -59,6 +59,7 @@ export interface RunFrame extends Frame {
   changed?: boolean;
   diagnostics?: boolean;
   conversation?: boolean;
+  retries?: boolean;
   earlier?: string[];
   undo?: string[];
   order?: {

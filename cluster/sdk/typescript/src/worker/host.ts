@@ -18,15 +18,20 @@ export interface ScopeRequest<S> {
   readonly step: StepTry<S> | undefined;
   readonly outcome: PromiseWithResolvers<Frame>;
   answer?: Frame;
-  /** Where the function made it. Only a replay on changed code notes that. */
-  stack?: string | undefined;
+  /** Where the function made it. For a request other than `ctx.step`, only a retry or changed code notes that. */
+  trace?: Error | undefined;
 }
 
 /** `ActiveStep` implements and describes it. */
 export interface StepTry<S> {
   readonly outer: S;
   readonly key: string;
-  readonly plan: { readonly fields: Fields; readonly site?: Site | undefined };
+  readonly plan: {
+    readonly fields: Fields;
+    readonly site?: Site | undefined;
+    readonly trace?: Error;
+    readonly shown?: { input: unknown } | undefined;
+  };
   readonly unawaited: Unawaited;
   readonly hasTimeout: boolean;
   readonly isWaiting: boolean;
@@ -61,7 +66,7 @@ export interface Host<S> {
   blame<T>(error: T, key: string): T;
   require(feature: string, what: string): void;
   requireConversation(what: string): void;
-  stall(scope: S, key: string, reason: string, at?: { stack?: string | undefined }): void;
+  stall(scope: S, key: string, reason: string, at?: Error): void;
   warn(message: string, key?: string): void;
   halt(): Promise<never>;
   fail(error: unknown): void;

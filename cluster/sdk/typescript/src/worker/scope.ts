@@ -19,6 +19,8 @@ import { Receivers } from "./receivers.ts";
 export type Execution = Host<Scope>;
 export type Request = ScopeRequest<Scope>;
 type ActiveStep = StepTry<Scope>;
+/** A request or a lookup. The answer to a lookup has no key, so its turn continues the `cause` of the turn that asked. */
+type Next = Pick<Request, "answer" | "outcome"> & { key?: string; cause?: string | undefined };
 
 const isTimer = (signal: AbortSignal) =>
   Object.getOwnPropertySymbols(signal).some((each) => each.description === "kTimeout");
@@ -62,7 +64,7 @@ export class Scope {
   readonly #dropped = new Set<string>();
   readonly #passed = new Set<string>();
   /** What comes before any further outcome: answers without a position, and those whose position was passed. */
-  readonly #first: (Pick<Request, "answer" | "outcome"> & { key?: string })[] = [];
+  readonly #first: Next[] = [];
   /** The frames that wait for the end of the replay. One without a request is a cancel. */
   #held: { key: string; request?: Request }[] = [];
   /** Each has whether it was aborted outside a turn. */
@@ -71,6 +73,8 @@ export class Scope {
   readonly #lastCalls = new Map<string, number>();
   /** The keys of the steps and children that this turn has asked for without a signal. */
   #fresh: string[] = [];
+  /** The key of the outcome that has begun this turn, or "" in the first turn. A chunk or I/O has none. */
+  #cause: string | undefined;
   #position = 0;
   #calls = 0;
   #limits = 0;
@@ -102,7 +106,7 @@ export class Scope {
 
   /** Calls the scope's function, in its first turn. */
   enter<T>(body: () => T): T {
-    this.#beginTurn();
+    this.#beginTurn("");
     return place.run({ scope: this, call: 0 }, body);
   }
 
@@ -166,11 +170,12 @@ export class Scope {
       this.isConcurrent = true;
       if (!execution.frame.order?.exact) this.refuse("concurrent steps need a newer node", "upgrade the mesh");
     }
-    const fields = this.#withCall(type, key, given);
+    const fields = this.#withCause(type, this.#withCall(type, key, given));
     const request: Request = { type, key, fields, scope: this, signal, step, outcome: Promise.withResolvers() };
     if (this.isClosed || this.isStalled) return this.#unavailable();
     if (signal?.aborted) return Promise.reject(signal.reason);
-    if (execution.frame.changed) request.stack = new Error().stack;
+    const { changed, earlier } = execution.frame;
+    request.trace = step?.plan.trace ?? (changed || earlier?.length ? new Error() : undefined);
     this.#awaited.set(key, request);
     if (this.step) execution.onceGuard.note(request);
     if (!signal && ["step", "call", "chat"].includes(type)) this.#fresh.push(key);
@@ -184,7 +189,7 @@ export class Scope {
   /** For an answer that has no position. It comes in a turn of its own, before any further outcome. */
   lookUp(ask: () => Promise<Frame | undefined>, isAwaited = true): Promise<Frame> {
     if (this.isClosed || this.isStalled) return this.#unavailable();
-    const entry: Pick<Request, "answer" | "outcome"> = { outcome: Promise.withResolvers() };
+    const entry: Next = { outcome: Promise.withResolvers(), cause: this.#cause };
     this.#first.push(isAwaited ? Object.assign(entry, { key: "" }) : entry);
     // The node decides a patch by the steps that it was asked for, so those of this turn go first.
     setImmediate(async () => {
@@ -252,7 +257,15 @@ export class Scope {
     return { ...fields, serves: { ...(tool.plan.fields.serves as Serves), part: true } };
   }
 
-  #beginTurn(): void {
+  /** All tasks share one branch, so only this tells a retry which task reacts to a failure. */
+  #withCause(type: string, fields: Fields): Fields {
+    if (!this.isConcurrent || this.#cause === undefined) return fields;
+    // The `after` of a chat names the previous frame of its conversation.
+    return { ...fields, [type === "chat" ? "after_outcome" : "after"]: this.#cause };
+  }
+
+  #beginTurn(cause?: string): void {
+    this.#cause = cause;
     if (!this.isInTurn) this.changes.blameSteps();
     this.isInTurn = true;
     this.#fresh = [];
@@ -262,6 +275,7 @@ export class Scope {
 
   readonly #endTurn = () => {
     this.isInTurn = false;
+    this.#cause = undefined;
     this.changes.acceptOwn();
   };
 
@@ -275,7 +289,7 @@ export class Scope {
       this.wake();
       return;
     }
-    const entry = this.#first[0] ?? next;
+    const entry: Next | undefined = this.#first[0] ?? next;
     if (!entry?.answer) {
       if (!entry) this.#checkProgress();
       return;
@@ -286,7 +300,7 @@ export class Scope {
     if (entry.answer.type !== "canceled") {
       if (entry.key) this.latest = entry.key;
       this.#awaited.delete(entry.key ?? "");
-      this.#beginTurn();
+      this.#beginTurn(entry.key || entry.cause);
       entry.outcome.resolve(entry.answer);
     }
     const hasMore = this.#position < this.#lane.keys.length || this.#first.length > 0 || this.#held.length > 0;
@@ -320,7 +334,8 @@ export class Scope {
       const missing = this.#lane.keys[this.#position] as string;
       const fresh = this.#held.find(({ key, request }) => request && !execution.journal.open.has(key))?.request;
       const action = fresh ? `takes the new step ${fresh.key}` : `waits for step ${waiting.key}`;
-      execution.stall(this, missing, `the code ${action} where the journal has step ${missing}`, fresh ?? waiting);
+      const { trace } = fresh ?? waiting;
+      execution.stall(this, missing, `the code ${action} where the journal has step ${missing}`, trace);
     } else if (execution.undo && this === execution.root) {
       execution.undo.checkReached();
     } else if (
@@ -331,7 +346,7 @@ export class Scope {
         this,
         waiting.key,
         `the code waits for step ${waiting.key}, which an earlier execution canceled`,
-        waiting,
+        waiting.trace,
       );
     }
   }
@@ -391,8 +406,11 @@ export class Scope {
     if (this.isLive && !execution.undo && !execution.root.isStalled)
       execution.fail(new MeshError("not_replayable", message, { hint }));
     else
-      execution.stall(this, this.#lane.keys[this.#position] || `${this.prefix}body`, `${message}; ${hint}`, {
-        stack: new Error().stack,
-      });
+      execution.stall(
+        this,
+        this.#lane.keys[this.#position] || `${this.prefix}body`,
+        `${message}; ${hint}`,
+        new Error(),
+      );
   }
 }

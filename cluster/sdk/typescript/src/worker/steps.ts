@@ -9,6 +9,7 @@ import { clipped, digest, type Fields, type Frame, type Outcome, shortened, type
 import type { Permit } from "./grant.ts";
 import type { StepTry } from "./host.ts";
 import { checkOptions, count, duration, timeLeft } from "./options.ts";
+import { isOutcomeUnknown } from "./outcomes.ts";
 import { Unawaited } from "./pending.ts";
 import { lostClassOf, pack, rebuildError, recordError, unpack } from "./records.ts";
 import type { Schema } from "./schema.ts";
@@ -95,6 +96,8 @@ export interface StepPlan {
   asCaller?<T>(action: () => T): T;
   /** Only a `ctx.step` inside another step has one. */
   site?: Site | undefined;
+  /** Its stack has the call of `ctx.step`, and is formatted only if it is read. */
+  trace?: Error;
   /** The input to show, and whether to show it although the node has not asked for it. */
   shown?: { input: unknown; always: boolean };
 }
@@ -127,6 +130,7 @@ export function planOf(scope: Scope, name: string, body: StepPlan["body"], optio
     shown,
     pauses,
     site,
+    trace: site?.trace ?? new Error(),
     asCaller: AsyncLocalStorage.snapshot(),
   };
 }
@@ -139,6 +143,7 @@ export async function takeStep(scope: Scope, first: string, plan: StepPlan): Pro
   // A closure hides its item. The outcome that led to the step tells a retry whether the key still means the same.
   const isPlaced = plan.fields.digest === undefined && (scope.isConcurrent || scope.isWaiting);
   const fields: Fields = { ...plan.fields, values: !execution.definition.hasTextChunks || undefined };
+  if (fields.digest === undefined) fields.hidden = true;
   fields.digest ??= isPlaced ? digest(`${scope.latest} ${first}`) : "step";
   for (let [attempt, key] = [1, first]; ; key = `${first}~${++attempt}`) {
     if (undo) execution.undo?.expect(key, plan);
@@ -183,6 +188,8 @@ export class ActiveStep implements StepTry<Scope> {
   #scope: Scope | undefined;
   #controller: AbortController | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
+  /** Its function has read the idempotency key. */
+  #isKeyed = false;
 
   constructor(outer: Scope, key: string, attempt: number, plan: StepPlan) {
     [this.outer, this.key, this.#attempt, this.plan] = [outer, key, attempt, plan];
@@ -209,13 +216,17 @@ export class ActiveStep implements StepTry<Scope> {
     const scope = new Scope(this.outer.execution, `${shortened(this.key, 256)}/`, this);
     this.#scope = scope;
     const controller = () => this.#signalController();
+    const readKey = () => {
+      this.#isKeyed = true;
+      return permit.idempotencyKey();
+    };
     const step: Step = {
       attempt: this.#attempt,
       get signal() {
         return controller().signal;
       },
       get idempotencyKey() {
-        return permit.idempotencyKey();
+        return readKey();
       },
       get traceparent() {
         return permit.traceparent();
@@ -266,6 +277,7 @@ export class ActiveStep implements StepTry<Scope> {
     if (this.isOver) return;
     const error = recordError(thrown);
     try {
+      if (isOutcomeUnknown(thrown)) error.details = { ...error.details, outcome: "unknown" };
       const { pauses, options } = this.plan;
       const again = pauses?.(thrown, this.#attempt) !== undefined;
       if (again && this.hasChunks) this.outer.execution.tell("reset", this.key);
@@ -279,13 +291,16 @@ export class ActiveStep implements StepTry<Scope> {
   #end(outcome: Outcome, permit: Permit, reason?: unknown): void {
     if (this.isOver || this.#scope?.isStalled) return;
     const { execution } = this.outer;
-    const { shown } = this.plan;
+    const { shown, options } = this.plan;
     this.#close(reason);
     this.outcome = outcome;
     if (this.#scope?.isLive === false) execution.tell("skip", `${shortened(this.key, 256)}/`);
     const changes = this.outer.changes.endStep(this.key, this.outer.isInTurn);
-    const isShown = (shown?.always || permit.wantsInput) && execution.definition.recordSteps !== false;
-    execution.end(this, { ...outcome, changes, usage: this.usage, input: isShown ? shown?.input : undefined });
+    // A person must see what to settle.
+    const isUnsettled = options.once && outcome.error?.details?.outcome === "unknown";
+    const isShown = (shown?.always || permit.wantsInput || isUnsettled) && execution.definition.recordSteps !== false;
+    const input = isShown ? shown?.input : undefined;
+    execution.end(this, { ...outcome, changes, usage: this.usage, input, keyed: this.#isKeyed || undefined });
   }
 }
 

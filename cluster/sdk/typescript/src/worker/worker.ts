@@ -60,7 +60,7 @@ export function serviceOf(agents: Iterable<Agent>, options: WorkerOptions): Serv
     protocol: 1,
     instance: `${hostname()}-${process.pid}-${crypto.randomUUID().slice(0, 8)}`,
     slots: count(options.slots ?? 64, "slots"),
-    features: ["order", "diagnostics"],
+    features: ["order", "diagnostics", "retries"],
     agents: [...definitions.values()].map((each) => ({ ...each.contract, source: sourceDigest(each) })),
     worker: process.env.MESHNODE_WORKER || undefined,
     replica: process.env.MESHNODE_REPLICA || undefined,
