@@ -20,6 +20,7 @@ from .._values._durations import Seconds, milliseconds
 from .._values._input_files import Files, with_files
 from .._values._targets import Target, agent_name, output_type
 from .._values._usage import Budget, OnBusy, run_options, start_options
+from .._waiting import wait_for
 from ._documents import Documents
 from ._key_prefixes import KeyPrefixes
 from ._runs import Question, Run, chunks_of, outcome
@@ -147,7 +148,7 @@ class Client(Schedules, Sessions, Documents):
             _attribute(error, agent_name(name), headers)
             if isinstance(error, GaveUp) and root:
                 with contextlib.suppress(MeshError, asyncio.TimeoutError):
-                    for question in (await asyncio.wait_for(self.get_run(root[0]).questions(), 1))[:1]:
+                    for question in (await wait_for(self.get_run(root[0]).questions(), 1))[:1]:
                         error.hint = f"run {root[0]} waits for an answer to {question.prompt!r:.200}; see `on_question`"
             raise
 

@@ -12,6 +12,7 @@ from typing import Any, Generic, TypeVar
 from .._errors import ConnectionDenied, MeshError, MeshTimeout, from_wire
 from .._network._http import segment
 from .._values import _json
+from .._waiting import wait_for
 from ._entries import content_of
 from ._listening import Listening
 
@@ -60,7 +61,7 @@ async def values_of(
     async with contextlib.aclosing(messages):
         while True:
             try:
-                message = await asyncio.wait_for(anext(messages), timeout)
+                message = await wait_for(anext(messages), timeout)
             except asyncio.TimeoutError:
                 raise MeshTimeout(f"no message on {subject} within {timeout:g} s") from None
             value = _decoded(message.payload or b"")

@@ -13,6 +13,7 @@ from .._client._subjects import END, FAILED, events_subject
 from .._errors import ConnectionFailed, MeshError, from_wire
 from .._network._http import backoff
 from .._values import _exceptions, _json
+from .._waiting import wait_for
 from .._worker._handler import Handler
 from .._worker._worker import Worker
 from ._sources import Host
@@ -99,4 +100,4 @@ async def _publish(mesh: Host, handler: Handler) -> None:
         raise
     finally:
         with contextlib.suppress(MeshError, asyncio.TimeoutError):
-            await asyncio.wait_for(mesh.publish(subject, last, headers=headers), 2)
+            await wait_for(mesh.publish(subject, last, headers=headers), 2)

@@ -15,6 +15,7 @@ from .._network._http import NETWORK_ERRORS, Transport, unreachable
 from .._run._jobs import follow_jobs
 from .._run._loop import prepare_loop
 from .._state._system import FileSystem, StateMode
+from .._waiting import wait_for
 from .._worker._handler import Handler
 from .._worker._runner import Runner
 from .._worker._worker import PROTOCOL
@@ -76,7 +77,7 @@ async def _check(
     # A check must not write.
     frames, file_system = connection.frames(), FileSystem(transport, state, may_share=False)
     try:
-        while (frame := await asyncio.wait_for(anext(frames, None), _SILENCE_SECONDS)) is not None:
+        while (frame := await wait_for(anext(frames, None), _SILENCE_SECONDS)) is not None:
             kind = frame["type"]
             if (execution := executions.get(frame.get("id", -1))) is not None:
                 execution.receive(frame)

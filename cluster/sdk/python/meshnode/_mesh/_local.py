@@ -16,6 +16,7 @@ from typing import Protocol, TypeVar
 from .._errors import ConnectionFailed
 from .._network._address import Address
 from .._network._http import Transport
+from .._waiting import wait_for
 
 
 class _Mesh(Protocol):
@@ -84,7 +85,7 @@ async def _temporary_node() -> AsyncIterator[str]:
         try:
             started = False
             with contextlib.suppress(asyncio.TimeoutError):
-                started = await asyncio.wait_for(is_ready(), 60)
+                started = await wait_for(is_ready(), 60)
             if not started:
                 raise ConnectionFailed(f"the local node did not start: {log.read_text(errors='replace')[-1000:]}")
             yield f"{directory}/data/api.sock"

@@ -13,6 +13,7 @@ from typing import Any
 from .._client._observe import LogEvent, LogLevel, Observe
 from .._errors import ConnectionFailed, MeshError, MeshTimeout
 from .._network._http import Transport, segment
+from .._waiting import wait_for
 
 log = logging.getLogger("meshnode")
 _QUEUED_MAX = 10_000
@@ -41,7 +42,7 @@ class LogPublisher:
         self._is_refused = True
         if self._task is not None:
             with contextlib.suppress(asyncio.TimeoutError):
-                await asyncio.wait_for(self._task, _FLUSH_SECONDS)
+                await wait_for(self._task, _FLUSH_SECONDS)
 
     async def _publish(self) -> None:
         try:

@@ -22,6 +22,7 @@ from .._errors import ConnectionFailed, MeshError
 from .._state._system import StateMode, state_mode
 from .._values._contract import AgentSpec
 from .._values._targets import Target, agent_name
+from .._waiting import wait_for
 from .._worker._actor import ActorDefinition, Middleware, RestartBudget, StopPolicy
 from .._worker._handler import Condition, Handler, Source
 from .._worker._worker import Worker
@@ -375,7 +376,7 @@ class AgentMesh(Host):
         for worker in list(self._workers):
             for _ in range(_ATTACH_SECONDS * 10):
                 with contextlib.suppress(asyncio.TimeoutError):
-                    await asyncio.wait_for(worker.attached.wait(), 0.1)
+                    await wait_for(worker.attached.wait(), 0.1)
                     break
                 if worker.task.done():
                     worker.task.result()

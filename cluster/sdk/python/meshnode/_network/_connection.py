@@ -15,6 +15,7 @@ import aiohttp
 
 from .._processes import private_sockets
 from .._values import _json
+from .._waiting import wait_for
 from ._http import NETWORK_ERRORS
 
 Frame = dict[str, Any]
@@ -97,11 +98,11 @@ class Connection:
     async def close(self) -> None:
         try:
             with contextlib.suppress(*NETWORK_ERRORS):
-                await asyncio.wait_for(self._is_flushed.wait(), 2)
+                await wait_for(self._is_flushed.wait(), 2)
         finally:
             self._writer.cancel()
             with contextlib.suppress(*NETWORK_ERRORS):
-                await asyncio.wait_for(self._socket.close(), 2)
+                await wait_for(self._socket.close(), 2)
 
     async def _write(self) -> None:
         try:

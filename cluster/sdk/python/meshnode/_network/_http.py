@@ -18,6 +18,7 @@ from yarl import URL
 
 from .._errors import ConnectionFailed, MeshError, MeshTimeout, from_wire
 from .._values import _json
+from .._waiting import wait_for
 from ._address import Address
 from ._pool import Pool
 from ._requests import CONNECT_SECONDS, NotConnected
@@ -226,7 +227,7 @@ class Transport:
         # `Connection` answers the node's pings itself, since it also notices their absence.
         session = await self._session(node)
         connecting = session.ws_connect(node.url + path, max_msg_size=MESSAGE_BYTES_MAX + 1, autoping=False)
-        socket = await asyncio.wait_for(connecting, 10)
+        socket = await wait_for(connecting, 10)
         self.has_connected = True
         return socket
 

@@ -21,6 +21,7 @@ import aiohttp
 from multidict import CIMultiDict
 
 from .._values import _json
+from .._waiting import wait_for
 from ._address import Address, tls_context
 
 CONNECT_SECONDS = 5
@@ -136,7 +137,7 @@ class Requests:
                 options["server_hostname"] = host.rstrip(".")  # A certificate names a host without its final dot.
             connecting = self._loop.create_connection(create, host, url.port or 0, ssl=self._tls, **options)
         try:
-            return (await asyncio.wait_for(connecting, timeout))[1]
+            return (await wait_for(connecting, timeout))[1]
         except (OSError, asyncio.TimeoutError) as error:
             raise NotConnected(getattr(error, "strerror", None) or str(error) or "connecting timed out") from error
 

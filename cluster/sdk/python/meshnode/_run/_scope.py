@@ -28,7 +28,7 @@ _EXPIRY_POLL_SECONDS = 0.01
 _ESCAPES = str.maketrans({"%": "%25", "/": "%2F", "#": "%23"})
 # Coroutines of these modules have their keys before they start.
 _KEYED_MODULES = frozenset(
-    ["meshnode._threads", "meshnode._worker._runner"]
+    ["meshnode._threads", "meshnode._waiting", "meshnode._worker._runner"]
     + [
         f"{__package__}.{name}"
         for name in (

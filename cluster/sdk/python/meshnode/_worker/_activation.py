@@ -15,6 +15,7 @@ from .. import _threads
 from .._errors import InvalidInput, InvalidOutput, MeshError
 from .._network._connection import Connection, Frame
 from .._values import _exceptions, _json
+from .._waiting import wait_for
 from ._actor import ActorContext, ActorDefinition, AfterIdle, AfterMessage, OneTime
 
 log = logging.getLogger("meshnode")
@@ -56,7 +57,7 @@ class Activation:
         try:
             while not self._context.is_stopping:
                 try:
-                    frame = await asyncio.wait_for(self._turns.get(), idle)
+                    frame = await wait_for(self._turns.get(), idle)
                 except asyncio.TimeoutError:
                     break
                 if frame is None or self._is_stopped:
@@ -165,7 +166,7 @@ class Activation:
         if self._instance is None:
             return
         try:
-            await asyncio.wait_for(self._hook("on_stopped", self._context), _STOP_HOOK_SECONDS)
+            await wait_for(self._hook("on_stopped", self._context), _STOP_HOOK_SECONDS)
         except Exception:
             log.warning("on_stopped of %s failed", self._context.path, exc_info=True)
         finally:

@@ -20,6 +20,7 @@ from .._run._jobs import follow_jobs
 from .._run._loop import prepare_loop
 from .._state import _files
 from .._state._system import FileSystem, StateMode
+from .._waiting import wait_for
 from ._activation import Activation
 from ._actor import ActorDefinition
 from ._handler import Handler
@@ -206,7 +207,7 @@ class _Attachment:
             self._end(ConnectionFailed(f"the connection to {self._node} was closed"))
             await self.connection.close()
             with contextlib.suppress(asyncio.TimeoutError):
-                await asyncio.wait_for(self._is_idle.wait(), 2)
+                await wait_for(self._is_idle.wait(), 2)
 
     async def _wait_until_drained(self) -> None:
         await self._is_draining.wait()

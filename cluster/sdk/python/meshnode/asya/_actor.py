@@ -19,6 +19,7 @@ from .. import _threads
 from .._errors import HandlerError, InvalidOutput, MeshTimeout, TooLarge
 from .._run._context import Context
 from .._values import _json
+from .._waiting import wait_for
 from ._conflicts import until_stored
 from ._envelope import Envelope, Metadata
 from ._failures import handler_error, status_error
@@ -67,7 +68,7 @@ class Actor:
             message = envelope.replace(status={**envelope.status, **times})
             try:
                 return await until_stored(
-                    lambda: asyncio.wait_for(_Invocation(ctx, message).run(self._handler, options), timeout)
+                    lambda: wait_for(_Invocation(ctx, message).run(self._handler, options), timeout)
                 )
             except asyncio.TimeoutError:
                 hint = "raise resiliency.actorTimeout"

@@ -15,6 +15,7 @@ from .._errors import MeshError, from_wire
 from .._mesh._mesh import AgentMesh, Mesh
 from .._values import _json
 from .._values._targets import Target
+from .._waiting import wait_for
 from ._model import MCPTools, Replies
 from ._node import FakeNode
 from ._pacing import Pacing
@@ -86,7 +87,7 @@ async def crash_at_every_step(
         observed.clear()
         output, error = None, None
         try:
-            output = await asyncio.wait_for(finish(), timeout)
+            output = await wait_for(finish(), timeout)
         except MeshError as failure:
             error = failure
         except asyncio.TimeoutError:
