@@ -7,6 +7,7 @@ import contextvars
 from types import CodeType, FrameType
 from typing import Any
 
+from .. import _threads
 from ._execution import Execution
 from ._order import CANCEL, Order
 from ._positions import OUTCOME, REQUEST, Need, Position
@@ -26,8 +27,9 @@ _SLEEP_SECONDS_MAX = {True: 3600, False: 20}
 _QUEUES = ("Queue.get", "Queue.join", "Event.wait", "Condition.wait")
 _LOCKS = ("Lock.acquire", "Semaphore.acquire")
 _GROUPS = ("_wait", "TaskGroup.__aexit__", "TaskGroup._aexit")
-# The modules in which a task waits for other tasks.
+# The modules, and the further functions, in which a task waits for other tasks.
 _PRIMITIVES = ("asyncio.queues", "asyncio.locks", "asyncio.taskgroups")
+_JOINS = (("asyncio.tasks", "_wait"), ("asyncio.tasks", "wait_for"))
 
 
 class Watchdog:
@@ -125,7 +127,13 @@ class Watchdog:
 
         A retry may reach its later copies only after the step that it executes again.
         """
-        return bool(self._order.waiting()[1]) and all(map(_waits_for_tasks, self._moving_tasks()))
+        if not self._order.waiting()[1]:
+            return False
+        places = [_place(task) for task in self._moving_tasks()]
+        # The thread of a plain function is at rest while a task makes a call of the context for it.
+        calls = sum(not task.done() and _serves_thread(task) for task in self._execution.timeouts.tasks)
+        others = [module for module, name in places if module not in _PRIMITIVES and (module, name) not in _JOINS]
+        return len(others) <= calls and all(module == _threads.__name__ for module in others)
 
     def _is_overdue(self, is_changed: bool) -> bool:
         if (self._blocked if self._execution.is_ordered else self._polls) * _POLL_SECONDS >= _SHORT_SECONDS:
@@ -180,10 +188,14 @@ def _waits_in(task: asyncio.Task[Any], functions: tuple[str, ...]) -> bool:
     return getattr(coroutine, "__qualname__", "") in functions
 
 
-def _waits_for_tasks(task: asyncio.Task[Any]) -> bool:
+def _place(task: asyncio.Task[Any]) -> tuple[str, str]:
+    """The module and the function in which the task waits."""
     frames = [each for each in awaiting(task.get_coro()) if type(each) is FrameType]
-    module, name = (frames[-1].f_globals.get("__name__"), frames[-1].f_code.co_name) if frames else ("", "")
-    return module in _PRIMITIVES or (module == "asyncio.tasks" and name in ("_wait", "wait_for"))
+    return (frames[-1].f_globals.get("__name__", ""), frames[-1].f_code.co_name) if frames else ("", "")
+
+
+def _serves_thread(task: asyncio.Task[Any]) -> bool:
+    return getattr(task.get_coro(), "__qualname__", "").startswith(f"{_threads.block.__name__}.")
 
 
 def _functions(task: asyncio.Task[Any]) -> list[CodeType]:
