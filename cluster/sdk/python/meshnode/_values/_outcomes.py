@@ -36,24 +36,27 @@ def is_unknown(error: BaseException, handled: BaseException | None = None) -> bo
 
     `handled` is the exception that the step's caller was handling. It is the context of the step's own exceptions.
     """
-    seen, pending = {id(handled)} - {id(error)}, [error]
+    seen = {id(handled)} - {id(error)}
+    pending: list[object] = [error]
     while pending:
         chain = _wrapped(pending.pop(), seen)
         if not any(map(_is_unconnected, chain)):
             if any(map(_is_interruption, chain)):
                 return True
             pending += (member for each in chain for member in _members(each))
-        pending += (each.__context__ for each in chain if each.__context__ and not each.__suppress_context__)
+        pending += (each.__context__ for each in chain if not each.__suppress_context__)
     return False
 
 
 def _wrapped(error: object, seen: set[int]) -> list[BaseException]:
     """The error and those that it wraps. They all describe one failure."""
-    if not isinstance(error, BaseException) or id(error) in seen:
-        return []
-    seen.add(id(error))
-    inner = (error.__cause__, vars(error).get("reason"), *error.args)
-    return [error, *(found for each in inner for found in _wrapped(each, seen))]
+    chain, pending = [], [error]
+    while pending:
+        if isinstance(each := pending.pop(), BaseException) and id(each) not in seen:
+            seen.add(id(each))
+            chain.append(each)
+            pending += (each.__cause__, vars(each).get("reason"), *each.args)
+    return chain
 
 
 def _members(error: BaseException) -> tuple[BaseException, ...]:
