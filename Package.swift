@@ -10,11 +10,16 @@ let instrumentation: [SwiftSetting] = isFuzzed ? [.unsafeFlags(["-sanitize=fuzze
 let exclusivity: [SwiftSetting] =
     isFuzzed ? [] : [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
 
+// Another compiler has other warnings, so they are errors only with the one that `.swift-version` names.
+#if compiler(>=6.3.1) && compiler(<6.3.2)
+    let warnings: [SwiftSetting] = [.treatAllWarnings(as: .error)]
+#else
+    let warnings: [SwiftSetting] = []
+#endif
+
 /// Every target of ours is held to the same rules; packages we depend on are not.
 let settings: [SwiftSetting] =
-    instrumentation + exclusivity + [
-        .swiftLanguageMode(.v6),
-        .treatAllWarnings(as: .error),
+    instrumentation + exclusivity + [.swiftLanguageMode(.v6)] + warnings + [
         .strictMemorySafety(),
         .enableUpcomingFeature("ExistentialAny"),
         .enableUpcomingFeature("InternalImportsByDefault"),
@@ -36,10 +41,12 @@ let fixedAddress = LinkerSetting.unsafeFlags(["-Xclang-linker", "-no-pie"], .whe
 let daemonRuntime: [LinkerSetting] =
     isStatic ? staticRuntime + ["CoreFoundation", "_FoundationICU"].map { .linkedLibrary($0) } + [fixedAddress] : []
 
+/// Debian 13's libcrypto.a calls zlib and zstd. RocksDB loads both anyway.
+let staticLibcrypto: [LinkerSetting] = [":libcrypto.a", "z", "zstd"].map { .linkedLibrary($0) }
 /// A libcrypto.so in the packages would replace the newer one that the system's libpq needs.
 let libcrypto: [LinkerSetting] =
     isStatic
-    ? [.linkedLibrary(":libcrypto.a"), .unsafeFlags(["-Xlinker", "--exclude-libs=libcrypto.a"])]
+    ? staticLibcrypto + [.unsafeFlags(["-Xlinker", "--exclude-libs=libcrypto.a"])]
     : [.linkedLibrary("crypto")]
 
 let collections: [Target.Dependency] = [
@@ -218,7 +225,8 @@ let package = Package(
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", .upToNextMinor(from: "2.13.0")),
         .package(url: "https://github.com/swiftlang/swift-subprocess", .upToNextMinor(from: "1.0.2")),
         .package(url: "https://github.com/apple/swift-system", .upToNextMinor(from: "1.8.1")),
-        .package(url: "https://github.com/apple/swift-nio-ssl", .upToNextMinor(from: "2.37.6")),
+        // `ServerName` reads its private fields, which any release may rename.
+        .package(url: "https://github.com/apple/swift-nio-ssl", exact: "2.37.6"),
     ],
     targets: [
         .systemLibrary(

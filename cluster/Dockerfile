@@ -20,8 +20,8 @@ RUN apt-get update -qq \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
-RUN MESHNODE_STATIC=1 SWIFT_DETERMINISTIC_HASHING=1 swift build --configuration release -debug-info-format none --product meshnode \
-    && cluster/collect-binary "$(swift build --configuration release --show-bin-path)/meshnode" /image
+RUN MESHNODE_STATIC=1 SWIFT_DETERMINISTIC_HASHING=1 swift build --build-system native --configuration release -debug-info-format none --product meshnode \
+    && cluster/collect-binary .build/release/meshnode /image
 
 FROM scratch AS host
 COPY cluster/.image/ /image/

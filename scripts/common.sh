@@ -5,7 +5,8 @@ build_flags=(--explicit-target-dependency-import-check error --disable-index-sto
 
 # SwiftPM writes the flags of package traits in hash order; unless that order is fixed, half of all builds compile
 # Hummingbird, and everything that imports it, again.
-swift_build() { SWIFT_DETERMINISTIC_HASHING=1 swift build "$@"; }
+# The scripts assume the flags and the directories of the native build system, which is not the default in Swift 6.4.
+swift_build() { SWIFT_DETERMINISTIC_HASHING=1 swift build --build-system native "$@"; }
 
 # swift-nio-ssl brings BoringSSL, whose files spend half of their time in these headers. Prints the path of
 # their precompiled form, which is good only for one compiler and one version of the system's headers.

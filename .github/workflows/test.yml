@@ -31,7 +31,7 @@ jobs:
       - name: Run .ci/run
         run: |
           docker run --rm --init --privileged --volume "$PWD:/source" --workdir /source \
-            --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" swift:6.3-bookworm bash -euc '
+            --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" swift:6.3.1-bookworm bash -euc '
             git config --global --add safe.directory /source
             .ci/run'
 

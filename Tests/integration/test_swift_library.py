@@ -42,7 +42,7 @@ def setUpModule():
         remote = f'.package(url: "{repository.as_uri()}", exact: "{version}")'
         (package / "Package.swift").write_text(manifest.replace(local, remote))
         flags = ["--scratch-path", CACHE / "scratch", "--disable-index-store", "-debug-info-format", "none"]
-        run("nice", "-n", "10", "swift", "build", *flags, cwd=package)
+        run("nice", "-n", "10", "swift", "build", "--build-system", "native", *flags, cwd=package)
 
 
 class SwiftExample(MeshCase):
