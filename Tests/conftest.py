@@ -1,4 +1,7 @@
-"""Schedules the files of Tests/processes and Tests/integration under pytest, and keeps the logs of failed tests."""
+"""Schedules the files of Tests/processes and Tests/integration under pytest.
+
+It also records the CPU time of each file, and keeps the logs of failed tests.
+"""
 
 import contextlib
 import faulthandler
@@ -10,10 +13,12 @@ import shutil
 import signal
 import tempfile
 import unittest
+from collections import defaultdict
 from pathlib import Path
 
 import pytest
 
+import cpu_times
 import quick_tests
 from meshlocal import Mesh, processes_with
 
@@ -25,13 +30,15 @@ MACHINE_LOCK = ROOT / ".build/tests.lock"
 RUN_MARK = "MESHLOCAL_TEST_RUN"
 # How long a test may take to clean up after its timeout.
 CLEANUP_SECONDS = 180
+# The CPU time that is assumed for a file that Tests/cpu-times.txt lacks.
+USUAL_CPU_SECONDS = 15
 
 # These keep a mesh of debug builds busy. With less than two cores its leaders miss heartbeats, and so do those of a
 # mesh beside it, so they run when all other files have ended.
 ALONE = {"test_agents_mesh", "test_run_costs", "test_run_faults", "test_status", "test_tutorial"}
 ALONE |= {"test_upgrade", "test_upgrade_runs"}  # the released builds are slower still
 ALONE |= {"test_mesh_faults", "test_network_faults"}
-# Short files whose tests take minutes.
+# These take minutes, but CI does not run them, so Tests/cpu-times.txt may lack them.
 SLOW = {"test_large_state", "test_swift_library", "test_tutorial_real_model"}
 # The tests of placement, of faults and of released data have all 256 partitions. The others ask a debug build for 32,
 # which is still enough for each of three nodes to lead some.
@@ -83,10 +90,12 @@ def pytest_collection_modifyitems(config, items):
         items[:] = [item for item in items if item not in omitted]
         config.hook.pytest_deselected(items=list(omitted))
 
-    # Long files have long tests. They begin first, so that all processes end at about the same time.
+    times = cpu_times.table()
+
+    # The heaviest files begin first, so that all processes end at about the same time.
     def place(item):
-        name = item.path.stem
-        return name in ALONE, name not in SLOW, -item.path.stat().st_size, item.nodeid.split("::")
+        name, seconds = item.path.stem, times.get(item.path.name, USUAL_CPU_SECONDS)
+        return name in ALONE, name not in SLOW, -seconds, item.nodeid.split("::")
 
     items.sort(key=place)
     # Otherwise each full collection would visit everything that the files have imported.
@@ -119,6 +128,7 @@ class Supervisor:
         self.lock = os.open(MACHINE_LOCK, os.O_RDONLY | os.O_CREAT)
         self.stderr = os.dup(2)  # pytest redirects the original during tests
         self.has_failed = False
+        self.meter = cpu_times.Meter()
 
     # This is the outermost wrapper, so the wait for the lock does not count towards the test's timeout.
     @pytest.hookimpl(wrapper=True, tryfirst=True)
@@ -127,6 +137,7 @@ class Supervisor:
         logs = Mesh.logs = logs_of(item.nodeid)
         shutil.rmtree(logs, ignore_errors=True)
         self.has_failed = False
+        self.meter.lap()
         # The timeout raises an exception in the test. If even that does not end it, the process exits.
         if seconds := float(item.config.getini("timeout")):
             faulthandler.dump_traceback_later(seconds + CLEANUP_SECONDS, exit=True, file=self.stderr)
@@ -143,6 +154,14 @@ class Supervisor:
             if nextitem is None or nextitem.path != item.path:
                 fcntl.flock(self.lock, fcntl.LOCK_UN)
 
+    # A shared node counts when it has ended, so only the sum for a file has a meaning.
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_makereport(self, call):
+        report = yield
+        if call.when == "teardown":
+            report.cpu_seconds = self.meter.lap()
+        return report
+
     def pytest_runtest_logreport(self, report):
         if report.failed and Mesh.logs:
             self.has_failed = True
@@ -150,8 +169,22 @@ class Supervisor:
                 mesh.save_logs(Mesh.logs)
 
 
+def report_cpu_times(terminal: pytest.TerminalReporter, reports: list[pytest.TestReport]) -> None:
+    files: dict[str, list[float]] = defaultdict(list)
+    for report in reports:
+        if hasattr(report, "cpu_seconds"):
+            files[Path(report.fspath).name].append(report.cpu_seconds)
+    for file, tests in files.items():
+        cpu_times.record(file, len(tests), sum(tests))
+    if files:
+        terminal.section(f"the heaviest files, of {sum(map(sum, files.values())):.0f} s of CPU time")
+    for file in sorted(files, key=lambda file: -sum(files[file]))[:10]:
+        terminal.line(f"{sum(files[file]):5.0f} s  {file}")
+
+
 def pytest_terminal_summary(terminalreporter):
     reports = [report for reports in terminalreporter.stats.values() for report in reports]
+    report_cpu_times(terminalreporter, reports)
     failed = sorted({report.nodeid for report in reports if getattr(report, "failed", False)})
     if failed:
         terminalreporter.section("to run a failed test again")
