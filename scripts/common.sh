@@ -126,9 +126,12 @@ report_steps() {
     echo "$0: every step passed"
 }
 
+# Without this cache, Node spends two thirds of each start on stripping the types from the SDK.
+with_node_cache() { NODE_COMPILE_CACHE="$PWD/.build/node-cache" "$@"; }
+
 # Runs files of Tests/processes with the program in MESHNODE. Three run at a time, since most of what they do is wait.
 process_tests() { # PYTEST_ARGUMENT...
     # Hundreds of workers import these. With PYTHONDONTWRITEBYTECODE each of them would compile them again.
     "$MESHNODE_TEST_PYTHON" -m compileall -q cluster/sdk/python/meshnode scripts/lib Tests/processes
-    "$MESHNODE_TEST_PYTHON" -m pytest --numprocesses 3 "$@"
+    with_node_cache "$MESHNODE_TEST_PYTHON" -m pytest --numprocesses 3 "$@"
 }
