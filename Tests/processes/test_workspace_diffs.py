@@ -9,9 +9,11 @@ import unittest
 from urllib.parse import quote
 
 from git_support import git, needs_git, not_ignored, random_repository
-from meshnode import SyncClient
 from sandbox_support import shell
 from workspace_support import WorkspaceCase, attached, fill, of_session, write
+
+# isort: split
+from meshnode import SyncClient
 
 FIRST_SEED, SEED_COUNT = map(int, os.environ.get("IGNORE_SEEDS", "1:40").split(":"))
 
