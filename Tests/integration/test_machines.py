@@ -87,7 +87,7 @@ class Replacing(MachineCase):
         self.mesh.restart([alpha])
         beta.start()
         self.wait_shut_out(beta, "evicted")
-        self.assertIn("--join", self.wait_warning(beta, "shut this node out"))
+        self.assertRegex(self.wait_warning(beta, "shut this node out"), "keep its data directory.*--join")
         findings = beta.command("doctor", "-o", "json").stdout
         self.assertIn("shut this node out", findings)
         self.assertNotIn("meshnode recover", findings)

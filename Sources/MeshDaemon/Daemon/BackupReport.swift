@@ -71,21 +71,55 @@ struct BackupScan: SnapshotInspector {
 
     var isIntact: Bool { self.check?.isIntact == true }
 
-    func report(of file: BackupFile) -> BackupReport {
-        BackupReport(origin: BackupOrigin(file), openRuns: self.runs.open, caveats: self.caveats)
+    func report(of file: BackupFile, with kept: KeptKeys) -> BackupReport {
+        BackupReport(
+            origin: BackupOrigin(file), openRuns: self.runs.open, caveats: self.unreadable(with: kept) + self.caveats)
     }
 
-    private var caveats: [BackupReport.Caveat] {
-        let definitions = self.meta.definitions.entries.compactMap(\.definition)
-        let keys = definitions.filter { $0.kind == APIKeys.kind && $0.json?["revoked"] == nil }
+    private var definitions: [ActorDefinition] { self.meta.definitions.entries.compactMap(\.definition) }
+
+    /// What the original mesh has encrypted. The scan sees which key a secret needs, but not which the others need.
+    private func unreadable(with kept: KeptKeys) -> [BackupReport.Caveat] {
+        let cause = kept.all.isEmpty ? "because a backup has no keys and --keys gave none" : nil
+        let lost = cause.map { "lost, \($0)" } ?? "lost if their key is not among those of --keys"
         let webhooks = self.runs.withWebhooks
-        let providerKeys = self.runs.withProviderKeys
         var caveats: [BackupReport.Caveat] = [
             .init(
                 kind: "push_credentials",
-                text: "Push credentials and the webhooks of runs are lost, because a backup has no keys. "
-                    + "Set them again, or poll. This affects \(counted(webhooks.count, "open run")).",
-                names: webhooks.names),
+                text: "Push credentials, the webhooks of runs and browser tokens are \(lost). Set them again, or poll. "
+                    + "This affects \(counted(webhooks.count, "open run")).",
+                names: webhooks.names)
+        ]
+        let secrets = self.definitions.compactMap(StoredSecret.init).filter { $0.sealed.map(kept.canOpen) == false }
+        if !secrets.isEmpty {
+            caveats.append(
+                .init(
+                    kind: "secrets",
+                    text: "\(counted(secrets.count, "stored secret is", "stored secrets are")) unreadable, "
+                        + "\(cause ?? "because --keys lacks the key"). Set each again with 'meshnode secrets set'; "
+                        + "'meshnode secrets list' shows their hosts.",
+                    names: Array(secrets.map { ($0.namespace.map { $0 + "/" } ?? "") + $0.name }.sorted().prefix(1_000))
+                ))
+        }
+        let projects = ((try? Project.all(in: self.meta.definitions)) ?? []).map(\.name)
+        if !projects.isEmpty {
+            caveats.append(
+                .init(
+                    kind: "project_variables",
+                    text: "The variables of \(counted(projects.count, "deployed project")) are \(lost). Deploy a "
+                        + "project that had any again with --env-file.",
+                    names: Array(projects.sorted().prefix(1_000))))
+        }
+        return caveats
+    }
+
+    private var caveats: [BackupReport.Caveat] {
+        let keys = self.definitions.filter { $0.kind == APIKeys.kind && $0.json?["revoked"] == nil }
+        let providerKeys = self.runs.withProviderKeys
+        var caveats: [BackupReport.Caveat] = [
+            .init(
+                kind: "later_changes",
+                text: "Runs, messages, deploys and all other changes that followed the backup are gone."),
             .init(
                 kind: "once_steps",
                 text: "Steps that began after the backup execute again with the same idempotency keys, also those "
@@ -97,18 +131,15 @@ struct BackupScan: SnapshotInspector {
                     + "unknown. The backup has \(counted(keys.count, "unrevoked key")).",
                 names: keys.map { ActorDefinition.name(inKey: $0.name) }),
             .init(kind: "erased_users", text: "End users who were erased since the backup are back. Erase them again."),
+            .init(
+                kind: "node_tokens",
+                text: "The join token and each node's admin.token are new. The original nodes cannot join."),
+            .init(
+                kind: "node_files",
+                text: "A backup has no files of a node: its settings, environment variables and certificates, the "
+                    + "programs of handlers and of workers that were not deployed, and the files of models. Nor has "
+                    + "it the contents of external databases and vector stores."),
         ]
-        let secrets = definitions.compactMap(StoredSecret.init).filter { $0.sealed != nil }
-        if !secrets.isEmpty {
-            caveats.append(
-                .init(
-                    kind: "secrets",
-                    text: "\(counted(secrets.count, "stored secret is", "stored secrets are")) unreadable, because a "
-                        + "backup has no keys. Set each again with 'meshnode secrets set'; 'meshnode secrets list' "
-                        + "shows their hosts.",
-                    names: Array(secrets.map { ($0.namespace.map { $0 + "/" } ?? "") + $0.name }.sorted().prefix(1_000))
-                ))
-        }
         if providerKeys.count > 0 {
             caveats.append(
                 .init(

@@ -21,11 +21,12 @@ package final class BackupInput {
     deinit { close(self.descriptor) }
 
     /// Reads all of it, and checks every checksum. It needs neither a node nor room on a disk.
-    package func verify() throws -> BackupReport {
+    package func verify(keys: String?) throws -> BackupReport {
         var scan = BackupScan()
         let file = try self.file()
+        let kept = try KeptKeys(at: keys, of: file.cluster)
         try file.verify(with: &scan)
-        return scan.report(of: file)
+        return scan.report(of: file, with: kept)
     }
 
     /// Backups of 0.3.0, and those of the HTTP API, are not compressed.

@@ -14,7 +14,9 @@ extension Daemon {
     /// Everything that a reload changes, read and checked before any of it is applied.
     private struct News {
         var configuration: NodeConfiguration
-        var tokens: [JoinToken]
+        /// From the token file, and from the data directory.
+        var given: MeshToken?
+        var kept: MeshToken?
     }
 
     func followReloads(_ signals: UnixSignalsSequence) async {
@@ -31,7 +33,14 @@ extension Daemon {
         do {
             let news = try self.readNews()
             let before = self.network.keyring
-            for token in news.tokens { try await self.network.accept(token) }
+            for token in [news.given, news.kept].compactMap(\.self) {
+                if token.mesh == self.mesh.id {
+                    try await self.network.accept(token.network)
+                } else {
+                    try self.directory.keepEncryptionKeys(of: token, in: self.mesh.id)
+                }
+            }
+            if news.given != nil { self.warnIfForeign(news.given) }
             let next = news.configuration
             if next.tags != current.tags { try self.network.retag(self.tags(of: next)) }
             LogLevel.shared.set(next.logLevel)
@@ -64,17 +73,20 @@ extension Daemon {
         try self.network.check(tags: self.tags(of: configuration))
         // The files in which an operator puts a new token for a node whose keys were rotated out. After the first join
         // the token's own file may be gone.
-        let files = [configuration.tokenFile, self.directory.path + "/mesh.token"].compactMap(\.self)
-        let tokens = try files.filter { $0 != "-" }.compactMap { file -> JoinToken? in
-            guard let text = try self.directory.token(in: file) else { return nil }
-            let token = try JoinToken(checking: text, from: file)
-            guard token.cluster == self.mesh.cluster else {
-                throw MeshError(
-                    .conflict, "\(file) holds the token of another mesh", hint: "replace it with a token of this mesh")
-            }
-            return token
+        return News(
+            configuration: configuration,
+            given: try self.token(in: configuration.tokenFile) { $0.cluster == self.mesh.cluster },
+            kept: try self.token(in: self.directory.path + "/mesh.token") { $0 == self.mesh.id })
+    }
+
+    private func token(in file: String?, where isAllowed: (MeshID) -> Bool) throws -> MeshToken? {
+        guard let file, file != "-", let text = try self.directory.token(in: file) else { return nil }
+        let token = try MeshToken(checking: text, from: file)
+        guard isAllowed(token.mesh) else {
+            throw MeshError(
+                .conflict, "\(file) holds the token of another mesh", hint: "replace it with a token of this mesh")
         }
-        return News(configuration: configuration, tokens: tokens)
+        return token
     }
 
     /// `--no-replicas` changes only with a restart.

@@ -159,14 +159,14 @@ package struct Daemon: Sendable {
         self.state = NodeState(phase: mesh.plan == .create ? .ready : .joining)
 
         var network = MeshNetwork.Configuration(
-            identity: mesh.identity, boot: mesh.boot, cluster: mesh.cluster, keys: mesh.keys,
+            identity: mesh.identity, boot: mesh.boot, cluster: mesh.id.network, keys: mesh.keys,
             name: configuration.name, bind: HostAndPort(configuration.bind),
             membership: configuration.profile.membership)
         network.zone = configuration.zone
         network.tags = configuration.gossipedTags
         network.version = Daemon.version
         network.advertise = configuration.advertise.map(HostAndPort.init)
-        network.keepKeys = { [directory, mesh] in try directory.save($0, of: mesh.cluster) }
+        network.keepKeys = { [directory, mesh] in try directory.save($0, of: mesh.id) }
         self.boots = MetBoots(storage: self.storage)
         self.network = MeshNetwork(network, admission: self.boots, logger: Logger(label: "network"))
         self.memory = MemberMemory(directory: directory, network: self.network, state: self.state, logger: self.logger)
@@ -198,6 +198,7 @@ package struct Daemon: Sendable {
         self.serving.attach(EngineFleet(engine: agents, hub: workers.hub))
         let projects = self.installProjects(agents, workers)
         let shared = self.installSharedState(workers.hub) + [ProjectRoutes(projects)]
+        self.warnIfForeign(self.mesh.given)
         try await self.boots.recover()
         try await self.runtime.recover()
         self.boots.refuse(self.runtime.evictions)

@@ -29,6 +29,9 @@ extension DataDirectory {
                 + "directory")
     }
 
+    /// Whether the node has been in a mesh that works. A join that failed leaves the first format.
+    func hasMeshData() throws -> Bool { try self.recordedFormat()?.format ?? 0 > Format.first.rawValue }
+
     /// Never lowers it.
     func record(_ format: Format) throws {
         guard try self.recordedFormat()?.format ?? 0 < format.rawValue else { return }

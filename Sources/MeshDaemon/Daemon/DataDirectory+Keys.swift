@@ -3,12 +3,27 @@ internal import MeshTransport
 
 /// The keyring on disk. `keyring` is what holds; `mesh.token` says the same as a token, for people and for joiners.
 extension DataDirectory {
-    /// Behind the cluster's id; before a checksum, against slips of the disk.
-    func keys(of cluster: ClusterID) throws -> MeshKeys? {
+    /// The mesh that the keyring belongs to, if that has the same cluster id as `mesh`.
+    func meshOfKeyring(like mesh: MeshID) throws -> MeshID? {
+        guard let secret = try self.keyring() else { return nil }
+        let network = try? secret.withSpan { bytes throws(WireError) -> ClusterID in
+            var reader = WireReader(bytes)
+            return try reader.clusterID()
+        }
+        return network.flatMap(mesh.relative)
+    }
+
+    /// Takes what a restored mesh may take from a token of its original: the keys that decrypt stored credentials.
+    func keepEncryptionKeys(of token: MeshToken, in mesh: MeshID) throws {
+        if mesh.restore != 0 { try self.retire(token.keys.encryption, besides: []) }
+    }
+
+    /// Behind the mesh's network id; before a checksum, against slips of the disk.
+    func keys(of mesh: MeshID) throws -> MeshKeys? {
         // Directories of the first version have only the token.
         guard let secret = try self.keyring() else { return nil }
         do throws(WireError) {
-            return try secret.withSpan { bytes throws(WireError) in try Self.keys(of: cluster, in: bytes) }
+            return try secret.withSpan { bytes throws(WireError) in try Self.keys(of: mesh.network, in: bytes) }
         } catch {
             throw MeshError(
                 .internalError, "\(self.path)/keyring is damaged or belongs to another mesh: \(error)",
@@ -29,14 +44,14 @@ extension DataDirectory {
     }
 
     /// The keyring first: of two files that disagree after a crash it is right, and the next start fixes the token.
-    func save(_ keys: MeshKeys, of cluster: ClusterID) throws {
-        try self.retire((try? self.keys(of: cluster))?.encryption ?? [], besides: keys.encryption)
+    func save(_ keys: MeshKeys, of mesh: MeshID) throws {
+        try self.retire((try? self.keys(of: mesh))?.encryption ?? [], besides: keys.encryption)
         var writer = WireWriter(capacity: 32 + KeyTable.bytesMax)
-        writer.write(cluster)
+        writer.write(mesh.network)
         keys.table().write(to: &writer)
         writer.write(sipHash24(writer.bytes, key: (0, 0)))
         defer { wipe(&writer.bytes) }
         try self.save(keyring: writer.bytes)
-        try self.save(meshToken: keys.token(cluster: cluster).text)
+        try self.save(meshToken: MeshToken(keys, of: mesh).text)
     }
 }

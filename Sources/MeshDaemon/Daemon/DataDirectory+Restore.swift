@@ -32,14 +32,17 @@ extension DataDirectory {
             .conflict, "the data directory \(self.path) cannot be used: \(reason)",
             hint: reason == Self.unfinishedRestore
                 ? "repeat the restore, or empty the directory to start without the backup"
-                : "empty it, then join the mesh with --join and a token, or restore a backup")
+                : "keep it until the mesh is known to have its data; start on a new directory with --join and a "
+                    + "token, or restore a backup")
     }
 
     /// Makes this empty directory the first node of the mesh that a backup holds.
     ///
-    /// The mesh keeps its id, because the id seeds the hash of actor paths. It gets new keys, so it never exchanges a
-    /// packet with the original.
-    package func restore(from file: String, paused: Bool) async throws -> (report: BackupReport, input: BackupInput) {
+    /// The mesh gets new keys and a new `MeshID`, so it never exchanges a packet with the original, or with another
+    /// restore of the same backup.
+    package func restore(
+        from file: String, keys: String?, paused: Bool
+    ) async throws -> (report: BackupReport, input: BackupInput) {
         let lock = try self.lock()
         defer { withExtendedLifetime(lock) {} }
         // A daemon of the first release would ignore the mark, and leave both tokens. The Helm chart writes only the admin's.
@@ -57,6 +60,7 @@ extension DataDirectory {
         var scan = BackupScan()
         let input = try BackupInput(file)
         let backup = try input.file()
+        let kept = try KeptKeys(at: keys, of: backup.cluster)
 
         for leftover in [self.database, self.database + ".watermark"]
         where isRetry && FileManager.default.fileExists(atPath: leftover) {
@@ -72,9 +76,10 @@ extension DataDirectory {
         try self.record(.sixthRunFormat)
         _ = try self.raiseBootEpoch(mayBegin: true)
         try self.remember(members: MembersFile.encode([]))
-        try self.save(.generate(), of: backup.cluster)
+        try self.retire(kept.all, besides: [])
+        try self.save(.generate(), of: MeshID(cluster: backup.cluster, restore: .random(in: 1 ... .max)))
         guard unsafe unlink(self.unusable) == 0 else { throw fileFailure("remove", self.unusable) }
         try FileIO.syncDirectory(of: self.unusable)
-        return (scan.report(of: backup), input)
+        return (scan.report(of: backup, with: kept), input)
     }
 }

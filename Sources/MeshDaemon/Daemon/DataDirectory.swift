@@ -11,7 +11,7 @@ internal import MeshTransport
 /// | `node.key`       | X25519 secret key, 32 bytes                                        | 0600 |
 /// | `boot`           | boot epoch, decimal; raised and fsynced before the first packet    | 0600 |
 /// | `keyring`        | the mesh's keys and when each was changed                          | 0600 |
-/// | `mesh.token`     | cluster id and keys, as a join token; follows `keyring`            | 0600 |
+/// | `mesh.token`     | the mesh's id and keys, as a join token; follows `keyring`         | 0600 |
 /// | `sealing.keys`   | what decrypts stored credentials, for keys that were removed       | 0600 |
 /// | `admin.token`    | bearer token of the HTTP API                                       | 0600 |
 /// | `members`        | who was in the mesh, for a restart without `--join`                | 0600 |

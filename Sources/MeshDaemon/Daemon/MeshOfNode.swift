@@ -6,37 +6,56 @@ struct MeshOfNode: Sendable {
     let plan: JoiningPlan
     let identity: NodeIdentity
     let boot: Boot
-    let cluster: ClusterID
+    let id: MeshID
     let keys: MeshKeys
     /// How many equals make the mesh, if the token that was given says so.
     let founders: Int?
+    /// The token that was given. It has admitted this node only if its mesh is `id`.
+    let given: MeshToken?
+
+    var cluster: ClusterID { self.id.cluster }
 
     /// Decides, and writes what the node must still know after a crash.
     init(settling configuration: NodeConfiguration, in directory: DataDirectory) throws {
         let wasMember = try directory.rememberedMembers() != nil
         let given = try configuration.token.map {
-            try JoinToken(checking: $0, from: configuration.tokenFile ?? "the token given")
+            try MeshToken(checking: $0, from: configuration.tokenFile ?? "the token given")
         }
         // The token of a join that never succeeded binds nobody: it may have been the wrong one.
         let kept =
             try wasMember || given == nil
-            ? directory.meshToken().map { try JoinToken(checking: $0, from: "\(directory.path)/mesh.token") } : nil
+            ? directory.meshToken().map { try MeshToken(checking: $0, from: "\(directory.path)/mesh.token") } : nil
         self.plan = try JoiningPlan(
             directoryHasMesh: kept != nil, wasMember: wasMember, tokenGiven: given != nil,
             seedsGiven: !configuration.join.isEmpty,
-            sameMesh: kept?.cluster == given?.cluster)
+            sameMesh: kept?.mesh.cluster == given?.mesh.cluster)
         guard self.plan != .create || !configuration.declinesReplicas else {
             throw MeshError(
                 .invalidArgument, "a node with --no-replicas cannot create a mesh",
                 hint: "name a member with --join and give its token, or leave the flag out")
         }
-        self.founders = given?.founders
+        let named = (kept ?? given)?.mesh ?? MeshID(cluster: .random())
+        // No token moves a node's data between a mesh and one that was restored from its backup.
+        let id = try (wasMember || directory.hasMeshData() ? directory.meshOfKeyring(like: named) : nil) ?? named
+        guard kept != nil || id == named else {
+            throw MeshError(
+                .conflict, "the data directory and the token belong to different meshes, since one was restored",
+                hint: "use the token of the directory's mesh, or an empty directory with --data")
+        }
+        self.id = id
+        self.given = given
+        self.founders = given?.mesh == id ? given?.network.founders : nil
         self.identity = try directory.identity(mayCreate: kept == nil)
-        self.cluster = kept?.cluster ?? given?.cluster ?? .random()
-        var keys = try kept == nil ? nil : directory.keys(of: self.cluster)
+        var keys = try kept == nil ? nil : directory.keys(of: id)
         // A node that was away while its keys were rotated out is given a new token; an old one brings nothing back.
         for token in [kept, given].compactMap(\.self) {
-            if keys == nil { keys = MeshKeys(token) } else { try keys?.merge(MeshKeys(token).table()) }
+            if token.mesh != id {
+                try directory.keepEncryptionKeys(of: token, in: id)
+            } else if keys == nil {
+                keys = token.keys
+            } else {
+                try keys?.merge(token.keys.table())
+            }
         }
         self.keys = keys ?? .generate()
         // Last the token: a directory that has it has all the rest.
@@ -45,18 +64,8 @@ struct MeshOfNode: Sendable {
             try directory.beFounder()
             try directory.remember(members: MembersFile.encode([]))
         }
-        if try kept != self.keys.token(cluster: self.cluster) || directory.keyring() == nil {
-            try directory.save(self.keys, of: self.cluster)
-        }
-    }
-}
-
-extension JoinToken {
-    /// Names where the token came from, never the token.
-    init(checking text: String, from source: String) throws {
-        do { try self.init(text) } catch {
-            throw MeshError(
-                .invalidArgument, "\(source): \(error)", hint: "print it again on a member with 'meshnode token'")
+        if try kept != MeshToken(self.keys, of: id) || directory.keyring() == nil {
+            try directory.save(self.keys, of: id)
         }
     }
 }

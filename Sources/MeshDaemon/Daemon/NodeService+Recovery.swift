@@ -81,7 +81,10 @@ extension NodeService: RecoveryControl {
 
 // What a node says when other nodes refuse it.
 extension NodeService {
-    private static let rejoin = "stop it, move its data directory away, and start it with --join and a token"
+    /// The node knows only what single peers have said, and its directory may hold the only copy of the data.
+    static let rejoin =
+        "keep its data directory, and run 'meshnode status' on the other members; if they work without it, start it on "
+        + "a new directory with --join and a token"
 
     func checkReadiness(replicated: Bool) async throws {
         if let shutOut = self.shutOut { throw shutOut }
@@ -110,10 +113,13 @@ extension NodeService {
             MeshError(.unavailable, "the other members have shut this node out: \(reason)", hint: hint)
         }
         if self.state.isWithdrawn {
-            return refusal("it was evicted, or an outdated copy of its data directory was started", Self.rejoin)
+            return MeshError(
+                .unavailable,
+                "a member has shut this node out: it was evicted, or an outdated copy of its data directory was started",
+                hint: Self.rejoin)
         }
         // A member without replicas may have slept through a rotation of the keys, which is no fault of this node.
-        let refusedBy = self.network.refusedBy.filter {
+        let refusedBy = self.network.refusals(knowing: self.state).filter {
             !self.runtime.evictions.contains($0.key) && self.runtime.role(of: $0.key) != .withoutReplicas
         }
         guard !refusedBy.isEmpty, self.network.placeable.count <= 1 else { return nil }
@@ -145,10 +151,11 @@ extension NodeService {
                 self.areForeign(strangers.map(\.id))
                     ? Warning(
                         "the node in the place of \(names) is in a second mesh, probably since it was started with an "
-                            + "empty data directory and without --join", fix: Self.rejoin)
+                            + "empty data directory and without --join, or was restored from a backup", fix: Self.rejoin
+                    )
                     : Warning(
                         "\(names): none of this node's keys is known there, because they were rotated out while this "
-                            + "node was offline",
+                            + "node was offline, or because that mesh was restored from a backup",
                         fix: "run 'meshnode token' there, put the token into \(self.facts.tokenPlace) and send SIGHUP",
                         isGrave: true)
             ]
@@ -159,7 +166,7 @@ extension NodeService {
         return [
             Warning(
                 "members of another mesh are calling this address; if this node belongs with them, it has created a "
-                    + "second mesh by mistake", fix: Self.rejoin)
+                    + "second mesh by mistake, or was restored from their backup", fix: Self.rejoin)
         ]
     }
 

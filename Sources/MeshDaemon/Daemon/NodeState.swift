@@ -19,6 +19,8 @@ final class NodeState: Sendable {
         var hardwareFailures: [String: String] = [:]
         /// Why not all capabilities are advertised at present.
         var withheld: String?
+        /// Why the token that was given is not used.
+        var tokenWarning: String?
         /// Members of the last boot that this one has not met.
         var unmet: [MemberDescription] = []
     }
@@ -48,7 +50,7 @@ final class NodeState: Sendable {
     var http: String? { self.contents.withLock { $0.http } }
     var warnings: [String] {
         self.contents.withLock { contents in
-            contents.warnings + [contents.withheld].compactMap(\.self)
+            contents.warnings + [contents.tokenWarning, contents.withheld].compactMap(\.self)
                 + contents.hardwareFailures.sorted { $0.key < $1.key }.map {
                     "the capability \($0.key) is not advertised: \($0.value)"
                 }
@@ -68,6 +70,9 @@ final class NodeState: Sendable {
 
     /// In the place of what was so before.
     func withholds(_ warning: String?) { self.contents.withLock { $0.withheld = warning } }
+
+    /// Replaces the earlier one.
+    func warn(ofToken warning: String?) { self.contents.withLock { $0.tokenWarning = warning } }
 
     /// In the place of what failed before.
     func hardwareFails(_ failures: [String: String]) { self.contents.withLock { $0.hardwareFailures = failures } }

@@ -30,8 +30,12 @@ struct BackupCommand: DataDirectoryCommand {
     var record: Bool?
     @Flag(help: "Write it without compression, as release 0.3.0 reads it.") var uncompressed = false
     @Flag(help: "Also replace a file that is not a backup.") var force = false
+    @OptionGroup var kept: KeptKeysOptions
 
     func validate() throws {
+        if self.kept.keys != nil, !self.verify {
+            throw ValidationError("a backup never holds keys; --keys is for --verify and for 'meshnode restore'")
+        }
         if self.force, self.verify || self.file == "-" {
             throw ValidationError("--force is for replacing a file, and none is written; leave it out")
         }
@@ -70,12 +74,15 @@ struct BackupCommand: DataDirectoryCommand {
 
     private func check() async throws {
         let input = try BackupInput(self.file)
-        let report = try input.verify()
+        let report = try input.verify(keys: self.kept.keys)
         if self.record == true { try await self.note(report.origin) }
         try self.output.show(ReportView(report, of: input)) {
             printLine(
                 "the backup is intact: mesh \(report.origin.mesh) at \(report.origin.time), "
                     + "with \(counted(report.openRuns.count, "open run"))")
+            guard self.kept.keys != nil else { return }
+            let secrets = report.caveats.first { $0.kind == "secrets" }
+            if let secrets { printCaveat(secrets) } else { printLine("the keys decrypt all of its stored secrets") }
         }
     }
 
@@ -90,10 +97,9 @@ struct RestoreCommand: AsyncParsableCommand {
         commandName: "restore", abstract: "Make an empty data directory the first node of a mesh from a backup.",
         discussion: """
             The command lists what it cannot bring back, and what may be repeated. Then start that node, and join the \
-            others with its new token. The original nodes cannot join.
+            others with its new token. The original mesh and the restored one never talk to each other, whatever \
+            tokens their nodes get.
             """)
-
-    private static let namesShownMax = 20
 
     @Argument(help: "A file from 'meshnode backup', or - for standard input.", completion: .file()) var file: String
     @Option(
@@ -101,11 +107,13 @@ struct RestoreCommand: AsyncParsableCommand {
         help: ArgumentHelp("The data directory to fill (or MESHNODE_DATA).", valueName: "DIR"))
     var data: String?
     @Flag(help: "Fire no timer, execute no run and start no handler until 'meshnode resume'.") var paused = false
+    @OptionGroup var kept: KeptKeysOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
         let path = dataDirectoryPath(named: self.data)
-        let (report, input) = try await DataDirectory(creating: path).restore(from: self.file, paused: self.paused)
+        let (report, input) = try await DataDirectory(creating: path).restore(
+            from: self.file, keys: self.kept.keys, paused: self.paused)
         var view = ReportView(report, of: input)
         view.data = path
         view.paused = self.paused
@@ -113,11 +121,7 @@ struct RestoreCommand: AsyncParsableCommand {
             printLine("restored the backup of \(report.origin.time); 'meshnode start --data \(path)' starts the mesh")
             if self.paused { printLine("the mesh is paused until 'meshnode resume'") }
             printLine("\nWhat a restore cannot bring back, or may repeat:")
-            for caveat in report.caveats {
-                printLine("- " + caveat.text)
-                for name in caveat.names.prefix(Self.namesShownMax) { printLine("    " + printable(name)) }
-                if caveat.names.count > Self.namesShownMax { printLine("    ... 'backup --verify -o json' lists more") }
-            }
+            for caveat in report.caveats { printCaveat(caveat) }
         }
     }
 }
@@ -137,6 +141,21 @@ struct ResumeCommand: DataDirectoryCommand {
             printLine($0["resumed"] == true ? "resumed the mesh" : "the mesh is not paused")
         }
     }
+}
+
+struct KeptKeysOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Decrypt the backup's secrets with this join token, or this directory's mesh.token and sealing.keys.",
+            valueName: "PATH"), completion: .file())
+    var keys: String?
+}
+
+private func printCaveat(_ caveat: BackupReport.Caveat) {
+    let namesShownMax = 20
+    printLine("- " + caveat.text)
+    for name in caveat.names.prefix(namesShownMax) { printLine("    " + printable(name)) }
+    if caveat.names.count > namesShownMax { printLine("    ... 'backup --verify -o json' lists more") }
 }
 
 private struct ReportView: Encodable {
