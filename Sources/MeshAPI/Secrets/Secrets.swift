@@ -40,7 +40,10 @@ package enum Secrets {
     private static let filePeriod = Duration.seconds(1)
     private static let state = Mutex(State())
     /// Apart from `state`, so that the log can be written under any lock.
-    private static let built = Mutex(Redactor())
+    private static let built = Mutex(ScopedRedactors())
+
+    /// Set while a run or a program executes. The redactors then also have the secrets of that scope.
+    @TaskLocal package static var scope: String?
 
     package static func follow(_ source: Source) {
         self.state.withLock { ($0.source, $0.version) = (source, nil) }
@@ -60,7 +63,18 @@ package enum Secrets {
     }
 
     /// Does not look at the definitions.
-    package static var lastRedactor: Redactor { self.built.withLock { $0 } }
+    package static var lastRedactor: Redactor { self.lastRedactor(in: self.scope) }
+
+    package static func lastRedactor(in scope: String?) -> Redactor { self.built.withLock { $0.redactor(in: scope) } }
+
+    /// For the log and for traces. Outside any scope, the node may be quoting the text of each of them.
+    package static var logRedactor: Redactor {
+        self.scope == nil ? self.built.withLock { $0.redactorOfAllScopes() } : self.lastRedactor
+    }
+
+    package static func add(_ secrets: [String], to scope: String) {
+        self.built.withLock { $0.add(secrets, to: scope) }
+    }
 
     /// The daemon's variables that definitions name as secrets.
     package static var variables: Set<String> {
@@ -101,8 +115,9 @@ package enum Secrets {
     }
 
     private static func build(_ state: State) {
-        let redactor = Redactor(state.named.values.union(state.seen.flatMap(Credentials.parts)))
-        self.built.withLock { $0 = redactor }
+        let secrets = state.named.values.union(state.seen.flatMap(Credentials.parts))
+        let redactor = Redactor(secrets)
+        self.built.withLock { $0.set(common: secrets, redactor: redactor) }
     }
 
     private static func value(of variable: String) -> String? {

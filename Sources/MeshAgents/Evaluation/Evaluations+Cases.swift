@@ -65,7 +65,7 @@ extension Evaluations {
         guard view.withheld != true else { throw MeshError(.conflict, "a guardrail withholds its values") }
         let calls = try await self.calls(of: run)
         var fields: JSONObject = ["input": view.input]
-        if !run.variables.isEmpty { fields["context"] = Secrets.redactor.redact(.object(run.variables)) }
+        if !run.variables.isEmpty { fields["context"] = run.record.redactor.redact(.object(run.variables)) }
         if case let history = try await self.history(before: run), !history.isEmpty {
             fields["history"] = .array(history)
         }

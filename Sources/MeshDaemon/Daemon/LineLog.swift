@@ -48,7 +48,7 @@ struct LineLog: LogHandler {
         let merged = self.metadata.merging(event.metadata ?? [:]) { $1 }.sorted { $0.key < $1.key }
         var fields = merged.map { Label($0.key, $0.value.description) }
         if let error = event.error { fields.append(Label("error", String(describing: error))) }
-        let redactor = Secrets.lastRedactor
+        let redactor = Secrets.logRedactor
         let record = LogRecord(
             level: event.level, part: self.label, message: redactor.redact(event.message.description),
             fields: fields.map { Label($0.key, redactor.redact($0.value)) })

@@ -299,7 +299,11 @@ package final class Attempt: Sendable {
                 await self.warn(
                     "an earlier run executed steps that this retry did not use: \(StepKey.list(unused))", at: key)
             }
-            return .success(Secrets.redactor.redact(output))
+            let shown = Secrets.redactor.redact(output)
+            if self.record.release != nil, shown != output {
+                await self.warn("a secret in the output is recorded as [redacted]")
+            }
+            return .success(shown)
         } catch {
             self.abandon(ifMeshFailed: error)
             return .failure(Secrets.redactor.redact(AgentError(wrapping: error)))

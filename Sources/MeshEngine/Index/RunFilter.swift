@@ -71,7 +71,7 @@ public struct RunFilter: Codable, Equatable, Sendable {
         guard let words = self.words else { return true }
         // A search that matched a hidden secret would tell it, one character after the other.
         let values = [
-            Secrets.lastRedactor.redact(run.input), run.output ?? .null,
+            run.record.redactor.redact(run.input), run.output ?? .null,
             run.end?.error.map { [.string($0.code), .string($0.message)] } ?? .null,
         ]
         let text = Self.text(of: .array(values))

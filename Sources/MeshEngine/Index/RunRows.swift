@@ -40,7 +40,7 @@ package struct RunRows: PartitionQuery {
             if let waits = record.open?.waits.byKey {
                 record.open?.waits.byKey = waits.filter { $0.key == waits.keys.first }
             }
-            return Row(id: id, record: record, input: Preview.of(Secrets.lastRedactor.redact(input.value)))
+            return Row(id: id, record: record, input: Preview.of(record.redactor.redact(input.value)))
         }
     }
 

@@ -68,7 +68,7 @@ extension ActorClient {
             if case let packed = [record.arguments, record.request].compactMap(\.self), !packed.isEmpty {
                 record.additions = packed.flatMap { pool.add($0, from: source) }
             } else if let child = step.start.child, let start = try await self.start(ofRun: child) {
-                record.input = Secrets.redactor.redact(start.input)
+                record.input = history.record.redactor.redact(start.input)
             } else {
                 continue
             }

@@ -187,7 +187,7 @@ public struct RunHistory: Sendable {
         let steps = ordered.filter { range.contains($0.index) }.map(self.view)
         var view = RunView(
             id: self.id, agent: self.record.agent, session: self.record.session, owner: self.record.owner,
-            status: self.status, input: Secrets.lastRedactor.redact(self.input), output: self.output,
+            status: self.status, input: self.record.redactor.redact(self.input), output: self.output,
             error: self.end?.error, usage: ordered.reduce(Usage()) { $0 + ($1.end?.usage ?? Usage()) },
             attempts: self.attempt?.number ?? 0,
             parent: self.record.parent?.run, question: self.questions.first, questions: self.questions, steps: steps,

@@ -309,12 +309,14 @@ struct Executor: MeshService {
                 // A definition that this node cannot load may have input guardrails.
                 SessionRun(attempt).note { $0.checksInput = launch.definition.kind == "Agent" }
             }
-            release = try await attempt.run { run in
+            let function: @Sendable (RunContext) async throws -> JSONValue = { run in
                 let agent = try loaded.get()
                 try await BaseStart(of: attempt, executing: agent)?.perform()
                 guard let channel else { return try await agent.function(run, attempt) }
                 return try await WorkerExecution(run, of: attempt, contract: agent.contract, channel: channel).output()
             }
+            let version = self.engine.release(of: history.record)
+            release = try await Secrets.within(version) { try await attempt.run(function) }
             // The answer of the attempt actor says so.
             if history.record.open?.isScheduled != true { return }
         } catch {

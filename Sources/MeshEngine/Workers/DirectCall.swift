@@ -28,7 +28,7 @@ struct DirectCall: Sendable {
             outcome.usage?.usage ?? Usage() == Usage(), case let output = outcome.output ?? .null,
             (try? output.checkSize(as: "")) != nil
         else { return nil }
-        return Secrets.redactor.redact(output)
+        return await Secrets.within(self.request.definition.release) { Secrets.redactor.redact(output) }
     }
 }
 

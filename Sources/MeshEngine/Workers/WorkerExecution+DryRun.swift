@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 internal import MeshRuns
 package import MeshWorkers
@@ -10,6 +11,14 @@ extension WorkerExecution {
 
     /// Nil if the run would continue.
     package static func dryRun(_ history: RunHistory, on channel: WorkerChannel, in engine: Engine) async throws
+        -> RunStall?
+    {
+        try await Secrets.within(engine.release(of: history.record)) {
+            try await self.stall(replaying: history, on: channel, in: engine)
+        }
+    }
+
+    private static func stall(replaying history: RunHistory, on channel: WorkerChannel, in engine: Engine) async throws
         -> RunStall?
     {
         let attempt = Attempt(history: history, slot: nil, engine: engine)

@@ -179,7 +179,7 @@ package struct StepReader: Sendable {
     private func detail(of step: RunHistory.Step, _ record: StepRecord?) async throws -> StepDetail {
         var detail = StepDetail(step: self.history.view(of: step), cursor: String(step.index))
         let result = step.shownResult
-        let redactor = Secrets.lastRedactor
+        let redactor = self.history.record.redactor
         let reply = step.start.kind == .model && result?["provider"] != nil ? result : nil
         let answered = record?.tries?.last.flatMap { $0.error == nil ? $0 : nil }
         detail.model = answered?.model ?? reply?["model"]?.string ?? step.end?.model
@@ -326,7 +326,7 @@ package struct StepReader: Sendable {
         }
         let found = wanted.isEmpty ? [:] : try await self.texts(wanted)
         if !found.isEmpty { request = self.pool.restore(body) { id, _ in found[id] ?? RequestPool.gap } }
-        return (Secrets.lastRedactor.redact(request), found.count == wanted.count)
+        return (self.history.record.redactor.redact(request), found.count == wanted.count)
     }
 
     /// Finds the texts of the session and the files that have these ids. A file has a size.

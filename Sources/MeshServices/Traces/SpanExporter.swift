@@ -50,7 +50,7 @@ package final class SpanExporter: SpanSink {
 
     package func add(_ span: Span) {
         // A notice brings spans too, and its receiver must not call into the mesh.
-        let redactor = Secrets.lastRedactor
+        let redactor = Secrets.logRedactor
         var span = span
         ProviderName.translate(in: &span)
         span.attributes = span.attributes.mapValues { redactor.redact($0) }

@@ -42,7 +42,7 @@ struct ReplicaRunner: Sendable {
     func run() async {
         self.logger.info("starting a replica")
         var failure: String?
-        do { try await self.start() } catch {
+        do { try await Secrets.within(ReleaseID(self.deployment.name)) { try await self.start() } } catch {
             if !(error is Stopped), !Task.isCancelled { failure = (error as? ReplicaFailure)?.reason ?? "\(error)" }
         }
         if let failure {

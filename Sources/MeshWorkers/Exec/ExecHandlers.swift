@@ -30,7 +30,9 @@ public struct ExecHandlers: ActorHandlers {
         do {
             _ = try await Self.spawn(exec, guardian: self.guardian) { execution in
                 permit.release()
-                await self.converse(with: execution, exec: exec, path: path, turns)
+                await Secrets.within(DeployedPrograms.release(of: exec)) {
+                    await self.converse(with: execution, exec: exec, path: path, turns)
+                }
             }
         } catch let error as SubprocessError {
             throw Self.startError(error, exec)
