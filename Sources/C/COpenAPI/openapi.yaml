@@ -667,6 +667,8 @@ paths:
                 workers: {type: array, items: {type: object}, description: The `name` and `spec` of each worker.}
                 keys: {type: array, items: {type: string}, description: Variables that the nodes should have.}
                 variables: {type: object, additionalProperties: {type: string}, description: By default those of the current version.}
+                secret: {type: array, items: {type: string}, description: Variables that are redacted whatever their names.}
+                plain: {type: array, items: {type: string}, description: Variables that are never redacted.}
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/ProjectSwitch'}}}}, default: *error}
   /v1/projects/{name}/versions/{version}:
     parameters: [{$ref: '#/components/parameters/Name'}, {name: version, in: path, required: true, schema: {type: string}}]
@@ -3685,6 +3687,7 @@ components:
         rollback: {type: boolean}
         needs_code: {type: boolean, description: The archive must be stored before the switch.}
         variables: {type: array, items: {type: string}, description: The names of a deploy's variables.}
+        secrets: {type: array, items: {type: string}, description: The names of those that are redacted.}
     Versions:
       type: object
       required: [versions]

@@ -40,7 +40,9 @@ package struct DefinitionDirectory {
 
     private mutating func walk(_ directory: String) throws {
         guard unsafe access(directory, R_OK | X_OK) == 0 else { throw fileFailure("read the directory", directory) }
+        let prefix = directory == "." ? "" : directory + (directory.hasSuffix("/") ? "" : "/")
         let names = try FileManager.default.contentsOfDirectory(atPath: directory).sorted()
+            .filter { self.includes(prefix + $0) }
         self.entryCount += names.count
         guard self.entryCount <= Self.entriesMax else {
             throw MeshError(
@@ -48,8 +50,8 @@ package struct DefinitionDirectory {
                 hint: "keep the definitions in a directory of their own")
         }
         for name in names where !name.hasPrefix(".") && !name.hasPrefix("#") {
-            let path = directory == "." ? name : directory + (directory.hasSuffix("/") ? "" : "/") + name
-            guard self.includes(path), let status = status(of: path) else { continue }
+            let path = prefix + name
+            guard let status = status(of: path) else { continue }
             if status.type == S_IFDIR {
                 let holdsPackages =
                     name == "node_modules" || FileManager.default.fileExists(atPath: path + "/pyvenv.cfg")

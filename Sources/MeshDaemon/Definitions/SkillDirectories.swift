@@ -13,7 +13,9 @@ package struct SkillDirectories: Sendable, Equatable {
     package private(set) var sets: [SkillSet] = []
 
     /// A directory is relative to its definition's file.
-    package init(of files: DefinitionFiles) throws {
+    ///
+    /// - Parameter includes: whether to read the entry at a path, in a directory of skills that it accepts too.
+    package init(of files: DefinitionFiles, where includes: (String) -> Bool = { _ in true }) throws {
         self.files = files
         for (index, file) in files.files.enumerated() where file.text.contains("skills") {
             // A mistake in the text is reported when it is read as a definition.
@@ -32,7 +34,7 @@ package struct SkillDirectories: Sendable, Equatable {
                         throw MeshError(
                             .invalidArgument, "it must be the path of a directory, on one line and without escapes")
                     }
-                    let set = try Self.read(base + text)
+                    let set = try Self.read(base + text, where: includes)
                     lines[place.line - 1].replaceSubrange(range, with: set.version)
                     self.sets.append(set)
                 } catch let error as MeshError {
@@ -48,13 +50,14 @@ package struct SkillDirectories: Sendable, Equatable {
     package static func == (left: Self, right: Self) -> Bool { left.files == right.files }
 
     /// Follows links, because Kubernetes mounts files as links, and leaves out hidden entries and Python's caches.
-    private static func read(_ directory: String) throws -> SkillSet {
+    private static func read(_ directory: String, where includes: (String) -> Bool) throws -> SkillSet {
         guard DefinitionDirectory.exists(at: directory) else {
             throw MeshError(
                 .invalidArgument, "there is no directory \(directory)", hint: "it is relative to the definition's file")
         }
         let isSingle = FileManager.default.fileExists(atPath: directory + "/SKILL.md")
         let top = isSingle ? WorkPath(URL(filePath: directory).absoluteURL.standardized.lastPathComponent) : nil
+        let isFiltered = includes(directory)
         var files = [WorkPath: SkillSet.File]()
         var pending = [(directory, top)]
         var count = 0
@@ -65,7 +68,9 @@ package struct SkillDirectories: Sendable, Equatable {
         while let (place, parent) = pending.popLast() {
             for (raw, _) in try Self.reading({ try LocalDirectory(at: place).list() }) {
                 let name = String(decoding: raw, as: UTF8.self)
-                guard !name.hasPrefix("."), name != "__pycache__" else { continue }
+                guard !name.hasPrefix("."), name != "__pycache__", !isFiltered || includes(place + "/" + name) else {
+                    continue
+                }
                 count += 1
                 guard count <= SkillSet.filesMax, let path = WorkPath(name)?.below(parent) else { throw tooLarge }
                 let source = place + "/" + name

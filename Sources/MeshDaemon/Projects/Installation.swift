@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
+internal import MeshGateway
 internal import MeshWorkers
 internal import MeshWorkspaces
 
@@ -103,20 +104,23 @@ struct Installation: Sendable {
         }
     }
 
-    /// Both lists have the first words of commands.
     @concurrent
-    func install(forWorkers workers: [String], programs: [String], variables: [String: String]) async throws {
+    func install(_ plan: ReleasePlan, variables: [String: String]) async throws {
+        let workers = plan.source.workers.compactMap { $0.spec["command"]?.array?.first?.string }
+        let obeysSources = plan.obeysSources == true
         let isPython: (String) -> Bool = { $0.hasPrefix("python") || $0.hasSuffix(".py") }
         let isNode: (String) -> Bool = { ["node", "npm", "npx"].contains($0) || $0.hasSuffix("js") }
-        let all = workers + programs
+        let all = workers + plan.programs
         if workers.contains(where: isPython) || Self.pythonFiles.contains(where: self.has) && !all.allSatisfy(isNode) {
             let python = Secrets.environment["MESHNODE_PYTHON"] ?? "python3"
             // A program that was installed without its package may still find the SDK in that Python.
             let script = Self.sdk.map { [$0 + "/python/meshnode/_install/__main__.py"] } ?? ["-m", "meshnode._install"]
-            try await self.run([python] + script + [self.root + "/env"], variables: variables)
+            let own = variables.keys.filter { $0.hasPrefix("PIP_") || $0.hasPrefix("UV_") }.sorted()
+            let options = obeysSources ? ["--obey-sources"] + own : []
+            try await self.run([python] + script + [self.root + "/env"] + options, variables: variables)
         }
         if all.contains(where: isNode) || self.has("package.json") && !all.allSatisfy(isPython) {
-            try await NodePackages(installation: self).install(variables: variables)
+            try await NodePackages(installation: self, obeysSources: obeysSources).install(variables: variables)
         }
     }
 
@@ -143,8 +147,7 @@ struct Installation: Sendable {
         case .succeeded?: return
         case .notStarted(let reason)?: throw MeshError(.handlerFailed, reason, hint: "install it on that node")
         case .failed(let status, let output)?:
-            let secrets = variables.flatMap { Credentials.found(in: $0.value, named: $0.key) }
-            let text = String(decoding: Redactor(secrets).redact(output), as: UTF8.self)
+            let text = String(decoding: Secrets.redactor.redact(output), as: UTF8.self)
             throw MeshError(.handlerFailed, "the installer \(status):\n" + text.suffix(Self.errorLengthMax))
         case nil: throw CancellationError()
         }

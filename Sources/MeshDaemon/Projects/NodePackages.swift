@@ -11,6 +11,7 @@ struct NodePackages {
     private static let lists = ["dependencies", "optionalDependencies", "peerDependencies"]
 
     let installation: Installation
+    let obeysSources: Bool
 
     func install(variables: [String: String]) async throws {
         try self.linkSDK()
@@ -28,6 +29,8 @@ struct NodePackages {
         let command = [
             "npm", lock == nil ? "install" : "ci", "--omit=dev", "--no-audit", "--no-fund", "--no-update-notifier",
         ]
+        let sources = self.sources(given: variables)
+        let variables = self.withoutNodesRegistry(variables)
         // These depend on the version's other files, so no other version can share the result.
         guard manifest["workspaces"] == nil, !wanted.contains(where: { $0.hasPrefix("file:") || $0.hasPrefix(".") }),
             ["preinstall", "install", "postinstall", "prepare"].allSatisfy({ manifest["scripts"]?[$0] == nil })
@@ -35,7 +38,8 @@ struct NodePackages {
 
         let files = FileManager.default
         let own = self.installation.directory + "/node_modules"
-        let digest = contentDigest(of: JSON.encode(JSONValue.array([.object(manifest), .object(lock ?? [:])])))
+        let inputs: [JSONValue] = [.object(manifest), .object(lock ?? [:])] + sources.map(JSONValue.string)
+        let digest = contentDigest(of: JSON.encode(JSONValue.array(inputs)))
         let parent = self.installation.root + "/env/node-" + digest
         let shared = parent + "/node_modules"
         if !files.fileExists(atPath: shared) {
@@ -45,6 +49,32 @@ struct NodePackages {
             guard (try? files.moveItem(atPath: own, toPath: shared)) != nil else { return }
         }
         try files.createSymbolicLink(atPath: own, withDestinationPath: shared)
+    }
+
+    /// The lines of the project's `.npmrc`.
+    private var settings: [String] {
+        let bytes = FileManager.default.contents(atPath: self.installation.directory + "/.npmrc") ?? Data()
+        return String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline).map(String.init)
+    }
+
+    /// What decides where packages come from. Versions that differ in this share no installation.
+    private func sources(given variables: [String: String]) -> [String] {
+        guard self.obeysSources else { return [] }
+        let settings = self.settings
+        let own = variables.filter { name, _ in
+            name.lowercased().hasPrefix("npm_config_") || settings.contains { $0.contains("${\(name)}") }
+        }
+        return settings + own.map { "\($0.key)=\($0.value)" }.sorted()
+    }
+
+    /// npm prefers the daemon's variable to the project's `.npmrc`, unless that variable is empty.
+    private func withoutNodesRegistry(_ variables: [String: String]) -> [String: String] {
+        let isRegistry: (String) -> Bool = { $0.lowercased() == "npm_config_registry" }
+        let isNamed = self.settings.contains { line in
+            line.filter { !$0.isWhitespace }.hasPrefix("registry=") && !line.contains("//registry.npmjs.org")
+        }
+        guard self.obeysSources, isNamed || variables.keys.contains(where: isRegistry) else { return variables }
+        return variables.merging(Secrets.environment.keys.filter(isRegistry).map { ($0, "") }) { own, _ in own }
     }
 
     /// Node looks for a package in all directories above a file. It strips types only outside `node_modules`.

@@ -50,6 +50,7 @@ struct ProjectService: ProjectControl {
 
     func stage(_ source: ProjectSource, of name: String) async throws -> ProjectSwitch {
         try await self.runtime.awaitSupport(of: .deploys)
+        if source.secret != nil || source.plain != nil { try self.runtime.require(.markedVariables) }
         guard source.workers.count <= ReleaseID.workersMax else {
             throw MeshError(
                 .tooLarge, "a project has at most \(ReleaseID.workersMax) workers",
@@ -58,9 +59,11 @@ struct ProjectService: ProjectControl {
         let read = try self.definitions.read(DefinitionFiles(source.files))
         let before = try await self.change(name) { _ in }
         let variables = try await self.variables(given: source.variables, of: before)
+        try source.checkSecrets(among: variables)
         let programs = try ReleaseDefinitions(read, of: before.release("")).programs
         var plan = ReleasePlan(source: source, programs: programs.compactMap(\.command.first))
         plan.source.variables = nil
+        if self.runtime.supports(.packageSources) { plan.obeysSources = true }
         if !variables.isEmpty { plan.sealed = try await Encryption.seal(variables, in: self.runtime) }
         let fresh = Project.Version(name: plan.version, workers: source.workers.count)
         try await self.change(name) { project in
@@ -80,6 +83,7 @@ struct ProjectService: ProjectControl {
         var change = ProjectSwitch(version: fresh.name, serial: before.serial)
         change.needsCode = try await !self.store.has(.code, of: release)
         change.variables = variables.keys.sorted()
+        change.secrets = source.secrets(among: variables).keys.sorted()
         return change
     }
 

@@ -148,10 +148,9 @@ actor ReleaseInstaller: ReleaseHost {
             do {
                 let plan = try await self.plan(of: release)
                 try await installation.unpack(self.store.read(.code, of: release))
-                let workers = plan.source.workers.compactMap { $0.spec["command"]?.array?.first?.string }
                 // They may name a private index.
                 let variables = (try? await self.variables(of: release)) ?? [:]
-                try await installation.install(forWorkers: workers, programs: plan.programs, variables: variables)
+                try await Secrets.within(release) { try await installation.install(plan, variables: variables) }
                 return installation
             } catch let error as MeshError where error.isTemporary {
                 guard try await backoff.wait() else { throw error }
@@ -167,9 +166,8 @@ actor ReleaseInstaller: ReleaseHost {
             if version == release.version || plan.sealed != nil, let variables = try await plan.variables(in: self.mesh)
             {
                 // A worker's output goes to the log, and its last lines to the ledger.
-                for secret in variables.flatMap({ Credentials.found(in: $0.value, named: $0.key) }) {
-                    Secrets.add(secret)
-                }
+                let source = try await self.plan(of: release).source
+                Secrets.add(source.secrets(among: variables).values.flatMap(\.self), of: release)
                 return variables
             }
         }

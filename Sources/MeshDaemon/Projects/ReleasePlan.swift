@@ -19,8 +19,10 @@ struct ReleasePlan: Codable, Sendable {
     var programs: [String]
     /// The variables, encrypted. The cipher gives equal contents equal bytes.
     var sealed: String?
+    /// Packages come only from the sources that the project names. Nil in the versions that 0.5.0 has deployed.
+    var obeysSources: Bool?
 
-    private enum CodingKeys: String, CodingKey { case source, programs, sealed }
+    private enum CodingKeys: String, CodingKey { case source, programs, sealed, obeysSources }
 
     var version: String { String(contentDigest(of: JSON.encode(self)).prefix(ReleaseID.versionDigits)) }
 

@@ -64,6 +64,8 @@ package enum MeshFeature: String {
     case slackOptions = "Slack channels with app_token, replies or senders"
     // Need protocol 12.
     case stepTables = "settlements and match_by_input"
+    case packageSources
+    case markedVariables = "lists of secret and plain variables"
 
     fileprivate var needsThirdRunFormat: Bool {
         switch self {
@@ -80,7 +82,7 @@ package enum MeshFeature: String {
 extension MeshClient {
     package func supports(_ feature: MeshFeature) -> Bool {
         switch feature {
-        case .stepTables: self.usesSixthRunFormat
+        case .stepTables, .packageSources, .markedVariables: self.usesSixthRunFormat
         case .skillCategories: self.usesFifthRunFormat
         case .uninvitedNames, .scratchSpace, .sandboxSettings: self.usesFifthRunFormat
         case .bases: self.usesFifthRunFormat

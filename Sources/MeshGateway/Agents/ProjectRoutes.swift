@@ -29,7 +29,8 @@ package struct ProjectRoutes: RouteGroup {
             .json(["deploys": try await self.control.deploys(of: request.query["project"].map { String($0) })])
         }
         routes.add(.post, path + "/versions", label: "projects", options: [.largeBody, .uninterrupted]) { request in
-            _ = try request.fields(["code", "files", "workers", "keys", "variables"], example: Self.example)
+            let known = ["code", "files", "workers", "keys", "variables", "secret", "plain"]
+            _ = try request.fields(known, example: Self.example)
             return .json(try await self.control.stage(Self.body(of: request), of: Self.project(of: request)))
         }
         routes.add(.put, path + "/versions/{version}", label: "projects", options: .upload) { request in

@@ -28,13 +28,16 @@ package struct ProjectSource: Codable, Sendable {
     package var keys: [String] = []
     /// For the workers. Nil keeps those of the current version.
     package var variables: [String: String]?
+    /// The names of variables that are secrets, and of those that are not, whatever they look like.
+    package var secret: [String]?
+    package var plain: [String]?
 
     package init(code: String, files: [DefinitionFiles.File]) {
         self.code = code
         self.files = files
     }
 
-    private enum CodingKeys: String, CodingKey { case code, files, workers, keys, variables }
+    private enum CodingKeys: String, CodingKey { case code, files, workers, keys, variables, secret, plain }
 }
 
 /// A version that a command wants to make the current one. The command sends this back until that has happened.
@@ -47,6 +50,8 @@ package struct ProjectSwitch: Codable, Sendable {
     package var needsCode = false
     /// The names of the workers' variables.
     package var variables: [String] = []
+    /// The names of those that are redacted, in whole or in part.
+    package var secrets: [String]?
 
     package init(version: String, serial: Int) {
         self.version = version
@@ -54,7 +59,7 @@ package struct ProjectSwitch: Codable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case version, serial, began, variables
+        case version, serial, began, variables, secrets
         case isRollback = "rollback"
         case needsCode = "needs_code"
     }

@@ -15,8 +15,9 @@ struct DeployCommand: DataDirectoryCommand {
         discussion: """
             It stores the directory that 'meshnode dev' runs, without .env and the files that git ignores. The nodes \
             install its dependencies and start its workers. New runs then switch to this version, and open runs stay on \
-            theirs. A failure or Ctrl-C before the switch changes nothing. The file \(LocalProject.settingsFile) can \
-            set the workers' replicas, requires, prefers and gpu.
+            theirs. A failure or Ctrl-C before the switch changes nothing. The file \(DeploySettings.file) can \
+            set the workers' replicas, requires, prefers and gpu, files to include or exclude, and which variables are \
+            secrets.
             """)
 
     @OptionGroup var client: ClientOptions
@@ -53,6 +54,12 @@ struct DeployCommand: DataDirectoryCommand {
         let change: ProjectSwitch = try await client.post("versions", project.source)
         let size = "\(counted(project.archive.files.count, "file")), \(Human.bytes(project.archive.bytes.count))"
         client.say("Deploying version \(change.version) of \(name) (\(size))")
+        if let secrets = change.secrets, !secrets.isEmpty {
+            client.say(
+                "  Its runs and logs will show [redacted] for the secrets in \(secrets.joined(separator: ", ")).")
+            client.say(
+                "  To correct that, list names under variables.plain or variables.secret in \(DeploySettings.file).")
+        }
         for warning in project.warnings(given: change.variables) { warn(printable(warning)) }
         if change.needsCode { try await client.put(client.path + "/versions/" + change.version, project.archive.bytes) }
         try await client.complete(change)

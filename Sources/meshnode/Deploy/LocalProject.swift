@@ -6,14 +6,10 @@ internal import MeshDaemon
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshGateway
-internal import MeshServing
 internal import MeshWorkspaces
 
 /// What `meshnode dev` would run in a directory, read for a deploy.
 struct LocalProject {
-    /// Has fields of a `kind: Worker`'s `spec`, for the workers that are found in the code.
-    static let settingsFile = "meshnode.deploy.yaml"
-
     let archive: ProjectArchive
     let skills: [SkillSet]
     private(set) var source: ProjectSource
@@ -21,13 +17,15 @@ struct LocalProject {
 
     /// - Parameter directory: an absolute path without links.
     init(at directory: String, envFile: String?) async throws {
-        let archive = try await ProjectArchive(of: directory, without: envFile)
+        let settings = try DeploySettings(in: directory)
+        let archive = try await ProjectArchive(of: directory, without: envFile, settings: settings)
         let relative: (String) -> String = { String($0.dropFirst(directory.count + 1)) }
-        let found = try DefinitionDirectory.read(directory) {
-            archive.files.contains(relative($0)) || archive.directories.contains(relative($0))
-        }
+        let paths = Set(archive.files.union(archive.directories).map { directory + "/" + $0 } + [directory])
+        let found = try DefinitionDirectory.read(directory) { paths.contains($0) }
         for warning in found.skipped { warn(printable(warning)) }
-        let read = try SkillDirectories(of: found)
+        let read = try SkillDirectories(of: found) { path in
+            paths.contains("/" + URL(filePath: path).standardized.path.split(separator: "/").joined(separator: "/"))
+        }
         let files = read.files.withDirectories().files.map { file in
             var file = file
             file.name = relative(file.name)
@@ -40,41 +38,44 @@ struct LocalProject {
         self.source = ProjectSource(code: contentDigest(of: archive.bytes), files: files)
         self.source.keys = archive.keys.sorted()
         self.source.variables = try envFile.map(Self.variables)
-        self.source.workers = try self.workers(beside: DefinitionFiles(files).read())
+        self.source.secret = settings.secret
+        self.source.plain = settings.plain
+        self.source.workers = try self.workers(beside: DefinitionFiles(files).read(), settings: settings.worker)
         guard !files.isEmpty || !self.source.workers.isEmpty else {
             throw CommandFailure(
                 "\(directory) has no definitions, and no code that declares an agent or an actor",
                 hint: "name the directory that 'meshnode dev' runs; files that git ignores do not count", status: .usage
             )
         }
+        try PackageSources(project: directory, files: archive.files, variables: self.source.variables ?? [:]).check()
     }
 
-    /// About the variables that `dev` gives the project, and that it will not have on the nodes.
+    /// About the variables that `dev` gives the project or that its settings name, and that the nodes will not have.
     func warnings(given names: [String]) -> [String] {
         let bytes = FileManager.default.contents(atPath: self.directory + "/.env") ?? Data()
         let missing = EnvFile(bytes: Array(bytes), inherited: [:]).variables
             .filter { !$0.value.isEmpty && !names.contains($0.key) }.keys.sorted()
+        let unknown = (self.source.plain ?? []).filter { !names.contains($0) }
         // Without workers, only definitions and their programs read variables, and they get those of their node.
         let isForNodes: (String) -> Bool = { Self.isOfNodes($0) || self.source.workers.isEmpty }
         return [
             (missing.filter { !isForNodes($0) }, "the workers will lack", "pass them with --env-file"),
             (missing.filter(isForNodes), "a deploy does not set", "configure the nodes themselves"),
         ].filter { !$0.0.isEmpty }.map { "\($0.1) these variables of .env: \($0.0.joined(separator: ", ")); \($0.2)" }
+            + unknown.map { "variables.plain names '\($0)', which is no variable of this deploy" }
     }
 
     /// A `kind: Worker` whose command names a file replaces the worker that was found for that file.
-    private func workers(beside definitions: [ActorDefinition]) throws -> [ProjectSource.Worker] {
+    private func workers(beside definitions: [ActorDefinition], settings: JSONObject) -> [ProjectSource.Worker] {
         let declared = definitions.filter(\.isProjectWorker).map {
             ProjectSource.Worker(name: ActorDefinition.name(inKey: $0.name), spec: $0.json?["spec"] ?? .null)
         }
         let named = Set(declared.flatMap { $0.spec["command"]?.array ?? [] }.map { $0.text.trimmingPrefix("./") })
-        var project = DevProject(directory: self.directory)
-        project.keep(only: self.archive.files)
-        let (found, skipped) = project.plan
+        let paths = self.archive.files.union(self.archive.directories)
+        let (found, skipped) = DevProject(directory: self.directory, only: paths).plan
         for file in skipped {
             warn(printable("\(file) will not run: its directory is not a package; add an __init__.py"))
         }
-        let settings = try self.settings()
         let others = found.filter { worker in !worker.targets.allSatisfy { named.contains($0.trimmingPrefix("./")) } }
         return declared
             + others.map { worker in
@@ -89,20 +90,23 @@ struct LocalProject {
             }
     }
 
-    private func settings() throws -> JSONObject {
-        let bytes = try FileIO.read(self.directory + "/" + Self.settingsFile, limit: ActorDefinition.sourceBytesMax)
-        var settings: JSONObject
-        do { settings = try ServingDefinitions.workerSettings(in: bytes ?? []) } catch {
-            throw CommandFailure("\(Self.settingsFile): \(error.description)", hint: error.hint, status: .usage)
-        }
-        if settings["replicas"] == nil, settings["gpu"] == nil { settings["replicas"] = ["min": 2] }
-        return settings
-    }
-
     private static func variables(in path: String) throws -> [String: String] {
-        let file = EnvFile(bytes: try readInput(path, limit: 256 << 10), inherited: ProcessInfo.processInfo.environment)
+        let shell = ProcessInfo.processInfo.environment
+        let file = EnvFile(bytes: try readInput(path, limit: 256 << 10), inherited: shell, prefersOwn: true)
         if let problem = file.problems.first {
             throw CommandFailure("\(path): " + problem.replacing(" is skipped", with: ""), status: .usage)
+        }
+        for use in file.outerUses where !Self.isOfNodes(use.variable) {
+            let subject = "\(path): \(use.variable) uses ${\(use.name)}"
+            guard use.name == use.variable || file.variables[use.name] == nil else {
+                throw CommandFailure(
+                    "\(subject), which the file sets further down", hint: "set \(use.name) first", status: .usage)
+            }
+            if shell[use.name]?.isEmpty == false {
+                warn(printable("\(subject), and gets this shell's value; set it in the file to prevent that"))
+            } else if !use.hasDefault {
+                warn(printable("\(subject), which is empty, since neither the file nor this shell sets it"))
+            }
         }
         for name in file.variables.keys.sorted() where Self.isOfNodes(name) {
             warn(printable("\(path): \(name) is left out, since the nodes have their own settings"))

@@ -23,24 +23,25 @@ struct ProjectArchive {
     /// - Parameters:
     ///   - directory: an absolute path without links.
     ///   - secret: a file that must not be among them.
-    init(of directory: String, without secret: String?) async throws {
-        let (git, place) = try await Self.rules(for: directory)
+    init(of directory: String, without secret: String?, settings: DeploySettings) async throws {
+        var selection = ProjectSelection(project: directory, settings: settings)
         let secrets = [secret, directory + "/.env"].compactMap { $0.flatMap(Self.status) }.map {
             [$0.st_dev, $0.st_ino]
         }
-        var pending = [""]
-        while let prefix = pending.popLast() {
+        var pending = [("", ProjectSelection.Choice.kept)]
+        while let (prefix, parent) = pending.popLast() {
             for name in try FileManager.default.contentsOfDirectory(atPath: directory + "/" + prefix).sorted()
             where !Self.leftOut.contains(name) && !name.hasPrefix(".env.") && !name.hasSuffix(".env") {
                 let path = prefix + name
                 let source = directory + "/" + path
                 let status = Self.status(of: source)
                 let isDirectory = status.map { $0.st_mode & S_IFMT == S_IFDIR } ?? false
-                guard let inRepository = WorkPath(path)?.below(place) else {
+                guard let valid = WorkPath(path) else {
                     throw CommandFailure(
                         "a project cannot have the path \(path.debugDescription)", hint: "rename it", status: .usage)
                 }
-                if try await git.ignores(inRepository, isDirectory: isDirectory) { continue }
+                let choice = try await selection.choose(valid, isDirectory: isDirectory, parent: parent)
+                if choice == .leftOut { continue }
                 guard let status, isDirectory || status.st_mode & S_IFMT == S_IFREG else {
                     warn(printable("\(path) is neither a file nor a directory, and is left out"))
                     continue
@@ -58,10 +59,11 @@ struct ProjectArchive {
                 else {
                     throw CommandFailure(
                         "with \(path), the project has more than \(Self.entriesMax) files or \(ProjectSource.archiveBytesMax >> 20) MiB",
-                        hint: "list data and build output in .gitignore", status: .usage)
+                        hint: "list data and build output in .gitignore, or under exclude in \(DeploySettings.file)",
+                        status: .usage)
                 }
                 if isDirectory {
-                    pending.append(path + "/")
+                    pending.append((path + "/", choice))
                     self.directories.insert(path)
                     self.bytes += TarHeader(path: path, kind: .directory, mode: 0o755, modified: 0).bytes
                 } else {
@@ -70,6 +72,7 @@ struct ProjectArchive {
                 }
             }
         }
+        try selection.report()
         self.bytes += TarHeader.archiveEnd
     }
 
@@ -90,27 +93,8 @@ struct ProjectArchive {
         }
     }
 
-    /// The rules of the repository around the project, unless that ignores all of it. `place` is the project's there.
-    private static func rules(for directory: String) async throws -> (git: GitIgnore, place: WorkPath?) {
-        var top = directory
-        while Self.status(of: top + "/.git") == nil, let slash = top.lastIndex(of: "/") { top = String(top[..<slash]) }
-        let outer = Self.rules(below: top)
-        if !top.isEmpty, let place = WorkPath(String(directory.dropFirst(top.count + 1))),
-            try await !outer.ignores(place, isDirectory: true)
-        {
-            return (outer, place)
-        }
-        return (Self.rules(below: directory), nil)
-    }
-
-    private static func rules(below top: String) -> GitIgnore {
-        GitIgnore { name, bytesMax in
-            let path = name.hasPrefix("/") ? name : top + "/" + name
-            guard let status = Self.status(of: path) else { return .missing }
-            guard status.st_mode & S_IFMT == S_IFREG else { return .directory }
-            return status.st_size > bytesMax ? .tooLarge : .file(try FileIO.read(path, limit: bytesMax) ?? [])
-        }
-    }
+    /// It follows links.
+    static func isFile(_ path: String) -> Bool { self.status(of: path).map { $0.st_mode & S_IFMT == S_IFREG } ?? false }
 
     private static func status(of path: String) -> stat? {
         var status = stat()

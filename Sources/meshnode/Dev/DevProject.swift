@@ -28,15 +28,16 @@ struct DevProject: Equatable {
     /// The TypeScript and JavaScript files.
     private var scripts: [String: Version] = [:]
 
-    init(directory: String) {
+    /// - Parameter paths: the only files and directories to look at, however many they are.
+    init(directory: String, only paths: Set<String>? = nil) {
         self.directory = directory
         var pending = [""][...]
         var count = 0
-        while count < Self.entriesMax, let prefix = pending.popFirst() {
+        while paths != nil || count < Self.entriesMax, let prefix = pending.popFirst() {
             let names = (try? FileManager.default.contentsOfDirectory(atPath: directory + "/" + prefix)) ?? []
             guard prefix.isEmpty || !names.contains("pyvenv.cfg") else { continue }
             count += names.count
-            for name in names.sorted() where !name.hasPrefix(".") {
+            for name in names.sorted() where !name.hasPrefix(".") && paths?.contains(prefix + name) != false {
                 let isScript = WorkerLanguage.isScript(name)
                 guard isScript || name.hasSuffix(".py") || !name.contains(".") else { continue }
                 let path = prefix + name
@@ -54,11 +55,6 @@ struct DevProject: Equatable {
                 }
             }
         }
-    }
-
-    mutating func keep(only paths: Set<String>) {
-        self.files = self.files.filter { paths.contains($0.key) }
-        self.scripts = self.scripts.filter { paths.contains($0.key) }
     }
 
     /// Whether the workers of `earlier` are out of date. The scripts of a Python project's web pages do not count.

@@ -1,13 +1,24 @@
 /// The variables of a `.env` file, in the dialect that python-dotenv, Compose and shells have in common.
 struct EnvFile: Equatable, Sendable {
+    /// A `${NAME}` that no earlier line has set.
+    struct OuterUse: Equatable, Sendable {
+        var name: String
+        /// The variable whose value has it.
+        var variable: String
+        var hasDefault: Bool
+    }
+
     private(set) var variables: [String: String] = [:]
     /// The lines that were skipped. They name no value, since it may be a secret.
     private(set) var problems: [String] = []
+    private(set) var outerUses: [OuterUse] = []
+    private var prefersOwn = false
 
     init() {}
 
-    /// - Parameter inherited: what `${NAME}` means before the file's own variables do.
-    init(bytes: [UInt8], inherited: [String: String]) {
+    /// - Parameter inherited: what `${NAME}` means. With `prefersOwn`, that applies only if no earlier line sets it.
+    init(bytes: [UInt8], inherited: [String: String], prefersOwn: Bool = false) {
+        self.prefersOwn = prefersOwn
         let text = Self.decode(bytes).replacing("\r\n", with: "\n").replacing("\r", with: "\n")
         let lines = text.unicodeScalars.split(separator: "\n", omittingEmptySubsequences: false).map(Array.init)
         var index = 0
@@ -37,7 +48,7 @@ struct EnvFile: Equatable, Sendable {
             return "write NAME=VALUE"
         }
         rest = rest.dropFirst()
-        let known = self.variables.merging(inherited) { $1.isEmpty ? $0 : $1 }
+        let known = self.variables.merging(inherited) { self.prefersOwn || $1.isEmpty ? $0 : $1 }
         let value: String
         if let quote = rest.first(where: { !Self.isBlank($0) }), quote == "\"" || quote == "'" {
             var body = Array(rest.drop(while: Self.isBlank).dropFirst())
@@ -53,12 +64,12 @@ struct EnvFile: Equatable, Sendable {
                 return "its value must end with the quote that it begins with"
             }
             index = last
-            value = Self.expand(body[..<end], quote: quote, known)
+            value = self.expand(body[..<end], of: name, quote: quote, known)
         } else {
             let comment = rest.indices.dropFirst().first { rest[$0] == "#" && Self.isBlank(rest[$0 - 1]) }
             rest = rest[..<(comment ?? rest.endIndex)].drop(while: Self.isBlank)
             while rest.last.map(Self.isBlank) == true { rest = rest.dropLast() }
-            value = Self.expand(rest, quote: nil, known)
+            value = self.expand(rest, of: name, quote: nil, known)
         }
         // Linux starts no program with a longer variable.
         guard !value.utf8.contains(0), value.utf8.count < 120_000 else { return "its value has a NUL or is too long" }
@@ -76,8 +87,10 @@ struct EnvFile: Equatable, Sendable {
     }
 
     /// Single quotes keep their text. A `$` without braces is text too, since passwords have it.
-    private static func expand(_ text: Text, quote: Unicode.Scalar?, _ known: [String: String]) -> String {
-        guard quote != "'" else { return self.string(text) }
+    private mutating func expand(_ text: Text, of variable: Text, quote: Unicode.Scalar?, _ known: [String: String])
+        -> String
+    {
+        guard quote != "'" else { return Self.string(text) }
         let escapes: [Unicode.Scalar: String] = ["n": "\n", "r": "\r", "t": "\t", "\"": "\"", "\\": "\\", "$": "$"]
         var rest = text
         var result = ""
@@ -86,9 +99,12 @@ struct EnvFile: Equatable, Sendable {
                 result += escaped
                 rest = rest.dropFirst()
             } else if scalar == "$", rest.first == "{", let end = rest.prefix(1024).firstIndex(of: "}") {
-                let parts = self.string(rest[..<end].dropFirst())
+                let parts = Self.string(rest[..<end].dropFirst())
                     .split(separator: ":-", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-                let value = known[parts.first ?? ""] ?? ""
+                let use = OuterUse(
+                    name: parts.first ?? "", variable: Self.string(variable), hasDefault: parts.count == 2)
+                if self.variables[use.name] == nil { self.outerUses.append(use) }
+                let value = known[use.name] ?? ""
                 result += value.isEmpty && parts.count == 2 ? parts[1] : value
                 rest = rest[(end + 1)...]
             } else {
@@ -99,7 +115,7 @@ struct EnvFile: Equatable, Sendable {
     }
 
     /// Windows editors begin a file with a byte order mark, and PowerShell writes UTF-16.
-    private static func decode(_ bytes: [UInt8]) -> String {
+    static func decode(_ bytes: [UInt8]) -> String {
         guard bytes.starts(with: [0xFF, 0xFE]) else {
             return String(decoding: bytes.dropFirst(bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0), as: UTF8.self)
         }

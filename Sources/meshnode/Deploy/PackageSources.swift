@@ -1,0 +1,212 @@
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshCore
+internal import MeshDaemon
+internal import MeshWorkspaces
+
+/// Refuses a project whose packages get their source from a file that the nodes will not have, such as a workspace's root.
+///
+/// A node would ask its default index, which may have another package of the same name. The installer checks the rest.
+struct PackageSources {
+    private static let publicHosts: Set<Substring> = ["pypi.org", "registry.npmjs.org", "registry.yarnpkg.com"]
+
+    /// An absolute path without links.
+    let project: String
+    /// The project's files that are deployed.
+    let files: Set<String>
+    let variables: [String: String]
+
+    func check() throws {
+        if !self.files.contains("uv.lock") { try self.checkPython() }
+        if !self.files.contains("package-lock.json") { try self.checkNode() }
+        let lists = self.files.filter { $0.contains("requirements") && $0.hasSuffix(".txt") }.map(self.deployed)
+        guard !self.files.contains("uv.lock"),
+            self.variables["PIP_EXTRA_INDEX_URL"] != nil
+                || lists.flatMap(Self.lines).contains(where: { $0.hasPrefix("--extra-index-url") })
+        else { return }
+        warn(
+            "with --extra-index-url or PIP_EXTRA_INDEX_URL, pip takes a package from whichever index has the highest "
+                + "version; name one index with --index-url, pin hashes, or deploy a uv.lock")
+    }
+
+    private func checkPython() throws {
+        let own = TOMLValues(self.deployed("pyproject.toml"))
+        let listed = Self.lines(self.deployed("requirements.txt"))
+        let extras = listed.contains { $0.contains(".[") } ? own.texts("project.optional-dependencies") : []
+        let isListed = self.files.contains("requirements.txt") && !listed.contains { Self.namesProject($0) }
+        let lines = self.requirements("requirements.txt") + (isListed ? [] : own.texts("project.dependencies") + extras)
+        let names = Set(lines.compactMap(Self.pythonName)).subtracting(["meshnode"])
+        guard !names.isEmpty else { return }
+        let named = ["pyproject.toml", "uv.toml", "requirements.txt"].map(self.deployed)
+        for directory in self.directories {
+            var files = [(directory + "/uv.toml", "")]
+            let outer = TOMLValues(Self.text(directory + "/pyproject.toml"))
+            let members = Self.expand(outer.texts("tool.uv.workspace.members"), in: directory)
+                .subtracting(Self.expand(outer.texts("tool.uv.workspace.exclude"), in: directory))
+            let isMember = directory != self.project && members.contains(self.project)
+            if isMember || !self.files.contains("pyproject.toml") {
+                files.append((directory + "/pyproject.toml", "tool.uv."))
+                var bound = outer.below("tool.uv.sources").compactMap(\.keys.first)
+                for member in members.union([directory]) where member != self.project {
+                    bound += TOMLValues(Self.text(member + "/pyproject.toml")).texts("project.name")
+                }
+                if let name = names.intersection(bound.compactMap(Self.pythonName)).min() {
+                    throw self.failure(
+                        "\(name) comes from the workspace or the tool.uv.sources of \(directory)/pyproject.toml",
+                        fix:
+                            "put wheels of it and of the siblings that it needs into the project ('uv build --wheel'), "
+                            + "and list their paths with the other dependencies in a requirements.txt")
+                }
+            }
+            for (file, table) in files {
+                let urls = Self.indexes(in: TOMLValues(Self.text(file)), table: table)
+                try self.require(urls, of: file, in: named, fix: "name it in the project's pyproject.toml")
+            }
+        }
+    }
+
+    private func checkNode() throws {
+        let manifest = Self.json(self.deployed("package.json"))
+        let lists = ["dependencies", "optionalDependencies", "peerDependencies"].compactMap { manifest[$0]?.object }
+        // A version with a colon or a slash names its own source.
+        let names = lists.flatMap { $0.filter { !$0.value.text.contains { ":/".contains($0) } }.keys }
+            .filter { $0 != "meshnode" }
+        guard !names.isEmpty else { return }
+        for directory in self.directories {
+            let workspaces = Self.json(Self.text(directory + "/package.json"))["workspaces"]
+            let patterns = (workspaces?.array ?? workspaces?["packages"]?.array ?? []).map(\.text)
+            let members = Self.expand(patterns, in: directory)
+            let isMember = directory != self.project && members.contains(self.project)
+            let siblings = members.compactMap { Self.json(Self.text($0 + "/package.json"))["name"]?.string }
+            if isMember, let name = Set(names).intersection(siblings).min() {
+                throw self.failure(
+                    "\(name) comes from the workspace of \(directory)/package.json",
+                    fix:
+                        "deploy the workspace's root, or put the result of 'npm pack' into the project and depend on it"
+                )
+            }
+            let isPnpmRoot = ProjectArchive.isFile(directory + "/pnpm-workspace.yaml")
+            guard isMember || isPnpmRoot || directory == self.project else { continue }
+            for file in [".npmrc", ".yarnrc", ".yarnrc.yml"].map({ directory + "/" + $0 }) {
+                let urls = Self.lines(Self.text(file)).filter { line in
+                    let scope = line.trimmingPrefix("\"").prefix { $0 != ":" }
+                    let applies = !scope.hasPrefix("@") || names.contains { $0.hasPrefix(scope + "/") }
+                    return applies && line.contains("://") && line.lowercased().contains("registry")
+                }.compactMap { $0.split { " \t=\"'".contains($0) }.first { $0.contains("://") }.map(String.init) }
+                try self.require(
+                    urls, of: file, in: [self.deployed(".npmrc")],
+                    fix: "deploy a package-lock.json, or an .npmrc that names it")
+            }
+        }
+    }
+
+    /// Each of the indexes that a file names must be public, or be named where the nodes can read it.
+    private func require(_ urls: [String], of file: String, in deployed: [String], fix: String) throws {
+        let settings = self.variables.filter { name, _ in
+            ["pip_", "uv_", "npm_config_"].contains(where: name.lowercased().hasPrefix)
+        }
+        for url in urls {
+            // Without the scheme, the credentials and a final slash.
+            let place = (url.split(separator: "://").last?.split(separator: "@").last ?? "").split(separator: "/")
+            let address = place.joined(separator: "/")
+            guard !Self.publicHosts.contains(place.first ?? ""),
+                !(deployed + settings.values).contains(where: { $0.contains(address) })
+            else { continue }
+            throw self.failure("\(file) names the index \(address)", fix: fix + ", or name it in --env-file")
+        }
+    }
+
+    private func failure(_ cause: String, fix: String) -> CommandFailure {
+        CommandFailure(
+            printable("\(cause). The nodes would not know that, and could install another package of the same name"),
+            hint: fix, status: .usage)
+    }
+
+    /// The project's and those above it, up to the top of its repository.
+    private var directories: [String] {
+        let top = LocalGit.repository(around: self.project)
+        return Array(
+            sequence(first: self.project) { path in
+                path == top ? nil : path.lastIndex(of: "/").map { String(path[..<$0]) }
+            })
+    }
+
+    private func deployed(_ name: String) -> String {
+        self.files.contains(name) ? Self.text(self.project + "/" + name) : ""
+    }
+
+    /// The lines of a list, and of those that it includes.
+    private func requirements(_ file: String, above: Set<String> = []) -> [String] {
+        guard !above.contains(file) else { return [] }
+        return Self.lines(self.deployed(file)).flatMap { line -> [String] in
+            let words = line.split { " \t=".contains($0) }
+            guard words.count > 1, ["-r", "--requirement"].contains(words[0]) else { return [line] }
+            let included = URL(filePath: "/" + file + "/../" + words[1]).standardized.path.dropFirst()
+            return self.requirements(String(included), above: above.union([file]))
+        }
+    }
+
+    private static func namesProject(_ line: String) -> Bool {
+        let path = line.split(separator: " ").last?.prefix { $0 != "[" }
+        return path == "." || path == "./"
+    }
+
+    /// Normalized. Nil for an option, a path, or a requirement that has its own URL.
+    private static func pythonName(in requirement: String) -> String? {
+        let stem = requirement.prefix { $0 != ";" && $0 != "#" }
+        let name = stem.prefix { $0.isLetter || $0.isNumber || "-_.".contains($0) }
+        guard let first = name.first, first.isLetter || first.isNumber, !name.hasSuffix(".whl"),
+            !stem.contains(where: { "@/".contains($0) })
+        else { return nil }
+        return name.lowercased().split { "-_.".contains($0) }.joined(separator: "-")
+    }
+
+    /// An `explicit` index serves only the packages that name it.
+    private static func indexes(in values: TOMLValues, table: String) -> [String] {
+        let entries = values.below(table + "index")
+        let explicit = entries.filter { $0.keys.last == "explicit" && $0.text == "true" }.map(\.keys.first)
+        let options = ["index-url", "extra-index-url", "find-links"].flatMap { [table + $0, table + "pip." + $0] }
+        return entries.filter { $0.keys.last == "url" && !explicit.contains($0.keys.first) }.map(\.text)
+            + options.flatMap(values.texts)
+    }
+
+    /// The directories that a workspace's patterns name. `**` reaches three levels deep.
+    private static func expand(_ patterns: [String], in root: String) -> Set<String> {
+        func children(of directory: String, matching text: String) -> [String] {
+            let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
+            let pattern = GitPattern(text)
+            return names.filter { name in
+                !name.hasPrefix(".") && name != "node_modules"
+                    && WorkPath(name).map { pattern?.matches($0, isDirectory: true) } == true
+            }.map { directory + "/" + $0 }.filter(DefinitionDirectory.exists)
+        }
+        var all: Set<String> = []
+        for pattern in patterns {
+            var found = [root]
+            for name in pattern.split(separator: "/").map(String.init) where name != "." {
+                guard name == "**" else {
+                    found = found.flatMap { children(of: $0, matching: name) }
+                    continue
+                }
+                for _ in 0..<3 { found = Array(Set(found + found.flatMap { children(of: $0, matching: "*") })) }
+            }
+            all.formUnion(found)
+        }
+        return all
+    }
+
+    private static func text(_ path: String) -> String {
+        guard ProjectArchive.isFile(path), let bytes = FileManager.default.contents(atPath: path) else { return "" }
+        return EnvFile.decode(Array(bytes))
+    }
+
+    private static func json(_ text: String) -> JSONValue {
+        (try? JSON.decode(JSONValue.self, from: text.utf8)) ?? .null
+    }
+
+    /// Without indentation and comments.
+    private static func lines(_ text: String) -> [String] {
+        text.split(whereSeparator: \.isNewline).map { String($0.drop(while: \.isWhitespace)) }
+            .filter { !$0.hasPrefix("#") && !$0.hasPrefix(";") }
+    }
+}

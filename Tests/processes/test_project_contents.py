@@ -1,0 +1,125 @@
+"""A deploy has the files, the variables and the packages that its project names, and no others."""
+
+import json
+import subprocess
+import unittest
+from pathlib import Path
+
+from project_support import ProjectCase
+from support import PATIENCE, actor_yaml
+
+ONE_REPLICA = "replicas: {min: 1}\n"
+AGENT = """
+import os
+from meshnode import Context, Mesh
+mesh = Mesh()
+
+@mesh.agent
+async def NAME(names: list[str], ctx: Context) -> list[str]:
+    values = [os.environ.get(name, name) for name in names]
+    print("NAME has", *values, flush=True)
+    return await ctx.step("read", lambda: values)
+"""
+PYPROJECT = '[project]\nname = "shop"\nversion = "1"\ndependencies = [\n  "Team_Billing>=1",  # ours\n]\n'
+WORKSPACE = '[tool.uv.workspace]\nmembers = ["shop", "libs/*"]\n'
+PACKAGE = '{"name": "shop", "dependencies": {"@team/billing": "*"}}'
+INDEX = "http://127.0.0.1:1/team"
+
+
+def agent(name: str) -> str:
+    return AGENT.replace("NAME", name)
+
+
+class Contents(ProjectCase):
+    def run_deploy(self, project: Path, *flags: object, **variables: str) -> subprocess.CompletedProcess[str]:
+        environment = {"XDG_CONFIG_HOME": str(self.project.parent / "settings"), "HOME": str(self.mesh.folder)}
+        environment["GIT_CONFIG_NOSYSTEM"] = "1"
+        arguments = "deploy", project, "--data", self.node.data, "-o", "json", *flags
+        return self.mesh.command(*arguments, environment=environment | variables, timeout=2 * PATIENCE)
+
+    def deployed_files(self) -> list[str]:
+        version = json.loads(self.succeed(self.run_deploy(self.project)).stdout)["version"]
+        top = self.node.data / f"deploys/code/shop.deploy-{version}"
+        names = (str(path.relative_to(top)) for path in top.rglob("*") if path.is_file())
+        return sorted(name for name in names if "meshnode" not in name and name != "cat.yaml")
+
+    def test_every_rule_of_git_applies_unless_the_project_overrides_it(self) -> None:
+        subprocess.run(["git", "init", "--quiet", self.project.parent], check=True)
+        rules = {"../.gitignore": "*.log\n/common/key\ngenerated/\ndata/", "../settings/git/ignore": "*.pem"}
+        files = "a.log", "a.pem", "a.bak", "../common/key", "../common/text", "generated/a", "data/a/b.bin", "data/c"
+        self.write(rules | dict.fromkeys(files, "") | {"cat.yaml": actor_yaml("cat", ["cat"])})
+        (self.project / "linked").symlink_to("../common")
+        self.assertEqual(self.deployed_files(), ["a.bak", "linked/text"])
+
+        self.write({"../settings/git/config": "[core]\nexcludesFile = ~/laptop/own", "../own": "*.bak\n*.pem"})
+        self.write({"meshnode.deploy.yaml": "include: [generated/, data/a/*.bin]\nexclude: [linked/]"})
+        self.assertEqual(self.deployed_files(), ["data/a/b.bin", "generated/a"])
+
+        # The repository ignores the whole project, and its other rules still apply.
+        self.write({"../.git/info/exclude": "*", "meshnode.deploy.yaml": "exclude: [linked/]", "kept": ""})
+        self.assertEqual(self.deployed_files(), ["kept"])
+        for text in "include: [absent/]", "include: [../common]", "exclude: ['!a']", "exclude: a":
+            self.fail_to_deploy({"meshnode.deploy.yaml": text}, "meshnode.deploy.yaml", text[:7], status=2)
+
+    def test_variables_come_from_the_file_and_secrets_stay_within_the_project(self) -> None:
+        lines = "HOST=live", "URL=db://${HOST}/a", "BUILD=${NUMBER}", "JIRA_KEY=PLATFORM", "QUEUE_KEY=SHIPMENTS"
+        settings = ONE_REPLICA + "variables: {secret: [DB_PWD], plain: [JIRA_KEY]}"
+        self.write({"../live.env": "\n".join([*lines, "DB_PWD=swordfish"]), "meshnode.deploy.yaml": settings})
+        # The package comes after more files than `meshnode dev` looks at.
+        self.write({"support/__init__.py": "", "support/desk.py": agent("desk"), ".gitignore": "data/"})
+        self.write({f"data/{number}": "" for number in range(5_000)})
+        flags = "--env-file", self.project.parent / "live.env"
+        said = self.succeed(self.run_deploy(self.project, *flags, HOST="staging", NUMBER="7")).stderr
+        self.assertIn("BUILD uses ${NUMBER}, and gets this shell's value", said)
+        self.assertIn("for the secrets in DB_PWD, QUEUE_KEY.", said)
+
+        run = self.ask("desk", ["URL", "BUILD", "JIRA_KEY", "QUEUE_KEY", "DB_PWD", "swordfish"])
+        self.assertEqual(run["output"], ["db://live/a", "7", "PLATFORM"] + 3 * ["[redacted]"])
+        shown = self.succeed(self.node.command("runs", "show", run["id"])).stdout
+        self.assertIn("recorded as [redacted]", shown)
+        self.assertNotIn("swordfish", shown + json.dumps(self.get("/v1/runs")))
+
+        self.write({"../sales/sales.py": agent("sales"), "../sales/meshnode.deploy.yaml": ONE_REPLICA})
+        self.succeed(self.run_deploy(self.project.parent / "sales"))
+        other = self.ask("sales", ["SHIPMENTS"])
+        self.assertEqual((other["input"], other["output"]), (["SHIPMENTS"], ["SHIPMENTS"]))
+        log = self.node.command("logs").stdout
+        self.assertIn("sales has SHIPMENTS", log)
+        self.assertIn("desk has db://live/a 7 PLATFORM [redacted] [redacted]", log)
+
+        for names, cause in ("DB_PWT", "did you mean 'DB_PWD'"), ("HOST", "too short"):
+            result = self.try_deploy({"meshnode.deploy.yaml": f"variables: {{secret: [{names}]}}"})
+            self.assertEqual((result.returncode != 0, cause in result.stderr), (True, True), result.stderr)
+        self.fail_to_deploy({"../live.env": "URL=${HOST}\nHOST=live"}, "set HOST first", flags=flags, status=2)
+
+    def test_a_package_that_could_come_from_another_source_is_refused(self) -> None:
+        python, node = {"shop/pyproject.toml": PYPROJECT}, {"shop/package.json": PACKAGE}
+        sibling = {"pyproject.toml": WORKSPACE, "libs/b/pyproject.toml": "project = {name = 'team.billing'}"}
+        root = {"package.json": '{"workspaces": ["*"]}'}
+        sources = WORKSPACE + '[tool.uv.sources]\n"team-billing" = {git = "a"}'
+        for number, (files, cause) in enumerate(
+            [
+                (python | sibling, "team-billing comes from the workspace"),
+                (python | {"pyproject.toml": sources}, "team-billing comes from the workspace"),
+                (python | {"pyproject.toml": f'{WORKSPACE}[[tool.uv.index]]\nurl = "{INDEX}"'}, "names the index"),
+                (python | {"shop/uv.toml": f'index-url = "{INDEX}"', "shop/.gitignore": "uv.toml"}, "names the index"),
+                (node | root | {"b/package.json": '{"name": "@team/billing"}'}, "billing comes from the workspace"),
+                (node | root | {".npmrc": f"@team:registry={INDEX}"}, "names the index"),
+                (node | {"shop/.yarnrc.yml": f'npmRegistryServer: "{INDEX}"'}, "names the index"),
+                ({"shop/pyproject.toml": f'{PYPROJECT}[[tool.pdm.source]]\nurl = "{INDEX}"'}, "does not read"),
+            ]
+        ):
+            with self.subTest(files):
+                self.project = self.mesh.folder / str(number)
+                self.write(files | {"shop/shop.py": agent("shop")})
+                result = self.run_deploy(self.project / "shop")
+                self.assertEqual((result.returncode != 0, cause in result.stderr), (True, True), result.stderr)
+
+        # A member that needs no sibling gets as far as the installer, which finds the stray bracket.
+        self.project = self.mesh.folder / "0"
+        self.write({"libs/b/pyproject.toml": "project.name = 'other'", "shop/pyproject.toml": PYPROJECT + "["})
+        self.assertIn("the installer", self.run_deploy(self.project / "shop").stderr)
+
+
+if __name__ == "__main__":
+    unittest.main()
