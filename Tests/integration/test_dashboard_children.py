@@ -9,6 +9,8 @@ from scripted import Call, echo
 from sdk_support import start_worker
 
 WORKER = """
+from pathlib import Path
+
 from meshnode import Context, Mesh
 
 mesh = Mesh()
@@ -49,6 +51,34 @@ async def price(row: dict, ctx: Context) -> dict:
 @mesh.agent
 async def clerk(text: str, ctx: Context) -> str:
     return await ctx.chat("clerk_model", text, tools=[lookup])
+
+def is_fixed() -> bool:
+    return Path(__file__).with_name("fixed").exists()
+
+def draft(order: int) -> str:
+    return "<b>second draft" if is_fixed() else "first draft"
+
+def pay(order: int, memo: str) -> str:
+    if order == 1 and not is_fixed():
+        raise ValueError("the bank is closed")
+    return f"receipt {order}"
+
+@mesh.agent
+async def payroll(count: int, ctx: Context) -> list[str]:
+    receipts, errors = [], []
+    for order in range(1, count + 1):
+        memo = await ctx.step("draft", draft, order)
+        try:
+            receipts.append(await ctx.step("pay", pay, order, memo, once=True))
+        except Exception as error:
+            errors.append(error)
+    if errors:
+        raise errors[0]
+    return receipts
+
+@mesh.agent
+async def month(count: int, ctx: Context) -> list[str]:
+    return await ctx.call(payroll, count)
 """
 
 
@@ -103,6 +133,27 @@ class Children(BrowserCase):
         (view,) = self.get(f"/v1/runs?parent={root}&steps=1")["runs"]
         self.assertEqual([each["counts"] for each in view["omitted_steps"]], [{"completed": 166, "failed": 3}])
         self.request("GET", f"/v1/runs/{run}?steps=-1", status=400)
+
+    def test_the_step_of_a_stalled_child_is_settled_on_the_page_of_its_parent(self):
+        failed = self.start("month", 2)
+        self.wait_run(failed, "failed")
+        (self.mesh.folder / "fixed").touch()
+        page = self.visit(f"runs/{failed}")
+        self.button("Retry").click()
+        self.button("Retry run").click()
+        self.button("Settle").click()
+        dialog = page.get_by_role("dialog")
+        expect(dialog.get_by_role("group")).to_contain_text(re.compile("pay#1.*<b>second draft.*earlier.*receipt 2"))
+        expect(dialog.get_by_label("Match by input")).to_be_visible()
+        dialog.get_by_label("Decision on").select_option("result")
+        dialog.get_by_label("Result of").fill("no JSON")
+        self.check_layout("children-settling")
+        self.button("Settle and retry").click()
+        dialog.get_by_label("Result of").fill('"by hand"')
+        self.button("Settle and retry").click()
+        self.expect_status("Completed")
+        retry = self.get(f"/v1/runs/{failed}")["retried_as"]
+        self.assertEqual(self.get(f"/v1/runs/{retry}")["output"], ["receipt 1", "by hand"])
 
     def test_a_child_stands_under_the_tool_that_called_it(self):
         self.agent(self.model([Call("lookup", {"order": 7}), Call("lookup", {"order": 8})], echo), "clerk_model")

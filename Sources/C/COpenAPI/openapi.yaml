@@ -564,7 +564,8 @@ paths:
     get:
       operationId: previewRetry
       tags: [Runs]
-      summary: List the completed steps that a retry or a fork would execute again.
+      summary: 'List the steps that a retry or a fork would execute again, and those that a person must settle.'
+      description: For an open run whose child has stalled, it lists the steps of that child.
       parameters:
         - {$ref: '#/components/parameters/Follow'}
         - {name: from, in: query, schema: {type: string}}
@@ -580,6 +581,7 @@ paths:
       operationId: retryRun
       tags: [Runs]
       summary: 'Retry a failed, canceled or stalled run, or fork any run from a step.'
+      description: For an open run whose child has stalled, it settles and retries that child, and returns the open run itself. `settle` and `match_by_input` need an admin or a worker of the agent, and cannot be combined with `from`.
       parameters: [{$ref: '#/components/parameters/Follow'}]
       requestBody:
         content:
@@ -589,7 +591,15 @@ paths:
               additionalProperties: false
               properties:
                 from: {type: [string, 'null'], description: The key or unique name of the first step to execute again.}
-                accept_changes: {type: [boolean, 'null'], description: Keep all recorded results although their arguments differ.}
+                accept_changes: {type: [boolean, 'null'], description: Keep the recorded results of steps whose arguments have changed. It settles no effect.}
+                settle:
+                  type: [object, 'null']
+                  description: "A decision for each step, by its key. The key of a child's step follows the key of the child's call and a slash."
+                  additionalProperties:
+                    oneOf:
+                      - {type: object, additionalProperties: false, required: [execute], properties: {execute: {const: true, description: The step shall execute.}}}
+                      - {type: object, additionalProperties: false, required: [result], properties: {result: {description: The step has happened with this result. At most 32 KiB.}}}
+                match_by_input: {type: [boolean, 'null'], description: 'A step with another visible input is another effect, also in children and later retries.'}
       responses: {'202': {description: The new run., content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}, default: *error}
   /v1/runs/{id}/signals/{name}:
     parameters: [{$ref: '#/components/parameters/Id'}, {$ref: '#/components/parameters/Name'}]
@@ -3620,7 +3630,8 @@ components:
          withheld: {type: boolean, description: The guardrails of a run above it keep its values from this caller.},
          discards: {type: array, items: {type: string}, description: The completed steps that a retry does not keep. Only in its answer.},
          stalled: {type: [object, 'null'], required: [step, reason], properties: {step: {type: [string, 'null']}, reason: {type: string},
-           location: {type: string}, recorded: {type: string}, asked: {type: string}, hint: {type: string}}},
+           location: {type: string}, recorded: {type: string}, asked: {type: string}, hint: {type: string},
+           unsettled: {type: array, items: {type: string}, description: The keys of the steps that a person must settle.}}},
          warnings: {type: array, items: {type: object, properties: {step: {type: [string, 'null']}, message: {type: string}}}},
          progress: {description: The latest value that its function has reported.},
          children: {type: object, properties: {total: {type: integer}, open: {type: integer}, completed: {type: integer},
@@ -3651,6 +3662,29 @@ components:
         repeats: {type: array, items: {type: string}}
         repeats_if_changed: {type: array, items: {type: string}, description: These repeat only under another name or with other arguments.}
         staying_writes: {type: array, items: {type: string}, description: The steps that are not kept and whose network writes stay in effect.}
+        unsettled:
+          type: array
+          description: The steps that the retry cannot decide, as far as the runs have met them.
+          items:
+            type: object
+            required: [step, name, input, reason, candidates]
+            properties:
+              step: {type: string}
+              name: {type: string}
+              input: {description: Null if it is not known or the caller may not read it.}
+              reason: {type: string}
+              candidates:
+                type: array
+                description: The first five of the earlier effects that it could be.
+                items:
+                  type: object
+                  required: [step, state]
+                  properties: {step: {type: string}, state: {type: string, enum: [completed, unknown]}, input: {}, result: {}}
+        interrupted: {type: array, items: {type: string}, description: The `once` steps that were stopped. They get `outcome_unknown` unless they are settled.}
+        replayed_failures:
+          type: array
+          description: The failed steps that the retry only replays, unless they are settled.
+          items: {type: object, required: [step, name, error], properties: {step: {type: string}, name: {type: string}, error: {type: string}}}
         complete: {type: boolean, description: 'False if there are too many steps, or if a child cannot be read.'}
     BulkResult:
       type: object

@@ -3,7 +3,7 @@
 import { ApiError, api, listRuns, parse, send, serverSentEvents, sleep, url, withQuery } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { repeatedSteps, repeatedStepsOfMatching } from "./repeats.js";
+import { repeatedSteps, repeatedStepsOfMatching, settlements } from "./repeats.js";
 import { confirmed, isDraft, notice } from "./widgets.js";
 
 const CHOICES_MAX = 500;
@@ -36,16 +36,17 @@ export const mayFork = (run) => !isDraft(run) && !run.rows;
 export const canFork = (run) => mayFork(run) && run.steps.some(canForkFrom);
 
 /** Resolves to the body of the request, or to nothing if the user goes back. */
-async function askToRetry(count, { hasStalled, isBatch, note, runs, path }) {
+async function askToRetry(count, { hasStalled, isUnsettled, isBatch, note, runs, path }) {
   const accepts = h("input", { type: "checkbox" });
-  const consequence = `A new run keeps the steps before the one that ${hasStalled ? "stalled" : "did not complete"}. `
-    + "That step and all later ones execute again, with their effects and the agent's current definition."
-    + " A step marked once is repeated only if it reported an error or was undone."
-    + (hasStalled ? " A step that was renamed also executes again." : "");
+  const consequence = `A new run keeps the steps before the one that ${hasStalled ? "stalled" : "did not complete"}, `
+    + "and continues there with the agent's current definition."
+    + " A step marked once is repeated only if it is known to have failed, was undone, or is settled so."
+    + (hasStalled && !isUnsettled ? " A step that was renamed also executes again." : "");
   const option = h("label.option", accepts, "Keep recorded results even if the code now passes other arguments");
+  const settling = runs?.length === 1 ? settlements() : null;
   return await confirmed(`Retry ${these(count)}?`, [isBatch ? "Only the rows that have not completed run again." : consequence, note], `Retry ${runsOf(count)}`,
-    option, runs ? repeatedSteps(runs, accepts) : repeatedStepsOfMatching(path, accepts))
-    && { accept_changes: accepts.checked };
+    settling?.element, option, runs ? repeatedSteps(runs, accepts, null, settling?.show) : repeatedStepsOfMatching(path, accepts))
+    && { accept_changes: accepts.checked, ...settling?.body() };
 }
 
 const askToCancel = (count, note) => confirmed(`Cancel ${these(count)}?`,
@@ -78,10 +79,17 @@ export async function retry(selected, progress) {
   // The retry of a parent retries its child.
   const runs = failed.filter((run) => !failed.some((other) => other.id === run.parent));
   const body = await askToRetry(runs.length, {
-    hasStalled: runs.some((run) => run.stalled), isBatch: runs.every((run) => run.rows),
+    hasStalled: runs.some((run) => run.stalled), isUnsettled: runs.every((run) => run.stalled?.unsettled), isBatch: runs.every((run) => run.rows),
     note: leftOut(selected.length - runs.length, "with nothing to retry"), runs,
   });
   return body && postEach(runs, "retry", body, progress);
+}
+
+/** For an open run that waits for a stalled child. The answer is the run itself. */
+export async function settleChildren(run) {
+  const settling = settlements();
+  return await confirmed("Settle the steps of its children?", "Each child that you settle is retried, and this run goes on with its result.", "Settle and retry",
+    settling.element, repeatedSteps([run], null, null, settling.show)) && postEach([run], "retry", settling.body());
 }
 
 export async function cancel(selected, progress) {

@@ -52,6 +52,12 @@ function pager({ number, count }, turn) {
 }
 
 function stallNotice({ id, stalled, undoing }) {
+  if (stalled.unsettled) {
+    return notice("bad", `Stalled at ${stalled.step}`, [
+      `${format.sentence(stalled.reason)}.`, h("br"),
+      "Choose Retry to say whether it shall execute or has happened. ", h("code", `meshnode runs retry ${id} --dry-run`), " lists the same steps.",
+    ]);
+  }
   return notice("bad", stalled.step ? `Stalled at ${stalled.step}` : "Stalled", [
     format.sentence(stalled.reason), h("br"),
     [["Line", stalled.location], ["Recorded", stalled.recorded], ["Now", stalled.asked]]
@@ -59,7 +65,7 @@ function stallNotice({ id, stalled, undoing }) {
     stalled.hint ? `${format.sentence(stalled.hint)}. ` : "It continues when code that fits attaches. ",
     undoing ? "Cancel it again to end it without undoing its steps." : [
       stalled.hint ? "Then" : "Otherwise", " retry it, here or with ", h("code", `meshnode runs retry ${id}`),
-      ". Add ", h("code", "--accept-changes"), " to keep all recorded results.",
+      ". Add ", h("code", "--accept-changes"), " to keep the recorded results of steps whose arguments have changed.",
       " A retry may execute completed steps again; the button and ", h("code", "--dry-run"), " list them first.",
     ],
   ]);
@@ -85,9 +91,9 @@ function provenance(run) {
   return entries.some(([, fact]) => fact) && h("section.card.padded", facts(entries));
 }
 
-function summary(run, agent, act, caller, trace) {
+function summary(run, agent, act, caller, trace, stalledChild) {
   function button(title, action) {
-    const isRefused = !mayChange(caller) && ["fork", "retry", "cancel"].includes(action);
+    const isRefused = !mayChange(caller) && ["fork", "retry", "settle", "cancel"].includes(action);
     return h(action === "cancel" ? "button.danger" : "button",
       { onclick: () => act[action](), "data-key": action, disabled: isRefused, title: isRefused && actions.READ_ONLY }, title);
   }
@@ -105,8 +111,10 @@ function summary(run, agent, act, caller, trace) {
       !run.rows && button("Compare", "compare"),
       actions.canFork(run) && button("Fork", "fork"),
       actions.canRetry(run) && button("Retry", "retry"),
+      stalledChild?.stalled.unsettled && button("Settle", "settle"),
       !run.ended && button("Cancel run", "cancel")),
     run.stalled && stallNotice(run),
+    stalledChild && notice("bad", "It waits for a stalled child", [runLink(stalledChild.id), `: ${stalledChild.stalled.reason}.`]),
     (run.status === "failed" || run.error?.code === "undo_failed") && problem(run.error),
     actions.discardsNotice(actions.discardsOf([run.id])),
     run.warnings?.length > 0 && notice("warn", format.counted(run.warnings.length, "warning"),
@@ -150,7 +158,7 @@ export function runPage({ name: id, rest, query, caller, signal }) {
   const [problems, report] = problemArea(top);
   const [[actionProblems, reportAction], [recordProblems, reportRecords]] = [problemArea(), problemArea()];
   const [trace, stream] = [new Trace(id, query.get("page") ?? "last"), new AbortController()];
-  let run, agent, graph;
+  let run, agent, graph, stalledChild;
   // The address names the step that was opened last, and the child run that it belongs to.
   let isSeeking = query.has("step");
 
@@ -173,6 +181,7 @@ export function runPage({ name: id, rest, query, caller, signal }) {
   const act = {
     cancel: changing(() => actions.cancel([run]), update),
     retry: changing(() => actions.retry([run]), visit),
+    settle: changing(() => actions.settleChildren(run), () => [refresh(), refreshStalls()]),
     fork: changing(async (step) => {
       const origin = step?.run ?? id;
       const view = await api(withQuery(url`/v1/runs/${origin}`, { page: trace.pageOf(origin)?.number }), { signal });
@@ -223,7 +232,7 @@ export function runPage({ name: id, rest, query, caller, signal }) {
     const [isTold, steps, page] = [isStory(), trace.steps(id), trace.pageOf(id)];
     transcript.element.hidden = !isTold;
     story.classList.toggle("has-transcript", isTold);
-    patch(top, summary(run, agent, act, caller, trace), !isTold && figures(run));
+    patch(top, summary(run, agent, act, caller, trace, !run.ended && stalledChild || null), !isTold && figures(run));
     showQuestions(questions, run);
     if (isTold) transcript.render(run);
     patch(body,
@@ -274,6 +283,10 @@ export function runPage({ name: id, rest, query, caller, signal }) {
   }, report);
   const refreshChildren = poll(signal, 3000, () => run && trace.isPolled
     && trace.refresh(new Set([...(isStory() ? transcript : waterfall).unfoldedRuns, oldestOpenChild(run)].filter(Boolean)), signal).then(render));
+  const refreshStalls = poll(signal, 3000, async () => {
+    const { runs } = run && !run.ended && oldestOpenChild(run) ? await listRuns({ stalled: "true" }, 100, signal) : { runs: [] };
+    stalledChild = runs.find((each) => each.stalled && (each.parent === id || trace.runs.has(each.parent)));
+  });
   const refreshRecords = poll(signal, 700, async () => {
     for (const each of run && isStory() ? transcript.shownRuns : []) await records.update(each, signal, renderSoon);
   }, reportRecords);

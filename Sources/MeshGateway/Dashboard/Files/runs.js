@@ -55,7 +55,7 @@ function filterOf(query) {
 function stalledNotice({ runs, next }) {
   const count = next ? `At least ${runs.length} runs are` : runs.length === 1 ? "1 run is" : `${runs.length} runs are`;
   return runs.length > 0 && notice("bad", `${count} stalled`,
-    ["A stalled run does not fit its agent's code. ", h("a", { href: "#/runs?status=stalled" }, "Show stalled runs")]);
+    ["A stalled run does not fit its agent's code, or has a step that a person must settle. ", h("a", { href: "#/runs?status=stalled" }, "Show stalled runs")]);
 }
 
 /** Calls `change` with the new filter. */

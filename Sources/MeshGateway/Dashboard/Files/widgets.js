@@ -92,11 +92,15 @@ export function toast(message) {
 export const tabs = (choices, chosen, choose) => h("div.tabs", choices.map(([choice, title]) =>
   h("button", { type: "button", "aria-pressed": String(choice === chosen), onclick: () => choose(choice) }, title)));
 
-/** Resolves to true if the user confirms. `fields` are shown above the buttons. */
+/** Resolves to true if the user confirms. `fields` are shown above the buttons, and one with a custom error keeps the dialog open. */
 export function confirmed(title, consequence, verb, ...fields) {
+  function confirm() {
+    const faulty = [...dialog.querySelectorAll(":invalid")].find((field) => field.validity?.customError);
+    faulty ? faulty.reportValidity() : dialog.close("yes");
+  }
   const dialog = h("dialog.stack", { "aria-label": title }, h("h2", title), h("p", consequence), fields, h("div.row.end",
     h("button", { onclick: () => dialog.close() }, "Go back"),
-    h(fields.length ? "button.primary" : "button.danger", { onclick: () => dialog.close("yes") }, verb)));
+    h(fields.length ? "button.primary" : "button.danger", { onclick: confirm }, verb)));
   document.body.appendChild(dialog).showModal();
   return new Promise((resolve) => {
     dialog.onclose = () => {
