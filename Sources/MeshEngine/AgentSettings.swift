@@ -46,9 +46,6 @@ public struct AgentSettings: Sendable {
     package var interceptor: @Sendable (Evaluation) -> any StepInterceptor = { _ in
         preconditionFailure("the engine has no interceptor")
     }
-    package var retryChild: @Sendable (StepStart, RunRequest, Attempt) async throws -> ChildRetry = { _, _, _ in
-        .expired
-    }
     /// The member that leads an actor's partition, as far as this node knows.
     package var leader: @Sendable (ActorPath) -> NodeID? = { _ in nil }
     package var releases: ReleaseStore?

@@ -6,20 +6,28 @@ public final class RunStep: Sendable {
     /// Names the step within its run.
     public let key: String
     /// The same in every execution of this step. Pass it on, so that others can recognize a repeat.
-    public let idempotencyKey: String
+    public var idempotencyKey: String {
+        self.isKeyRead.store(true, ordering: .relaxed)
+        return self.unreadKey
+    }
+    /// The same key, for code that only hands it to the step's real body.
+    package let unreadKey: String
     package let output: any StepOutput
     /// What the step has written below `/state`.
     package let files = Mutex<[String: FileWrite]?>(nil)
     /// What a worker's step has changed in its arguments.
     package let changes = Mutex<JSONValue?>(nil)
+    private let isKeyRead = Atomic(false)
     private let counted = Mutex<Usage?>(nil)
 
     package init(key: String, idempotencyKey: String, output: any StepOutput) {
         self.key = key
-        self.idempotencyKey = idempotencyKey
+        self.unreadKey = idempotencyKey
         self.output = output
     }
 
+    /// A retry takes a step that has read its idempotency key for an effect.
+    package var hasReadKey: Bool { self.isKeyRead.load(ordering: .relaxed) }
     package var usage: Usage? { self.counted.withLock { $0 } }
 
     /// Streams text to readers at once. All of it is recorded when the step ends.

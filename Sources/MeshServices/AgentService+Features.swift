@@ -8,7 +8,9 @@ extension AgentService {
     package var deployments: Versions { Versions(service: self) }
     package var evaluations: Evaluations { Evaluations(service: self) }
     package var search: RunSearch { RunSearch(service: self) }
-    package var retries: Retries { Retries(service: self) }
+    package var retries: Retries {
+        Retries(service: self) { try await self.questions.checkMayReuseAnswers(of: $0, in: $1) }
+    }
     package var bulk: BulkCommands { BulkCommands(service: self) }
     package var workerChecks: WorkerChecks { WorkerChecks(service: self) }
     package var questions: Questions { Questions(service: self) }

@@ -38,7 +38,6 @@ extension Daemon {
         settings.sessionRetention = self.configuration.sessionRetention
         settings.recordsArguments = ProcessInfo.processInfo.environment["MESHNODE_RECORD_ARGUMENTS"] == "1"
         settings.interceptor = { CaseInterceptor($0) }
-        settings.retryChild = { try await $2.service.retries.retry(childAt: $0, $1, of: $2.record) }
         settings.leader = { [runtime = self.runtime] in runtime.leader(ofActor: $0) }
         settings.backlogMax = self.configuration.maxBacklog
         settings.pushHosts = self.configuration.pushHosts

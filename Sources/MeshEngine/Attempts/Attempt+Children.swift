@@ -136,7 +136,7 @@ extension Attempt {
 
     /// Nil until the step has begun.
     package func child(at key: String) -> String? {
-        self.state.withLock { $0.children.ids[key] ?? $0.history.steps[key]?.start.child }
+        self.state.withLock { $0.child(at: key) }
     }
 
     /// In this run's partition, messages between the two need no outbox.

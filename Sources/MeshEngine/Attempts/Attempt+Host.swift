@@ -38,8 +38,9 @@ extension Attempt: RunHost {
         if self.state.withLock({ $0.children.areHidden }) { start.childCall?.isHidden = true }
         if let end = try await self.substitute(for: start, step) { return try Self.recorded(end).value }
         let nature: StepSlots.Nature = child.session == nil && child.variables.isEmpty ? .callByInput : .plain
-        if let end = try await self.place(&start, nature) { return try Self.recorded(end).value }
-        let end = try await self.wait(start) {
+        let context: JSONValue = [child.session.map(JSONValue.string) ?? .null, .object(child.variables)]
+        let item = nature == .callByInput ? nil : self.item(for: context)
+        let end = try await self.placeAndWait(start, nature, item: item) { start in
             let version = InheritedVersion(
                 of: child.agent, from: self.state.withLock { $0.history.record.release == nil ? $0.worker : nil },
                 in: self.service.engine)
@@ -73,6 +74,13 @@ extension Attempt: RunHost {
             request.applyTimeout(of: child, by: self.record, in: self.service.engine)
             return .child(request)
         }
+        if end.isTruncated == true {
+            self.state.withLock { _ = $0.children.truncated.insert(step.key) }
+            // A model is told with the result, and a batch's report marks the row.
+            if self.state.withLock({ $0.calls.link(of: start) == nil }), self.record.rows == nil {
+                await self.warn("the answer of the child \(child.agent) was cut off at its token limit", at: step.key)
+            }
+        }
         let explained = self.explaining(end, of: start)
         try await self.enforceBudgets(afterChild: end)
         return try Self.recorded(explained).value
@@ -80,7 +88,7 @@ extension Attempt: RunHost {
 
     package func sleep(for duration: Duration, as step: StepIdentity) async throws {
         if try await self.substitute(for: StepStart(step)) != nil { return }
-        let end = try await self.wait(StepStart(step)) { .sleep(milliseconds: duration.timerMilliseconds) }
+        let end = try await self.placeAndWait(StepStart(step)) { _ in .sleep(milliseconds: duration.timerMilliseconds) }
         _ = try Self.recorded(end) as RunContext.Recorded<JSONValue>
     }
 
@@ -101,7 +109,10 @@ extension Attempt: RunHost {
         if let end = try await self.substitute(for: StepStart(step), step, asking: question) {
             return try Self.recorded(end).value
         }
-        let end = try await self.wait(StepStart(step, in: self.history), prompt: prompt) {
+        let item = self.item(for: [
+            .string(prompt), JSONValue(encoding: question.approvers ?? []), .bool(question.excludesOwner == true),
+        ])
+        let end = try await self.placeAndWait(StepStart(step, in: self.history), prompt: prompt, item: item) { _ in
             guard !self.service.settings.isEphemeral else {
                 throw AgentError(
                     .notDurable, "an ephemeral run cannot wait for a person", hint: "make a durable call")
@@ -172,7 +183,7 @@ extension Attempt: RunHost {
 
     private func signal(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> StepEnd {
         if let end = try await self.substitute(for: StepStart(step)) { return end }
-        return try await self.wait(StepStart(step)) {
+        return try await self.placeAndWait(StepStart(step)) { _ in
             guard !self.service.settings.isEphemeral else {
                 throw AgentError(.notDurable, "an ephemeral run cannot wait for a signal", hint: "make a durable call")
             }
@@ -204,6 +215,7 @@ extension Attempt: RunHost {
 
     package func recordedResult(of key: String) async throws -> JSONValue? {
         guard let end = self.recordedEnd(of: key) else { return nil }
+        self.state.withLock { $0.changeRetry { $0.path.reach(key, withInner: false) } }
         return try await self.values.whole(end).result?.value
     }
 

@@ -39,15 +39,26 @@ extension Attempt {
         async throws -> StepEnd
     {
         var start = start
-        if let end = try await self.place(&start, mode == .once ? .once : .plain) { return self.noted(end) }
+        let placed = try await self.place(&start, mode == .once ? .once : .plain)
+        let end = if let placed { self.noted(placed) } else { try await self.executePlaced(start, mode: mode, body) }
+        self.noteOutcome(end, of: start)
+        return end
+    }
+
+    private func executePlaced(
+        _ start: StepStart, mode: StepMode, _ body: (RunStep) async throws -> StepResult<JSONValue>
+    ) async throws -> StepEnd {
+        var start = start
         let known = try await self.knownStep(start)
         if let end = known?.end { return self.noted(try await self.values.whole(end)) }
         try await self.stopIfDryRun(at: start)
-        let afterWrites = self.errorForEarlierWrites(of: start, known: known)
+        let isSettled = start.facts?.isSettled == true && known == nil
+        let afterWrites = isSettled ? nil : self.errorForEarlierWrites(of: start, known: known)
         let mode = afterWrites == nil ? mode : .once
         if mode == .once, self.service.engine.mesh.supports(.undoOnFailure) { start.markOnce() }
         if mode == .once { self.state.withLock { $0.mayHaveEffects = true } }
-        let wasRetried = mode == .once && (self.record.lineage?.hasBegun(start) == true || self.twin(of: start) != nil)
+        let wasRetried =
+            mode == .once && !isSettled && (self.record.lineage?.hasBegun(start) == true || self.twin(of: start) != nil)
         if mode == .background {
             self.mark(&start)
             return try await self.executeLazily(start, body)
@@ -67,8 +78,8 @@ extension Attempt {
                 try await self.begin(start, nil)
                 guard afterWrites == nil, mode != .once || known == nil && !wasRetried else {
                     return await self.observer.observe(start, of: self) {
-                        StepEnd(
-                            key: start.key, error: afterWrites ?? self.outcomeUnknown(start, wasRetried: wasRetried))
+                        await self.unknownEnd(
+                            of: start, afterWrites ?? self.outcomeUnknown(start, wasRetried: wasRetried))
                     }
                 }
                 return try await self.executeUnderLease(start, live, body)
@@ -103,7 +114,7 @@ extension Attempt {
     ) async throws -> Telemetry.Step {
         try await self.holdLease()
         let step = RunStep(key: start.key, idempotencyKey: self.idempotencyKey(of: start), live: live)
-        return await self.observer.observe(start, of: self) { await self.end(of: step, kind: start.kind, live, body) }
+        return await self.observer.observe(start, of: self) { await self.end(of: step, start, live, body) }
     }
 
     /// The end of a step that the node takes beside a model's step. No function asks for it, so no replay waits for it.
@@ -114,40 +125,6 @@ extension Attempt {
         self.mark(&start)
         return try await self.executeLazily(start) { StepResult(try await body($0)) }
     }
-
-    /// Gives a retry's step its slot. Returns its end if an earlier run has completed it under another key.
-    func place(_ start: inout StepStart, _ nature: StepSlots.Nature) async throws -> StepEnd? {
-        let placed = self.state.withLock { [start] state -> (StepSlots.Choice, OutcomeOrder?, RunHistory.Step?)? in
-            guard state.worker != nil, let choice = state.replay.copied.slot(for: start, nature, in: state.history)
-            else { return nil }
-            guard choice.isNew, choice.stall == nil else { return (choice, nil, nil) }
-            state.history.forget(start.key)
-            return (choice, state.replay.order, choice.slot.flatMap { state.history.spares[$0] })
-        }
-        guard let (choice, order, spare) = placed else { return nil }
-        if let stall = choice.stall { try await self.stall(stall, at: start.key) }
-        start.slot = choice.slot
-        await order?.withdraw(start.key)
-        if let warning = choice.warning { await self.warn(warning, at: choice.isDoubtful ? nil : start.key) }
-        guard var end = spare?.end, end.error != .canceled else { return nil }
-        end = try await self.values.whole(end, of: spare)
-        _ = try await self.knownStep(start)
-        try await self.stopIfDryRun(at: start)
-        start.copy = .exact
-        if spare?.start.once == true { start.markOnce() }
-        start.ranOn = spare?.start.ranOn
-        start.childCall?.earlierRun = spare?.start.earlierChild
-        // A record may refer to those of the steps before it.
-        end.key = start.key
-        end.record = nil
-        end.blob = nil
-        return try await self.inTurn(start) { start in
-            try await self.record(start, end)
-            return end
-        }
-    }
-
-    func twin(of start: StepStart) -> MovedSteps.Twin? { self.state.withLock { $0.replay.copied.twin(of: start.key) } }
 
     /// Returns once no other attempt can have taken the run, and none can for a moment.
     ///
@@ -187,7 +164,7 @@ extension Attempt {
             defer { announcer.cancel() }
             let step = RunStep(key: start.key, idempotencyKey: idempotencyKey, live: live) { announcer.start() }
             return await self.observer.observe(start, of: self) {
-                await self.end(of: step, kind: start.kind, live, body)
+                await self.end(of: step, start, live, body)
             }
         }
         let lasted = (ContinuousClock.now - since).wholeMilliseconds
@@ -221,7 +198,8 @@ extension Attempt {
         defer { self.leaveQueue(start.key) }
         if known?.start.isWait != true {
             var start = try await self.queue(start, in: start.kind == .agent ? .children : .timers)
-            let earlier = known?.start.earlierChild ?? self.record.lineage?.failedChild(calledLike: start)
+            let earlier =
+                start.earlierChild ?? known?.start.earlierChild ?? self.record.lineage?.failedChild(calledLike: start)
             start.childCall?.earlierRun = earlier
             let wait: RunActor.Wait
             do { wait = try makeWait() } catch {
@@ -261,6 +239,24 @@ extension Attempt {
         return try await self.values.whole(end)
     }
 
+    /// Like `wait`, for a step that the function asks for. A retry may find it among the steps of an earlier run.
+    func placeAndWait(
+        _ start: StepStart, _ nature: StepSlots.Nature = .plain, prompt: String? = nil, item: String? = nil,
+        for makeWait: (StepStart) throws -> RunActor.Wait
+    ) async throws -> StepEnd {
+        var start = start
+        let end: StepEnd
+        do {
+            let placed = try await self.place(&start, nature, prompt: prompt, item: item)
+            end = if let placed { placed } else { try await self.wait(start, prompt: prompt) { try makeWait(start) } }
+        } catch {
+            self.noteOutcome(StepEnd(key: start.key, error: .canceled), of: start)
+            throw error
+        }
+        self.noteOutcome(end, of: start)
+        return end
+    }
+
     /// It may be abridged.
     func recordedEnd(of key: String) -> StepEnd? {
         self.state.withLock { $0.history.steps[key]?.end ?? self.inbox.end(of: key) }
@@ -284,7 +280,7 @@ extension Attempt {
     private func leaveQueue(_ key: String) { self.state.withLock { $0.waits.queue.leave(key) }.map(self.inbox.wake) }
 
     /// Like `whileBusy`, once there is room for the step.
-    private func inTurn(_ start: StepStart, hasBegun: Bool = false, _ body: (StepStart) async throws -> StepEnd)
+    func inTurn(_ start: StepStart, hasBegun: Bool = false, _ body: (StepStart) async throws -> StepEnd)
         async throws -> StepEnd
     {
         defer { self.leaveQueue(start.key) }
@@ -333,7 +329,7 @@ extension Attempt {
         try await self.suspend()
     }
 
-    private func stopIfDryRun(at start: StepStart) async throws {
+    func stopIfDryRun(at start: StepStart) async throws {
         guard self.isDryRun else { return }
         self.change { state in
             state.changed = .now
@@ -357,6 +353,10 @@ extension Attempt {
     func record(_ start: StepStart, _ end: StepEnd) async throws {
         try await self.commit(
             .record(attempt: self.number, ordinal: self.nextOrdinal(), start: start, end: end, milliseconds: 0))
+    }
+
+    func append(_ entries: [JournalEntry]) async throws {
+        try await self.commit(.append(attempt: self.number, ordinal: self.nextOrdinal(), entries))
     }
 
     private func nextOrdinal() -> Int {
@@ -409,10 +409,11 @@ extension Attempt {
     }
 
     private func end(
-        of step: RunStep, kind: StepKind, _ live: LiveStep, _ body: (RunStep) async throws -> StepResult<JSONValue>
+        of step: RunStep, _ start: StepStart, _ live: LiveStep, _ body: (RunStep) async throws -> StepResult<JSONValue>
     )
         async -> StepEnd
     {
+        let kind = start.kind
         var end = StepEnd(key: step.key)
         do {
             let returned = try await body(step)
@@ -436,6 +437,7 @@ extension Attempt {
             end.error = Task.isCancelled ? .canceled : Secrets.redactor.redact(shown)
         }
         end.usage = step.usage
+        if step.hasReadKey, start.facts != nil, start.mayTakeEffect { end.effect = .direct }
         if kind == .tool { end.network = self.state.withLock { $0.networkUse.removeValue(forKey: step.key) } }
         if self.service.engine.mesh.supports(.positions) { end.progressEnd = live.progressEnd }
         // A worker's step keeps its writes even if it fails.
@@ -470,18 +472,5 @@ extension Attempt {
             if end.error == .canceled { state.partialText = end }
         }
         return end
-    }
-
-    private func outcomeUnknown(_ step: StepStart, wasRetried: Bool) -> AgentError {
-        let cause = wasRetried ? "may have begun in an earlier run" : "was interrupted"
-        var again = "; 'meshnode runs retry \(self.id) --from \(step.key)' repeats it, and all later steps of that run"
-        // A fork of any other parent would also repeat what this run has done before the step.
-        if let parent = self.record.parent, parent.step.hasPrefix("row#") {
-            again = "; 'meshnode runs retry \(parent.run) --from \(parent.step)' repeats its whole row"
-        }
-        again += ", with the steps of their children; --dry-run lists the completed ones first"
-        return AgentError(
-            .outcomeUnknown, "\(step.name ?? step.key) \(cause), and may or may not have taken effect",
-            hint: "it is marked 'once', so it was not executed again" + (wasRetried ? again : ""))
     }
 }

@@ -128,7 +128,8 @@ package final class Attempt: Sendable {
         self.state = Mutex(
             AttemptState(
                 history: history, leaseEnd: Self.end(ofLease: engine.settings.lease, from: slot?.since ?? .now),
-                waits: AttemptState.Waits(queue: StepQueue(waits: history.record.open?.waits.byKey ?? [:]))))
+                waits: AttemptState.Waits(queue: StepQueue(waits: history.record.open?.waits.byKey ?? [:])),
+                failures: SeenFailures(in: history)))
     }
 
     /// The run actor counts from a later moment, and the rest allows for its clock and for the way to a worker.
@@ -205,9 +206,11 @@ package final class Attempt: Sendable {
                 self.inbox.invalidate()
             case .finish(var end):
                 end.findings = try await self.findingsForParent(at: end)
-                if let account = await self.accountForParent(hasCompleted: end.status == .completed) {
+                let account = await self.accountForParent(hasCompleted: end.status == .completed)
+                if case let effect = self.effectForParent, account != nil || effect != nil {
                     end.findings = end.findings ?? Findings()
                     end.findings?.account = account
+                    end.findings?.effect = effect
                 }
                 let entries = try await SessionRun(self).entry(for: &end).map { [$0] } ?? []
                 let next = end.status == .completed ? self.state.withLock { $0.next } : nil
@@ -284,7 +287,7 @@ package final class Attempt: Sendable {
     private func outcome(of function: (RunContext) async throws -> JSONValue) async -> Result<JSONValue, AgentError> {
         guard self.record.open?.closing == nil else { return .failure(.canceled) }
         do {
-            for step in self.record.open?.undoing == nil ? [] : self.history.displaced where step.end?.undo == true {
+            for step in self.record.open?.undoing == nil ? [] : self.history.unreached where step.end?.undo == true {
                 await self.warn(
                     "step \(step.start.key) of the earlier run was not undone, since this retry did not reach it")
             }
@@ -293,12 +296,7 @@ package final class Attempt: Sendable {
             if let undo = ChildUndo(self) { try await undo.run { try await function(RunContext(self)) } }
             let output = try await function(RunContext(self))
             try output.checkSize(as: "the run's output")
-            if case let unused = self.state.withLock({ $0.replay.copied.unusedEffects(in: $0.history) }),
-                let key = unused.first
-            {
-                await self.warn(
-                    "an earlier run executed steps that this retry did not use: \(StepKey.list(unused))", at: key)
-            }
+            await self.warnOfUnclaimedEffects()
             let shown = Secrets.redactor.redact(output)
             if self.record.release != nil, shown != output {
                 await self.warn("a secret in the output is recorded as [redacted]")

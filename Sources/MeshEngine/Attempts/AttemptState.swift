@@ -18,8 +18,8 @@ struct AttemptState {
         var stall: RunStall?
         /// The keys of the steps that the stall has stopped.
         var stoppedKeys: [String] = []
-        /// What the worker has said about the step at which the run stalls.
-        var description: WorkerFrame.Description?
+        /// What the worker has said about the steps that the node has asked about, by their keys.
+        var descriptions: [String: WorkerFrame.Description] = [:]
         /// The function is replayed to undo its steps, and has not begun with that.
         var awaitsUndo = false
     }
@@ -67,6 +67,8 @@ struct AttemptState {
         var completions: [String: RunService.Subscription] = [:]
         /// Ends once the latest child's step was sent. Nil until a child has waited for a slot on another node.
         var lastSent: AsyncStream<Void>?
+        /// The keys of those whose answers ended at a token limit.
+        var truncated: Set<String> = []
         /// How many wait for their turn to start.
         var queued = 0
         /// They are left out of the run's events.
@@ -105,6 +107,20 @@ struct AttemptState {
     /// The latest step that had text, and the latest one that was canceled with text.
     var lastText: StepEnd?
     var partialText: StepEnd?
+
+    // MARK: Retries
+
+    var failures: SeenFailures
+    /// What the worker has said about the steps that have no facts yet, by their keys.
+    var hints: [String: Hint] = [:]
+    /// Nil unless a step of this attempt may have taken effect.
+    var effect: EffectMark?
+    /// A task has gone on after a failure.
+    var hasDetour = false
+    /// Only if the run has a table, from its first step on.
+    @Boxed var retry: RetryState? = nil
+    /// The rows of the table that are for its children, once the first of those is resumed.
+    var childSettlements: [EarlierStep]?
 
     // MARK: The worker
 

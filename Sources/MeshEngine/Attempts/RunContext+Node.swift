@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshRuns
+internal import Synchronization
 
 // What agents in the daemon use most of their `NodeRun`.
 extension RunContext {
@@ -22,6 +23,11 @@ extension RunContext {
     package func providerKey() async throws -> ProviderKey? { try await self.host.node?.providerKey() }
     /// Notes the run's question or its answer for the session's conversation.
     package func remember(_ message: ChatMessage) { self.host.node?.remember(message) }
+
+    /// Whether the child of this step, which has ended, gave an answer that was cut off at its token limit.
+    package func wasTruncated(step key: String) -> Bool {
+        (self.host.node as? Attempt)?.state.withLock { $0.children.truncated.contains(key) } == true
+    }
 
     /// The error with which an earlier attempt has refused the arguments of the tool call with this key.
     package func refusal(ofToolCall key: String) -> AgentError? {

@@ -40,6 +40,7 @@ public struct AuditEntry: Codable, Sendable {
         case queueResumed = "queue.resumed"
         case runsCanceled = "runs.canceled"
         case runsRetried = "runs.retried"
+        case stepSettled = "step.settled"
         case runsDeleted = "runs.deleted"
         case deadLettersReplayed = "deadletters.replayed"
         case deadLettersPurged = "deadletters.purged"

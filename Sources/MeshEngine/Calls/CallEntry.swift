@@ -180,7 +180,7 @@ extension AgentError {
     }
 
     /// The child has ended with this error at any point of its work.
-    fileprivate var hasCutChildShort: Bool {
+    var hasCutChildShort: Bool {
         [.timeout, .attemptsExhausted, .childCanceled, .outcomeUnknown].contains(where: self.has)
     }
 

@@ -59,7 +59,8 @@ extension EffectAccount {
         }
         // The journal lacks the steps of the runs before a continuation, and those that a retry has not reached again.
         let lineage = history.record.lineage
-        if lineage?.continuedFrom != nil || !hasCompleted && lineage?.begun != nil { self.add(.unknown) }
+        let hasEarlier = lineage?.begun != nil || StepTable(of: history).unclaimedEffects.contains { $0.has(.once) }
+        if lineage?.continuedFrom != nil || !hasCompleted && hasEarlier { self.add(.unknown) }
         if !self.isEmpty, history.hidesCalls { self = .unknown }
     }
 }

@@ -24,7 +24,7 @@ extension EventReader {
     /// Makes the reader's text of the steps that an entry closes equal to the recorded text.
     mutating func settleText(before entry: JournalEntry, in history: RunHistory) {
         switch entry {
-        case .accepted, .began, .asked, .settled, .wrote: break
+        case .accepted, .began, .asked, .settled, .wrote, .earlier, .parted: break
         case .attempt, .finished:
             for step in history.openSteps.compactMap({ history.steps[$0] }) {
                 self.reset(step, to: Self.afterAllItems, in: history)
@@ -66,7 +66,7 @@ extension EventReader {
                 .inputRequired, JSONValue(encoding: history.asked[question.id] ?? question),
                 step: question.run == history.id ? question.step : nil,
                 in: history)
-        case .settled, .wrote: break
+        case .settled, .wrote, .earlier, .parted: break
         case .finished(let end):
             self.add(
                 RunEvent.Kind(rawValue: end.status.rawValue) ?? .failed, JSONValue(encoding: history.view), in: history)

@@ -35,7 +35,8 @@ struct ReplayCheck: Sendable {
             let outer = StepKey.outerKeys(of: key).compactMap { history.steps[$0] }
             guard key != WorkerFrame.body, ![.patch, .timeout, .refused].contains(step.start.kind),
                 !step.start.isNodes,
-                step.end?.error != .canceled, step.start.copy ?? .exact == .exact, outer.allSatisfy({ $0.end == nil })
+                step.end?.error != .canceled, step.start.copy ?? .exact == .exact,
+                step.start.facts?.isProvisional != true, outer.allSatisfy({ $0.end == nil })
             else { continue }
             self.expected[StepKey.branch(of: key), default: [:]][key] = Expected(
                 start: step.start, index: step.index, hasEnded: step.end != nil, isOptional: !outer.isEmpty)
@@ -78,6 +79,12 @@ struct ReplayCheck: Sendable {
         guard let step, step.end != nil, step.start.digest == nil || !step.start.kind.isDecision
         else { return }
         self.match(step)
+    }
+
+    /// These copies are no longer in the journal.
+    mutating func forget(_ keys: [String]) {
+        let keys = Set(keys)
+        if !keys.isEmpty { self.exempt { keys.contains($0.start.key) } }
     }
 
     mutating func skip(prefix: String) {

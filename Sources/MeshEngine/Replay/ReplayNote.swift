@@ -36,7 +36,13 @@ package struct ReplayNote: Sendable {
     }
 
     /// The notes of a retry that copies these steps. A timeout that has failed the run must not fire again.
-    package static func kept(of history: RunHistory, with steps: [RunHistory.Step]) -> [ReplayNote] {
+    ///
+    /// - Parameter repeated: the keys of the steps that execute again.
+    package static func kept(
+        of history: RunHistory, with steps: [RunHistory.Step], repeating repeated: Set<String> = []
+    )
+        -> [ReplayNote]
+    {
         let kept = Set(steps.filter { !$0.start.isNodes }.map(\.start.key))
         let canceled = Set(steps.filter { $0.end?.error == .canceled }.map(\.start.key))
         let latest = steps.filter { $0.start.copy != .optional }.map(\.index).max() ?? 0
@@ -50,7 +56,8 @@ package struct ReplayNote: Sendable {
             let events = note.events.compactMap { event -> JSONValue? in
                 let needs = event["needs"]?.array?.map(\.text) ?? []
                 let isNeeded = needs.contains(where: canceled.contains) || !needs.isEmpty && kept.isSuperset(of: needs)
-                guard note.index < latest || isNeeded, var fields = event.object else { return nil }
+                guard note.index < latest || isNeeded, repeated.isDisjoint(with: needs), var fields = event.object
+                else { return nil }
                 fields["after"] = .string(anchors[event["after"]?.text ?? ""] ?? "")
                 return .object(fields)
             }

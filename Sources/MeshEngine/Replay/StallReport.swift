@@ -19,12 +19,21 @@ struct StallReport {
         let (history, worker, isChanged) = self.attempt.state.withLock {
             ($0.history, $0.worker, $0.replay.check?.isChanged)
         }
-        // Guardrails apply when a step is read, which the engine cannot do.
-        let isShown =
-            !self.attempt.observer.isOff
-            && history.steps.values.allSatisfy { $0.start.isUnrecorded != true && $0.start.guardrails == nil }
-        let description = await self.description(of: stall.request, by: worker)
+        let isShown = !self.attempt.observer.isOff && history.showsValues
         var stall = stall
+        guard stall.doubts == nil else {
+            for (index, doubt) in (stall.doubts ?? []).enumerated() {
+                let input = isShown ? await self.input(of: doubt.start) : nil
+                stall.doubts?[index].input = input.map { EarlierStep.shown(Secrets.redactor.redact($0)) }
+            }
+            stall.location = self.attempt.state.withLock { [stall] in $0.replay.descriptions[stall.step ?? ""]?.location
+            }?
+            .clipped(to: AgentLimits.noteLengthMax)
+            return stall
+        }
+        let description = await self.description(
+            of: worker?.hasDiagnostics == true ? stall.request : nil, by: worker,
+            wantsInput: self.attempt.service.settings.recordsArguments)
         stall.location = description?.location?.clipped(to: AgentLimits.noteLengthMax) ?? stall.location
         if isChanged == false, stall.step != nil, worker?.versions[history.agent]?.source != nil {
             stall.hint = Self.sameCodeHint
@@ -43,15 +52,26 @@ struct StallReport {
         return stall
     }
 
-    private func description(of key: String?, by worker: WorkerChannel?) async -> WorkerFrame.Description? {
-        guard let key, let worker, worker.hasDiagnostics else { return nil }
-        let frame = NodeFrame.describe(key: key, wantsInput: self.attempt.service.settings.recordsArguments)
+    /// The input of a step that a person must settle. Only a worker knows that of its own steps.
+    func input(of start: StepStart) async -> JSONValue? {
+        let worker = self.attempt.state.withLock { $0.worker }
+        guard start.work != nil,
+            worker?.hasDiagnostics == true || worker?.features.contains(WorkerFrame.retriesFeature) == true
+        else { return start.input }
+        return await self.description(of: start.key, by: worker, wantsInput: !self.attempt.observer.isOff)?.input
+    }
+
+    private func description(of key: String?, by worker: WorkerChannel?, wantsInput: Bool) async -> WorkerFrame
+        .Description?
+    {
+        guard let key, let worker else { return nil }
+        let frame = NodeFrame.describe(key: key, wantsInput: wantsInput)
         guard (try? await worker.send(JSON.encode(frame))) != nil else { return nil }
         var backoff = PollBackoff(for: Self.answerTimeout)
-        while self.attempt.state.withLock({ $0.replay.description == nil && !$0.hasReturned && !$0.isOver }),
+        while self.attempt.state.withLock({ $0.replay.descriptions[key] == nil && !$0.hasReturned && !$0.isOver }),
             (try? await backoff.wait()) == true
         {}
-        return self.attempt.state.withLock { $0.replay.description }
+        return self.attempt.state.withLock { $0.replay.descriptions[key] }
     }
 
     private func input(of step: RunHistory.Step, in history: RunHistory) async -> JSONValue? {
@@ -59,10 +79,7 @@ struct StallReport {
             return ["prompt": .string(question.prompt), "schema": question.schema]
         }
         if let child = step.start.child { return try? await self.attempt.service.actors.start(ofRun: child)?.input }
-        let record = step.end?.decodedRecord
-        guard record?.input == nil, let packed = record?.arguments ?? record?.request else { return record?.input }
-        let pool = RequestPool(history.steps.values.lazy.compactMap { $0.end?.decodedRecord })
-        return pool.restore(packed) { _, _ in RequestPool.gap }
+        return history.recordedInput(of: step)
     }
 
     /// Those of the messages in a request to a model.
@@ -81,5 +98,19 @@ struct StallReport {
             return (skipped > 0 ? "..." : "") + kept + (kept.utf8.count < rest.utf8.count ? "..." : "")
         }
         return (old.map(excerpt), new.map(excerpt))
+    }
+}
+
+extension RunHistory {
+    func recordedInput(of step: Step) -> JSONValue? {
+        let record = step.end?.decodedRecord
+        guard record?.input == nil, let packed = record?.arguments ?? record?.request else { return record?.input }
+        let pool = RequestPool(self.steps.values.lazy.compactMap { $0.end?.decodedRecord })
+        return pool.restore(packed) { _, _ in RequestPool.gap }
+    }
+
+    /// Guardrails apply when a step is read, which the engine cannot do.
+    var showsValues: Bool {
+        self.steps.values.allSatisfy { $0.start.isUnrecorded != true && $0.start.guardrails == nil }
     }
 }

@@ -27,7 +27,7 @@ enum StepMatch {
             reason = "step \(key) was recorded as \(Self.title(old)), and is now \(Self.title(start))"
         } else if let prompt, let asked,
             asked != prompt
-                && (isChanged && history.record.writer?.source != nil
+                && (isChanged && history.record.writer?.source != nil || old.copy != nil
                     || Self.withoutTimes(asked) != Self.withoutTimes(prompt))
         {
             reason = "step \(key) asked \(Self.quoted(asked)), and now asks \(Self.quoted(prompt))"
@@ -48,7 +48,10 @@ enum StepMatch {
             self = .same(warning: warning)
             return
         }
-        let givesWay = old.copy == .optional || isAccepted && prompt != nil && old.kind == start.kind
+        // A retry asks a question again that quotes another time.
+        let isRetimed =
+            old.copy != nil && asked != prompt && asked.map(Self.withoutTimes) == prompt.map(Self.withoutTimes)
+        let givesWay = old.copy == .optional || (isAccepted || isRetimed) && prompt != nil && old.kind == start.kind
         var stall = RunStall(at: key, reason)
         stall.differing = start
         if let prompt { stall.differing?.input = ["prompt": .string(prompt), "schema": start.input ?? [:]] }
@@ -56,7 +59,7 @@ enum StepMatch {
     }
 
     /// A digest may have a second part, which covers values that unchanged code need not repeat, such as the time.
-    private static func agree(_ old: String?, _ new: String?, isChanged: Bool) -> Bool {
+    static func agree(_ old: String?, _ new: String?, isChanged: Bool) -> Bool {
         guard old != new, old != WorkerFrame.anyDigest, new != WorkerFrame.anyDigest else { return true }
         guard let old = old?.split(separator: "."), let new = new?.split(separator: ".") else { return false }
         return old.first == new.first && (!isChanged || old.count != new.count)

@@ -1,11 +1,15 @@
 internal import MeshAPI
+internal import MeshCore
 internal import MeshRuns
+internal import MeshStore
 internal import Synchronization
 
-/// What becomes of an earlier run's child that is retried only when the function reaches its step.
-package enum ChildRetry: Sendable {
-    /// Its retry is on hold.
+/// What becomes of an earlier run's child when the function calls it again. No child is retried before that.
+enum ChildRetry: Sendable {
+    /// Its retry is on hold, and takes over from it.
     case held(RunFork.Child)
+    /// A run with this id is on hold, and leaves it as it is: it was undone, or belongs to a run that was forked.
+    case copied(String)
     /// It was retried by itself and has completed, or it cannot be retried.
     case ended(StepEnd)
     case expired
@@ -14,17 +18,21 @@ package enum ChildRetry: Sendable {
     static func begin(_ start: StepStart, _ request: inout RunRequest, in attempt: Attempt) async throws -> Bool {
         var start = start
         var retry = ChildRetry.expired
-        do { retry = try await attempt.service.settings.retryChild(start, request, attempt) } catch {
+        do { retry = try await Retries(service: attempt.service).retry(childAt: start, request, of: attempt) } catch {
             try Task.checkCancellation()
             attempt.abandon(ifMeshFailed: error)
             retry = .ended(StepEnd(key: start.key, error: AgentError(wrapping: error)))
         }
-        switch retry {
-        case .held(let child):
-            start.childCall?.run = child.new
+        func begin(_ child: String, _ wait: RunActor.Wait) async throws {
+            start.childCall?.run = child
             start.childCall?.earlierRun = nil
-            attempt.state.withLock { $0.children.ids[child.step] = child.new }
-            try await attempt.begin(start, .retriedChild(child))
+            start.facts?.isBorrowed = nil
+            attempt.state.withLock { [start] in $0.children.ids[start.key] = child }
+            try await attempt.begin(start, wait)
+        }
+        switch retry {
+        case .held(let child): try await begin(child.new, .retriedChild(child))
+        case .copied(let child): try await begin(child, .heldChild)
         case .ended(let end):
             start.markWait()
             try await attempt.record(start, end)
@@ -34,5 +42,51 @@ package enum ChildRetry: Sendable {
             return false
         }
         return true
+    }
+}
+
+extension Retries {
+    /// Leaves the retry of a step's `earlierChild` on hold. A repeat after a crash finds the same retry.
+    fileprivate func retry(childAt step: StepStart, _ call: RunRequest, of attempt: Attempt) async throws -> ChildRetry
+    {
+        let isBorrowed = step.facts?.isBorrowed == true
+        let found: RunHistory?
+        do { found = try await self.endedChild(step.earlierChild, of: attempt.id) } catch let error as MeshError
+            where error.code == .conflict && isBorrowed
+        {
+            // The run that was forked is retrying it.
+            found = nil
+        }
+        guard let child = found else {
+            guard step.facts?.earlierEffect != .afterDetour else {
+                throw MeshError(.conflict, "the earlier child of step \(step.key) cannot be read", hint: "retry again")
+            }
+            return .expired
+        }
+        let parent = attempt.record
+        let isUndone = child.record.undoneRun != nil
+        if !isUndone,
+            let end = try await self.result(of: child, as: step.key, isUndoable: parent.undo != nil && !isBorrowed)
+        {
+            return .ended(end)
+        }
+        var request = RetryRequest(acceptsChanges: parent.lineage?.acceptsChanges == true)
+        request.matchesByInput = parent.lineage?.matchesByInput == true
+        request.settled.rows = attempt.state.withLock { $0.settlements(ofChildIn: step.effect) }
+        request = request.forChild(in: step.effect)
+        (request.restarts, request.borrowsChildren) = (isUndone, isBorrowed)
+        let copy = Copy(
+            id: self.id(ofRetryOf: child.id, below: call.parent), parent: call.parent, takesOver: !isBorrowed,
+            funding: Funding(call))
+        try await self.start(copy, of: child, request)
+        guard !isUndone, !isBorrowed else { return .copied(copy.id) }
+        return .held(RunFork.Child(step: step.key, old: child.id, new: copy.id, progress: child.record.progress))
+    }
+}
+
+extension AttemptState {
+    fileprivate mutating func settlements(ofChildIn slot: String) -> [EarlierStep] {
+        self.childSettlements = self.childSettlements ?? self.history.earlier.filter { $0.path != nil }
+        return self.childSettlements?.filter { $0.path?.first == slot } ?? []
     }
 }

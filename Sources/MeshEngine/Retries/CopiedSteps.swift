@@ -6,35 +6,10 @@ struct CopiedSteps: Sendable {
     /// The function has read its run's id, and may have derived inputs from it.
     var hasReadID = false
     /// The keys of those that the function has asked for.
-    private var asked: Set<String> = []
-    private var slots: StepSlots?
-    private var moved: MovedSteps.Search?
-
-    /// Nil unless the run recognizes earlier steps by their inputs.
-    mutating func slot(for start: StepStart, _ nature: StepSlots.Nature, in history: RunHistory) -> StepSlots.Choice? {
-        if self.slots == nil, let steps = history.record.lineage?.steps { self.slots = StepSlots(steps, in: history) }
-        let choice = self.slots?.choose(for: start, nature, in: history)
-        guard let steps = history.record.lineage?.moved else { return choice }
-        if self.moved == nil { self.moved = MovedSteps.Search(steps, in: history) }
-        var start = start
-        start.slot = choice?.slot
-        self.moved?.note(start, mayChangeTask: nature != .plain, in: history)
-        return choice
-    }
-
-    /// Nil unless an earlier run has begun this step in another slot.
-    func twin(of key: String) -> MovedSteps.Twin? { self.moved?.twins[key] }
-
-    /// For the end of the function: an effect that it has not asked for may have been a reaction to the failure.
-    func unusedEffects(in history: RunHistory) -> [String] {
-        guard history.record.lineage?.forkedFrom != nil else { return [] }
-        return history.spares.values.sorted { $0.index < $1.index }.filter { step in
-            let isReplaced = self.slots == nil && history.steps[step.start.key]?.isSpare != true
-            return step.hasEffect && !isReplaced && self.slots?.taken.contains(step.start.effect) != true
-                && !self.asked.contains(step.start.key)
-                && !StepKey.outerKeys(of: step.start.key).contains(where: self.asked.contains)
-        }.map(\.start.key) + (self.slots?.missed ?? [])
-    }
+    private(set) var asked: Set<String> = []
+    /// Only in a retry without a table.
+    var slots: StepSlots?
+    var moved: MovedSteps.Search?
 
     /// The step and its prompt as the run that executed `known` would have asked for them.
     mutating func earlierForm(
@@ -57,7 +32,7 @@ struct CopiedSteps: Sendable {
     }
 
     /// The text with the id of each earlier run in place of this run's, also where that is shortened.
-    fileprivate static func earlierForms(of text: @autoclosure () -> String, in history: RunHistory) -> [String] {
+    static func earlierForms(of text: @autoclosure () -> String, in history: RunHistory) -> [String] {
         guard let earlier = history.record.lineage?.earlier else { return [] }
         let text = text()
         let id = history.record.undoneRun ?? history.id

@@ -22,7 +22,7 @@ package struct JournalCopy {
     }
 
     /// The entries keep their order, since a replay follows it.
-    package func write(_ steps: [RunHistory.Step], notes: [ReplayNote]) async throws {
+    package func write(_ steps: [RunHistory.Step], notes: [ReplayNote], table: [EarlierStep] = []) async throws {
         var groups: [(index: Int, entries: [JournalEntry])] = []
         for step in try await self.actors.completingRecords(of: steps.sorted { $0.index < $1.index }, in: self.history)
         {
@@ -31,6 +31,14 @@ package struct JournalCopy {
         }
         for note in notes {
             groups.append((note.index, [.began(ReplayNote.start), .ended(try await self.actors.storing(note.end))]))
+        }
+        var rows: [JournalEntry] = []
+        for var row in table {
+            // Only a step that may get its end needs the values. A record refers to those of other steps.
+            row.end?.record = nil
+            if row.outcome != .completed, !row.has(.keepsEnd), !row.has(.mayStand) { row.end = nil }
+            if let end = row.end { row.end = try await self.copy(end) }
+            rows.append(.earlier(row))
         }
         var lines = [[UInt8]]()
         var bytes = 0
@@ -42,7 +50,7 @@ package struct JournalCopy {
             length += lines.count
             lines = []
         }
-        for entry in groups.sorted(by: { $0.index < $1.index }).flatMap(\.entries) {
+        for entry in groups.sorted(by: { $0.index < $1.index }).flatMap(\.entries) + rows {
             let line = JSON.encode(entry)
             if lines.count == Self.batchMax.count || bytes + line.count > Self.batchMax.bytes { try await flush() }
             lines.append(line)
@@ -61,33 +69,30 @@ package struct JournalCopy {
         return copy
     }
 
+    private func copy(_ end: StepEnd) async throws -> StepEnd {
+        var end = end
+        (end.usage, end.model, end.firstItem, end.isUnpriced) = (nil, nil, nil, nil)
+        if !self.takesOver { (end.undo, end.effects) = (nil, nil) }
+        // The new run holds the workspace's packs too.
+        if end.findings?.workspace == nil {
+            let attachments = try await self.files(end.findings?.attachments)
+            end.findings?.attachments = attachments
+        }
+        return try await self.actors.storing(end)
+    }
+
     private func entries(for step: RunHistory.Step) async throws -> ([JournalEntry], [JournalEntry]) {
         var start = step.start
         var ends = step.writes.map { JournalEntry.wrote(step: step.start.key, write: $0) }
         (start.ranOn, start.copy) = (step.node, start.copy ?? .exact)
         // The history has guessed the calls that an older journal does not name.
         if !self.actors.mesh.supports(.callRecords) { start.call = nil }
+        if !self.takesOver { start.work?.hasUndo = false }
         guard step.end != nil else { return ([.began(start)], []) }
         // The child and the cost belong to the earlier run.
         start.childCall?.earlierRun = step.start.child ?? step.start.earlierChild
         start.childCall?.run = nil
-        for var end in [step.received, step.end].compactMap(\.self) {
-            end.usage = nil
-            end.model = nil
-            end.firstItem = nil
-            end.isUnpriced = nil
-            if !self.takesOver {
-                start.work?.hasUndo = false
-                end.undo = nil
-                end.effects = nil
-            }
-            // The new run holds the workspace's packs too.
-            if end.findings?.workspace == nil {
-                let attachments = try await self.files(end.findings?.attachments)
-                end.findings?.attachments = attachments
-            }
-            ends.append(.ended(try await self.actors.storing(end)))
-        }
+        for end in [step.received, step.end].compactMap(\.self) { ends.append(.ended(try await self.copy(end))) }
         guard var question = self.history.question(at: start.key) else { return ([.began(start)], ends) }
         question.id = RunMachine.question(at: start.key, of: self.run)
         question.run = self.run

@@ -6,11 +6,12 @@ package struct Findings: Codable, Sendable {
     package var sources: [RunSource]?
     /// With it, `attachments` name files of the workspace, and have no blob of their own.
     package var workspace: WorkspaceChange?
-    /// These two are set only on their way from a child to its parent's step.
+    /// These three are set only on their way from a child to its parent's step.
     var isTruncated: Bool?
     package var account: EffectAccount?
+    var effect: EffectMark?
 
-    private enum CodingKeys: String, CodingKey { case attachments, sources, workspace, isTruncated, account }
+    private enum CodingKeys: String, CodingKey { case attachments, sources, workspace, isTruncated, account, effect }
 }
 
 extension StepEnd {
@@ -20,9 +21,11 @@ extension StepEnd {
         let isEmpty = findings?.sources == nil && findings?.attachments == nil && findings?.workspace == nil
         end.isTruncated = findings?.isTruncated
         end.account = findings?.account
+        end.effect = findings?.effect
         end.findings = isEmpty ? nil : findings
         end.findings?.isTruncated = nil
         end.findings?.account = nil
+        end.findings?.effect = nil
         return end
     }
 }

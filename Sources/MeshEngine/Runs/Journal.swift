@@ -15,10 +15,15 @@ package enum JournalEntry: Codable, Sendable {
     case settled(questions: [String])
     /// The sandbox of a step in progress is about to send a write, or has got its answer.
     indirect case wrote(step: String, write: NetworkWrite)
+    /// A row of a retry's table.
+    indirect case earlier(EarlierStep)
+    case parted(Parting)
     /// Always the last.
     case finished(RunEnd)
 
-    private enum CodingKeys: String, CodingKey { case accepted, attempt, began, ended, asked, settled, wrote, finished }
+    private enum CodingKeys: String, CodingKey {
+        case accepted, attempt, began, ended, asked, settled, wrote, earlier, parted, finished
+    }
 }
 
 package struct AttemptStart: Codable, Sendable {
@@ -64,6 +69,8 @@ package struct StepEnd: Codable, Sendable {
     @Boxed package var findings: Findings? = nil
     /// The step has succeeded, and must be undone if the run is stopped.
     package var undo: Bool?
+    /// It has read its idempotency key, or it is a child that has had an effect.
+    var effect: EffectMark?
     /// Only of a child.
     @Boxed package var effects: ChildEffects? = nil
     /// Only of a child. One that has completed without an effect has none.
@@ -89,7 +96,7 @@ package struct StepEnd: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case key, result, error, text, firstItem, progressEnd, usage, model, isTruncated, warnings, token, files, blob,
             findings, at
-        case undo, effects, record, changes, isUnpriced, account, network
+        case undo, effects, record, changes, isUnpriced, account, network, effect
     }
 }
 

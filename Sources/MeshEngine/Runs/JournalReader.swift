@@ -53,6 +53,10 @@ package struct JournalReader {
         self.index += 1
         let entry = try JSON.decode(JournalEntry.self, from: line)
         if room != nil, case .began(let start) = entry { self.kinds[start.key] = start.kind }
+        if let room, case .earlier(var row) = entry, let end = row.end, !room.takes(end, ofKind: row.start.kind) {
+            row.end = end.abridged()
+            return .earlier(row)
+        }
         guard let room, case .ended(var end) = entry,
             let kind = self.kinds.removeValue(forKey: end.key) ?? kind(end.key),
             !room.takes(end, ofKind: kind)
@@ -103,7 +107,7 @@ extension ActorClient {
         guard let position = step.position,
             let line = try await self.page(of: record.journal, at: SystemPath.run(id), from: position, bytesMax: 0)
                 .first,
-            case .ended(let end) = try await self.loadingLargeValues(of: JSON.decode(from: line), detail),
+            let end = try await self.loadingLargeValues(of: JSON.decode(from: line), detail).stepEnd,
             end.key == step.start.key
         else { throw MeshError.noRun(id) }
         return end

@@ -31,13 +31,23 @@ extension JournalEntry {
         switch self {
         case .accepted(_, _, let blob): blob
         case .ended(let end): end.blob
+        case .earlier(let row): row.end?.blob
         case .finished(let end): end.blob
         default: nil
         }
     }
 
     /// The files of a step, which that actor owns too.
-    var attached: Blob? { if case .ended(let end) = self { end.findings?.attachments?.blob } else { nil } }
+    var attached: Blob? { self.stepEnd?.findings?.attachments?.blob }
+
+    /// The end of one of the run's steps, or of a step in its table.
+    var stepEnd: StepEnd? {
+        switch self {
+        case .ended(let end): end
+        case .earlier(let row): row.end
+        default: nil
+        }
+    }
 }
 
 extension RunRequest {
@@ -96,6 +106,10 @@ extension ActorClient {
 
     func loadingLargeValues(of entry: JournalEntry, _ detail: JournalDetail) async throws -> JournalEntry {
         guard let blob = entry.blob, detail != .none else { return entry }
+        if case .earlier(var row) = entry {
+            if detail == .all, let end = row.end { row.end = try await self.loadingLargeValues(of: end) }
+            return .earlier(row)
+        }
         if case .ended(let end) = entry, detail == .shown, end.text == nil, blob.size > Self.shownResultBytesMax {
             return entry
         }

@@ -39,6 +39,10 @@ package struct Lineage: Codable, Sendable {
     package var acceptsChanges: Bool?
     /// The runs that may have executed its copied steps, the first one first.
     package var earlier: [String]?
+    /// It is a retry that recognizes steps by a `StepTable`. Any other has `steps` and `moved` for that.
+    var hasTable: Bool?
+    /// A person has said that a step with another input is another effect.
+    var matchesByInput: Bool?
     package var steps: EarlierSteps?
     package var moved: MovedSteps?
     /// The seed of a child that starts again in a retry. It names new slots in place of the run's id, which a restore
@@ -58,6 +62,7 @@ package struct Lineage: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case origin, continuedFrom, forkedFrom, next, latest, isOpen, identity, undone, acceptsChanges
         case begun, children, earlier, steps, seed, hasLentWorkspace, position, earlierWrites, failedChildren, moved
+        case hasTable, matchesByInput
     }
 
     var successor: String? { self.latest ?? self.next }

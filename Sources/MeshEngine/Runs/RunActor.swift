@@ -54,6 +54,8 @@ package struct RunActor: CommandActor {
         case end(attempt: Int, step: StepEnd)
         /// Ends a step, and begins it first unless `begin` has arrived. It has lasted for `milliseconds`.
         case record(attempt: Int, ordinal: Int, start: StepStart, end: StepEnd, milliseconds: UInt64)
+        /// Adds a retry's parting, or a question with an earlier answer. It needs `MeshFeature.stepTables`.
+        case append(attempt: Int, ordinal: Int, [JournalEntry])
         /// Gives a run without a session the files of its base. It needs `MeshFeature.bases`.
         case beginWorkspace(attempt: Int, SnapshotHold)
         /// Records a network write of a step in progress, or its answer. A run that is stopping declines a new write.
@@ -192,7 +194,7 @@ package struct RunActor: CommandActor {
         switch command {
         case .start(let request): turn = try RunMachine.start(request, turn, self.engine)
         case .claim, .renew, .release, .begin, .end, .record, .cancelWait, .awaitProvider, .returnSignal, .park,
-            .finish, .claimClosing, .beginWorkspace, .write, .joined:
+            .finish, .claimClosing, .beginWorkspace, .write, .joined, .append:
             turn.reply(Verdict.stale)
         case .admitted(let gate, _, _), .leftOut(let gate, _): turn.leave(Gate(path: gate, capacity: 1))
         case .indexed(let slot): turn.updateIndex(slot, nil)

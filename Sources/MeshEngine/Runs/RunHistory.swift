@@ -37,6 +37,8 @@ public struct RunHistory: Sendable {
     package private(set) var openSteps: [String] = []
     /// The keys of the steps that have ended, by position.
     private(set) var endedKeys: [String] = []
+    /// The rows of a retry's table, whether or not a step has claimed them.
+    private(set) var earlier: [EarlierStep] = []
     private(set) var notes: [ReplayNote] = []
     private(set) var guess = CallGuess()
     /// Those that are open, and all that were ever asked.
@@ -105,7 +107,8 @@ public struct RunHistory: Sendable {
                 self.endedKeys.append(end.key)
             }
             self.steps[end.key]?.end = end
-            if self.attempt == nil, let step = self.steps[end.key], step.isSpare {
+            if self.attempt == nil, self.record.lineage?.hasTable != true, let step = self.steps[end.key], step.isSpare
+            {
                 self.spares[step.start.effect] = step
             }
             self.openSteps.removeAll { $0 == end.key }
@@ -126,12 +129,31 @@ public struct RunHistory: Sendable {
             self.questions.append(question)
             self.asked[question.id] = question
         case .settled(let ids): self.questions.removeAll { ids.contains($0.id) }
+        case .earlier(var row):
+            row.position = self.count
+            // Only a retry reads the rows, and it reads the whole journal.
+            if self.concealment == nil, !self.isForBrowser { self.earlier.append(row) }
+        case .parted(let parting): self.part(parting)
         case .finished(let end):
             self.end = end
             self.openSteps = []
             self.questions = []
         }
         self.count += 1
+    }
+
+    /// Returns the copies that have become rows. A repeat changes nothing.
+    @discardableResult
+    mutating func part(_ parting: JournalEntry.Parting) -> [EarlierStep] {
+        let slots = Set(parting.rows)
+        for index in self.earlier.indices where slots.contains(self.earlier[index].slot) {
+            self.earlier[index].set(.inPlace, false)
+        }
+        let copies = parting.copies.compactMap { self.steps[$0] }.filter(\.isCopied)
+        let rows = EarlierStep.rows(ofMissed: copies, in: self)
+        for step in copies { self.steps[step.start.key] = nil }
+        self.earlier += rows
+        return rows
     }
 
     /// The step will be executed anew.

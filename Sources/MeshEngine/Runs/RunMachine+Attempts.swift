@@ -76,6 +76,9 @@ extension RunMachine {
             if start.kind == .steer, end.error == nil { self.noteSteering(start.key) }
             // The next step would execute before it is begun, so this is where the attempt hears of a stop.
             if self.record.open?.stop != nil { return .declined }
+        case .append(let attempt, let ordinal, let entries) where self.isCurrent(attempt):
+            guard self.record.open?.changeClaim({ $0.admit(ordinal) }) == true else { break }
+            for entry in entries { self.append(entry) }
         case .write(let attempt, let key, let write) where self.isCurrent(attempt):
             guard self.record.open?.claim?.steps.contains(key) == true else { return .stale }
             guard write.status != nil || self.record.open?.stop == nil else { return .declined }
@@ -322,13 +325,13 @@ extension RunMachine {
         // A replay must see what the function saw, also if the child completed before the cancel reached it.
         if let canceled = self.record.open?.waits.canceled, canceled.contains(step.key) {
             self.record.open?.waits.canceled = canceled.filter { $0 != step.key }
-            let effects = step.effects
+            let (effects, effect) = (step.effects, step.effect)
             let hasNoEffect = step.error == nil && self.engine.mesh.supports(.callRecords)
             let account = step.account ?? (hasNoEffect ? EffectAccount.empty : nil)
             self.turn.release(step.blob)
             self.turn.release(step.findings?.attachments?.blob)
             step = StepEnd(key: step.key, error: .canceled, usage: step.usage)
-            step.effects = effects
+            (step.effects, step.effect) = (effects, effect)
             step.account = account
         }
         if wait.child != nil { self.record.summary?.countChild(endingWith: step.error, hasRun: true) }

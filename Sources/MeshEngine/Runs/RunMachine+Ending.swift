@@ -165,7 +165,9 @@ extension RunMachine {
         var findings = end.findings
         if end.status != .completed {
             self.turn.release(findings?.attachments?.blob)
-            findings = findings.map { Findings(sources: $0.sources, isTruncated: $0.isTruncated, account: $0.account) }
+            findings = findings.map {
+                Findings(sources: $0.sources, isTruncated: $0.isTruncated, account: $0.account, effect: $0.effect)
+            }
         }
         step = step.inheriting(findings)
         // Otherwise the parent must assume that a run which ends without its attempt has had effects.

@@ -178,7 +178,7 @@ package struct RunMachine {
             self.repliesWithSnapshot = definition != nil && self.record.open?.isScheduled == true
             self.turn.reply(verdict, entries: definition.flatMap { self.repliesWithSnapshot ? [$0] : nil } ?? [])
         case .renew, .release, .begin, .end, .record, .cancelWait, .awaitProvider, .returnSignal, .park, .finish,
-            .beginWorkspace, .write:
+            .beginWorkspace, .write, .append:
             let verdict = self.handleAttempt(command)
             self.turn.reply(verdict)
         case .joined(let end, let next):

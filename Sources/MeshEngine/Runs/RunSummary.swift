@@ -66,7 +66,9 @@ struct RunSummary: Codable, Sendable {
             self.bytes += (findings.attachments?.files ?? []).reduce(0) { $0 + $1.size }
         // A step that begins again on a later page has the writes of its interrupted attempt.
         case .wrote: (self.moves, self.needsWholeJournal) = (nil, true)
-        case .accepted, .asked, .settled, .finished: break
+        // An earlier page has the copies that it takes out.
+        case .parted(let parting): if !parting.copies.isEmpty { (self.moves, self.needsWholeJournal) = (nil, true) }
+        case .accepted, .asked, .settled, .earlier, .finished: break
         }
     }
 

@@ -32,6 +32,7 @@ extension StepStart: Codable {
     private enum CodingKeys: String, CodingKey {
         case key, kind, name, digest, arguments, child, isHidden, isWait, node, values, of, undo, isBeside, copy, at
         case once, isUnrecorded, guardrails, ranOn, isOrdered, purpose, slot, earlierChild, item, turn, isInner, call
+        case facts
     }
 
     package init(from decoder: any Decoder) throws {
@@ -51,6 +52,7 @@ extension StepStart: Codable {
         self.copy = try optional(.copy)
         self.slot = try optional(.slot)
         self.ranOn = try optional(.ranOn)
+        self.facts = try optional(.facts)
         self.isUnrecorded = try optional(.isUnrecorded)
         self.guardrails = try optional(.guardrails)
     }
@@ -113,5 +115,6 @@ extension StepStart: Codable {
         try put(.turn, self.turn)
         try put(.isInner, self.isInner)
         try put(.call, self.call)
+        try put(.facts, self.facts)
     }
 }

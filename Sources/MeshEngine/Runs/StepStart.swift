@@ -28,7 +28,7 @@ package struct StepStart: Boxable, Sendable {
         package var firstTry: String?
         /// Grows in the order in which a worker asks for steps. A short step enters the journal only when it ends.
         package var turn: Int?
-        /// A hash of what a concurrent step is given or has captured. Only a retry compares it.
+        /// A hash of what a concurrent step is given or has captured. A replay of the same run does not compare it.
         package var item: String?
 
         package init(node: String) { self.node = node }
@@ -95,6 +95,8 @@ package struct StepStart: Boxable, Sendable {
     var slot: String?
     /// The node that has executed the step, if a retry has copied it.
     package var ranOn: String?
+    /// Nil if an older node or SDK has taken the step.
+    @Boxed var facts: StepFacts? = nil
 
     // MARK: What readers see
 

@@ -17,6 +17,9 @@ struct WaitingText {
         if let turn = self.run.record.joined { return "the end of run \(turn), which has taken its message" }
         if case .delayed = open.phase { return "the end of its delay, at \(wallTime(open.delayEnd ?? 0))" }
         if let gate = open.awaitedGate { return gate.awaited }
+        if let stall = open.stall?.report, stall.unsettled != nil {
+            return "a person's decision: \(stall.reason); \(stall.hint ?? "")"
+        }
         if let stall = open.stall?.reason {
             let code = self.run.record.writer?.name.map { "a worker of version \($0)" } ?? "the code that began it"
             let other =

@@ -114,6 +114,6 @@ struct ChildUndo {
         request.gates.removeAll { $0.rate != nil }
         let _: (RunActor.Admission, _) = try await actors.call(run: id, .start(request))
         let steps = history.orderedSteps.filter { $0.end != nil && $0.start.key != WorkerFrame.body }
-        try await copy.write(steps, notes: history.notes)
+        try await copy.write(steps, notes: history.notes, table: RetryPlan.rows(leftBy: history))
     }
 }

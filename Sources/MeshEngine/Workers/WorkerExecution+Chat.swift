@@ -70,9 +70,10 @@ extension WorkerExecution {
         var known = self.attempt.state.withLock { $0.history.steps[key] }
         if let end = known?.end, known?.start.kind != .agent { known?.end = try await self.attempt.values.whole(end) }
         if let known, let end = known.end,
-            known.start.copy ?? .exact == .exact, known.start.kind != .agent,
+            known.start.copy ?? .exact == .exact, known.start.kind != .agent, known.start.facts?.isProvisional != true,
             frame.call == nil || end.result?.value.object == nil
         {
+            self.attempt.state.withLock { $0.changeRetry { $0.path.reach(key, withInner: true) } }
             if let error = try await self.attempt.execute(known.start, { _ in .null }).error {
                 throw error == .canceled ? CancellationError() : error.thrown(by: key)
             }

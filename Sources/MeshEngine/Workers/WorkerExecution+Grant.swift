@@ -47,7 +47,7 @@ extension WorkerExecution {
             let end = min(state.leaseEnd, now + Self.termMax)
             guard end > now, !state.isOver, !state.drain.shouldYield, !state.drain.isYielding,
                 state.replay.stall == nil, state.outcome == nil, state.history.record.open?.stop == nil,
-                state.replay.check?.isOver == true, state.waits.queue.waiting.isEmpty,
+                state.replay.check?.isOver == true, state.takesOnlyNewSteps, state.waits.queue.waiting.isEmpty,
                 let until = clock.reading(at: end)
             else { return nil }
             state.termEnd = max(state.termEnd ?? end, end)

@@ -39,7 +39,10 @@ extension WorkerExecution {
         case .file(let index): return result(try await self.attempt.base64(ofFileAt: index))
         case .patch: return result(try await self.attempt.isPatched(key))
         case .peek:
-            self.attempt.change { $0.replay.check?.peek(at: $0.history.steps[key]) }
+            self.attempt.change { state in
+                state.replay.check?.peek(at: state.history.steps[key])
+                state.changeRetry { $0.path.reach(key, withInner: false) }
+            }
             guard let end = self.attempt.recordedEnd(of: key) else { return .absent }
             return NodeFrame.Answer(try await self.attempt.values.whole(end)) ?? .absent
         case .history(let count): return result(try await self.history(lastExchanges: max(0, count ?? 50)))

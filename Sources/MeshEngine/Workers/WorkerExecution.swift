@@ -166,6 +166,7 @@ package final class WorkerExecution: Sendable {
             var replay = ReplayCheck(state.history, for: self.channel.versions[self.run.agent])
             start.describe(state.history.record, isChanged: replay.isChanged)
             start.undo = state.history.undoKeys
+            start.retries = state.history.record.lineage?.hasTable
             start.traceparent = state.history.record.trace?.traceparent()
             start.run = state.history.record.undoneRun ?? start.run
             if self.channel.hasDiagnostics || self.channel.isOrdered {
@@ -196,6 +197,7 @@ package final class WorkerExecution: Sendable {
             while let line = unread.popFirst() {
                 do {
                     let parsed = try WorkerLine(line)
+                    self.noteHint(of: parsed, in: line)
                     if let (key, step) = begun.take() {
                         if case .frame(.end(key, let outcome)) = parsed {
                             self.beginStep(step, key: key, end: outcome)
@@ -278,8 +280,12 @@ package final class WorkerExecution: Sendable {
             await self.cancel(key)
             self.granting.withLock { $0.barriers += 1 }
         case .warn(let key, let message): await self.attempt.warn(message, at: key)
-        case .described(_, let description): self.attempt.change { $0.replay.description = description }
-        case .skip(let key): self.attempt.change { $0.replay.check?.skip(prefix: key) }
+        case .described(let key, let description): self.attempt.change { $0.replay.descriptions[key] = description }
+        case .skip(let key):
+            self.attempt.change { state in
+                state.replay.check?.skip(prefix: key)
+                state.changeRetry { $0.path.skip(prefix: key) }
+            }
         case .stall(let key, let reason):
             self.attempt.note(RunStall(at: key, String(reason.prefix(1_024))), stopping: key)
         case .step(let key, let step):
@@ -327,6 +333,7 @@ package final class WorkerExecution: Sendable {
             return (start, isSafe, state.waits.receives[key] != nil)
         }
         guard task != nil || isReceive else { return }
+        attempt.noteCancel(of: key)
         let cancel: @Sendable () async -> Void = {
             task?.cancel()
             // The signal is back in the queue before the function's next step.
@@ -387,12 +394,16 @@ package final class WorkerExecution: Sendable {
                 defer { self.order?.note(key, mayEnd: true) }
                 if frame.begun != true {
                     var order = NodeFrame.Execute(
-                        idempotencyKey: step.idempotencyKey, traceparent: StepActivity.current?.traceparent)
+                        idempotencyKey: step.unreadKey, traceparent: StepActivity.current?.traceparent)
                     if self.wantsArguments { order.wantsInput = true }
                     try await self.send(.answer(key: key, .execute(order)))
                 }
                 let began = wallClock() - (frame.begun == true ? (ContinuousClock.now - since).wholeMilliseconds : 0)
                 let end = try await self.follow(frames, of: step, values: start.values == true)
+                // An older SDK does not say whether the step has read its key.
+                if end.keyed == true || !self.channel.features.contains(WorkerFrame.retriesFeature) {
+                    _ = step.idempotencyKey
+                }
                 step.files.withLock { $0 = end.files }
                 // An order implies that every member keeps the field.
                 if self.order != nil { step.changes.withLock { $0 = end.changes } }

@@ -25,7 +25,7 @@ extension StepKind {
 extension JournalEntry {
     var workspaceChange: WorkspaceChange? {
         switch self {
-        case .ended(let end): end.findings?.workspace
+        case .ended, .earlier: self.stepEnd?.findings?.workspace
         case .finished(let end): end.workspace
         default: nil
         }

@@ -23,8 +23,10 @@ extension RunRoutes {
         ) { request in
             .json(
                 try await request.agents(self.engine).retries.preview(
-                    self.followedRun(request), from: request.query["from"].map(String.init),
-                    acceptsChanges: request.flag("accept_changes")))
+                    self.followedRun(request),
+                    RetryRequest(
+                        forkingFrom: request.query["from"].map(String.init),
+                        acceptsChanges: request.flag("accept_changes"))))
         }
         routes.add(
             .post, "/v1/runs/{id}/signals/{name}", label: "signals", teams: .scoped, access: .invoke, options: options,
@@ -45,18 +47,36 @@ extension RunRoutes {
     }
 
     private func retry(_ request: RoutedRequest) async throws -> Response {
-        let body = try request.fields(["from", "accept_changes"], example: #"{"from": "pay#0"}"#)
+        let body = try request.fields(
+            ["from", "accept_changes", "settle", "match_by_input"], example: #"{"from": "pay#0"}"#)
         let step = body["from"] ?? .null
         let accepts = body["accept_changes"] ?? .null
         guard step == .null || step.string != nil, [.null, true, false].contains(accepts) else {
             throw MeshError(.invalidArgument, "'from' is the key of a step, and 'accept_changes' is true or false")
         }
         let service = request.agents(self.engine)
-        let retry = try await service.retries.retry(
-            self.followedRun(request), from: step.string, acceptsChanges: accepts == true)
+        var asked = RetryRequest(forkingFrom: step.string, acceptsChanges: accepts == true)
+        guard case let matches = body["match_by_input"] ?? .null, [.null, true, false].contains(matches) else {
+            throw MeshError(.invalidArgument, "'match_by_input' is true or false")
+        }
+        asked.matchesByInput = matches == true
+        asked.settlements = try Self.settlements(in: body["settle"] ?? .null)
+        let retry = try await service.retries.retry(self.followedRun(request), asked)
         var view = try await service.run(retry.id).view
         view.discards = retry.discards
         return .json(view, status: .accepted, headers: [.location: "/v1/runs/\(retry.id)"])
+    }
+
+    private static func settlements(in value: JSONValue) throws -> [String: Settlement] {
+        let hint = #"write {"settle": {"pay#0": {"execute": true}, "pay#1": {"result": "receipt 7"}}}"#
+        guard let steps = value == .null ? [:] : value.object?.dictionary else {
+            throw MeshError(.invalidArgument, "'settle' is an object with the keys of steps", hint: hint)
+        }
+        return try steps.mapValues { decision in
+            if decision == ["execute": true] { return .execute }
+            if decision.object?.count == 1, let result = decision["result"] { return .result(result) }
+            throw MeshError(.invalidArgument, "each step in 'settle' has either 'execute' or 'result'", hint: hint)
+        }
     }
 
     private func signal(_ request: RoutedRequest) async throws -> Response {

@@ -35,6 +35,8 @@ package enum NodeFrame: Sendable {
         package var undo: [String]?
         /// The runs that may have executed a retry's copied steps, the first one first.
         package var earlier: [String]?
+        /// It is a retry whose table recognizes the steps, so the worker need not guard them.
+        package var retries: Bool?
         /// Only for a worker with the feature `order`.
         package var order: RecordedOrder?
         /// The worker has the feature `diagnostics`, and the node that executes the run has it too.

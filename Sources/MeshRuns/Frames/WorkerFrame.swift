@@ -32,6 +32,8 @@ package enum WorkerFrame: Sendable {
         package var earlier: [String]?
         /// A hash of what its function is given or has captured.
         package var item: String?
+        /// Neither `digest` nor `item` shows what the step works on.
+        package var hidden: Bool?
         package var once: Bool?
         /// Its chunks are JSON values.
         package var values: Bool?
@@ -67,6 +69,8 @@ package enum WorkerFrame: Sendable {
         package var files: [String: FileWrite]?
         /// Only of a step: what it has changed in its arguments. Only the SDK reads it.
         package var changes: JSONValue?
+        /// Only of a step: it has read its idempotency key.
+        package var keyed: Bool?
         /// Only of the function: it continues as a new run.
         package var next: Continuation?
         /// Only of the function: the key of the step whose error it passes on.
@@ -86,7 +90,7 @@ package enum WorkerFrame: Sendable {
         }
 
         private enum CodingKeys: String, CodingKey {
-            case value, output, error, usage, files, changes, step, location, input, tries, clock
+            case value, output, error, usage, files, changes, step, location, input, tries, clock, keyed
             case next = "continue"
         }
     }
@@ -229,6 +233,8 @@ package enum WorkerFrame: Sendable {
     /// The keys of the steps that undo another begin with this, followed by that step's key.
     package static let undoPrefix = "undo:"
     package static let keyBytesMax = 512
+    /// In `hello`: the worker marks hidden inputs, and reports which steps have read their idempotency keys.
+    package static let retriesFeature = "retries"
 }
 
 extension WorkerFrame: Codable {

@@ -161,7 +161,7 @@ package struct BulkCommands: CallerService {
         var all = RetryPreview()
         try await forEach(ids, atOnce: Self.retriesAtOnce) { id -> RetryPreview? in
             guard ContinuousClock.now < deadline else { return nil }
-            return try? await self.service.retries.preview(id, from: nil, acceptsChanges: command.acceptsChanges)
+            return try? await self.service.retries.preview(id, RetryRequest(acceptsChanges: command.acceptsChanges))
         } then: {
             all.merge($0)
         }
@@ -216,7 +216,8 @@ package struct BulkCommands: CallerService {
             guard let record = try await self.service.record(of: id), record.lineage?.next == nil,
                 record.open == nil ? record.status != .completed : record.open?.stall != nil
             else { return .skipped }
-            return .retried(try await self.service.retries.retry(id, acceptsChanges: command.acceptsChanges))
+            return .retried(
+                try await self.service.retries.retry(id, RetryRequest(acceptsChanges: command.acceptsChanges)))
         case .delete:
             // A child has gone with its parent.
             do { try await self.service.delete(id) } catch let error as MeshError

@@ -25,7 +25,7 @@ extension Questions {
         view.page = page.map(RunView.Page.init)
         await self.service.reader.addHolders(to: &view, of: run.record)
         if view.stalled != nil, StepAudience(self.service, reading: run.record) == .operators {
-            view.stalled = run.record.stall
+            view.stalled = run.record.stall?.shown
         }
         return view
     }

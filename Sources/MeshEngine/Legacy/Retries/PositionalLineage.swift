@@ -1,27 +1,23 @@
 internal import MeshAPI
 internal import MeshCore
-internal import MeshEngine
 internal import MeshRuns
 internal import MeshStore
 
 /// What a retry must know of the steps that it may execute again: their idempotency keys, and that they have begun.
-struct RetryLineage {
+struct PositionalLineage {
     /// Beyond this, all steps get new idempotency keys.
     private static let undoneMax = 1_000
     private static let bytesMax = 256 << 10
 
     private(set) var lineage = Lineage()
-    /// The keys of the completed steps that are not kept. Those of a child follow the key of its step and a slash.
-    private(set) var discards: [String]
 
     /// New identities derive from it. A child that is retried after a backup gets the same ones after a restore.
     private let seed: String
 
     /// - Parameter retry: the id of the new run.
-    init(of run: RunHistory, _ plan: RetryPlan, as retry: String, through actors: ActorClient) async throws {
+    init(of run: RunHistory, _ plan: PositionalPlan, as retry: String, through actors: ActorClient) async throws {
         self.seed = digest(retry, run.id)
         self.lineage.identity = self.seed
-        self.discards = plan.discards + run.displaced.map(\.start.key)
         let inherited = plan.isFork ? nil : run.record.lineage
         let marks = Set(plan.undone.map(Lineage.mark))
         if case let undone = (inherited?.undone ?? []) + marks.sorted(), !plan.isFork, undone.count <= Self.undoneMax {
@@ -35,7 +31,7 @@ struct RetryLineage {
         self.lineage.steps?.acceptsDoubt = plan.isFork || plan.acceptsChanges
         let freed = run.steps.values.filter(plan.isUndone).map { Lineage.mark($0.start) }
         let once = plan.begun + run.displaced.map(\.start).filter { $0.once == true }
-        let begun = Set((inherited?.begun ?? []) + once.map(Lineage.mark) + plan.writeMarks).subtracting(freed)
+        let begun = Set((inherited?.begun ?? []) + once.map(Lineage.mark) + plan.writes.marks).subtracting(freed)
         var children = inherited?.children ?? [:]
         for step in plan.unkept where step.start.kind == .agent && !plan.isFork {
             guard let child = try await self.lineage(ofChildAt: step, of: run, plan, through: actors) else { continue }
@@ -48,7 +44,7 @@ struct RetryLineage {
             self.noteFailedChildren(of: run, plan, after: inherited)
             if !plan.isFork { self.lineage.moved = Self.movedSteps(of: run, plan, children: children) }
         }
-        self.lineage.noteWrites(of: plan.forgottenWriters, after: run.record.lineage)
+        self.lineage.noteWrites(of: plan.writes.forgotten, after: run.record.lineage)
         self.lineage.begun = begun.isEmpty ? nil : begun.sorted()
         self.lineage.children = children.isEmpty ? nil : children
         guard JSON.encode(self.lineage).count <= Self.bytesMax else {
@@ -59,7 +55,9 @@ struct RetryLineage {
         }
     }
 
-    private static func movedSteps(of run: RunHistory, _ plan: RetryPlan, children: [String: Lineage]) -> MovedSteps? {
+    private static func movedSteps(of run: RunHistory, _ plan: PositionalPlan, children: [String: Lineage])
+        -> MovedSteps?
+    {
         let unkept = plan.unkept.map(\.start)
         let restarted = unkept.filter { start in
             guard start.kind == .agent, let child = children[Lineage.mark(start)] else { return false }
@@ -77,7 +75,7 @@ struct RetryLineage {
             undone: plan.unkept.filter(plan.isUndone).map(\.start))
     }
 
-    private mutating func noteFailedChildren(of run: RunHistory, _ plan: RetryPlan, after inherited: Lineage?) {
+    private mutating func noteFailedChildren(of run: RunHistory, _ plan: PositionalPlan, after inherited: Lineage?) {
         func mark(_ step: RunHistory.Step) -> String { Lineage.mark(ofCall: step.start, input: step.start.digest) }
         // A child may have built on a step that was undone.
         var children = plan.undone.isEmpty ? inherited?.failedChildren ?? [:] : [:]
@@ -90,7 +88,7 @@ struct RetryLineage {
 
     /// For the child that the retry starts from the beginning if it reaches the step.
     private mutating func lineage(
-        ofChildAt step: RunHistory.Step, of run: RunHistory, _ plan: RetryPlan, through actors: ActorClient
+        ofChildAt step: RunHistory.Step, of run: RunHistory, _ plan: PositionalPlan, through actors: ActorClient
     ) async throws -> Lineage? {
         let undoing = run.steps[WorkerFrame.undoPrefix + step.start.key]?.start.child
         guard var id = undoing ?? step.calledRun else { return nil }
@@ -124,10 +122,8 @@ struct RetryLineage {
             let isKnown = identity == run.record.lineage(ofChildAt: step.start, in: run.id).identity
             return isKnown ? nil : Lineage(identity: identity)
         }
-        var inner = try await RetryLineage(of: child, RetryPlan(restarting: child), as: self.seed, through: actors)
-        let mayResume = plan.conditionalChildren.contains(step.start.key)
-        let discards = mayResume ? try RetryPlan(child, from: nil, acceptsChanges: false).discards : inner.discards
-        self.discards += discards.map { "\(step.start.key)/\($0)" }
+        var inner = try await PositionalLineage(
+            of: child, PositionalPlan(restarting: child), as: self.seed, through: actors)
         guard isIntact else { return inner.lineage }
         // With another input it is another effect, and the input then gives it other keys.
         inner.lineage.identity = nil

@@ -1,5 +1,4 @@
-internal import MeshAPI
-internal import MeshEngine
+package import MeshAPI
 internal import MeshRuns
 internal import MeshStore
 
@@ -19,7 +18,7 @@ package enum StepAudience: Sendable {
 
     private static let hidden = JSONValue.string("[not shown]")
 
-    init(_ service: AgentService, reading run: RunRecord) {
+    package init(_ service: AgentService, reading run: RunRecord) {
         let caller = service.caller
         // Only a draft is the caller's own without a definition. A deleted agent may have been anyone's.
         let isOwnDraft = run.isDraft && service.actors.mesh.definition(named: AgentCatalog.key(of: run.agent)) == nil
@@ -34,14 +33,14 @@ package enum StepAudience: Sendable {
         }
     }
 
-    func note(hiding subject: String) -> String {
+    package func note(hiding subject: String) -> String {
         self == .otherTeam
             ? "\(subject) not shown, because the agent does not belong to your namespace."
             : "\(subject) shown only to admins, observers and the agent's workers."
     }
 
     /// Anthropic has it in `system`. The Responses API has its messages in `input`, and takes `instructions` too.
-    static func withoutSystemPrompt(_ request: JSONValue) -> JSONValue {
+    package static func withoutSystemPrompt(_ request: JSONValue) -> JSONValue {
         guard var body = request.object else { return request }
         for name in ["system", "instructions"] where body[name] != nil { body[name] = self.hidden }
         for name in ["messages", "input"] {

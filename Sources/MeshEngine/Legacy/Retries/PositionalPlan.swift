@@ -1,10 +1,9 @@
 internal import MeshAPI
 internal import MeshCore
-internal import MeshEngine
 internal import MeshRuns
 
-/// Which steps of a run a retry copies. The others are executed again.
-struct RetryPlan {
+/// Which steps a retry copies if the run has no `StepFacts`. The others are executed again.
+struct PositionalPlan {
     /// In order. Their `copy` says how a replay treats them.
     private(set) var kept: [RunHistory.Step] = []
     /// Steps whose children are retried in turn, so that these keep their own steps.
@@ -26,46 +25,23 @@ struct RetryPlan {
     private(set) var isFork = false
     private(set) var acceptsChanges = false
     /// The keys of the steps that were undone, and of their first tries.
-    private let undoneKeys: Set<String>
+    private let undoneSteps: UndoneSteps
+    private var undoneKeys: Set<String> { self.undoneSteps.keys }
 
     /// Those of the first tries only.
     var undone: [String] {
         self.unkept.filter { self.isUndone($0) && $0.hasSucceeded }.map(\.start.effect)
     }
 
-    /// The keys of the completed steps that are not copied, but for those that an SDK adds to a function's.
-    var discards: [String] {
-        (self.unkept + [self.repeatedRow].compactMap(\.self)).filter(\.isDiscardable).map(\.start.key)
-    }
-
-    /// The steps that have written to the network, and that the new run's model may not know: they are not copied, or
-    /// the answer that asked for them is not.
-    var forgottenWriters: [RunHistory.Step] {
-        let askedAgain = Set(self.unkept.map(\.start.key))
-        let copies = self.kept.filter { $0.hasWritten && askedAgain.contains($0.start.call?.step ?? "") }
-        return copies + self.unkept.filter { $0.hasWritten && !self.isUndone($0) }
-    }
-
-    /// For `Lineage.begun`: the commands that have written, and that no copy is sure to answer for.
-    var writeMarks: [String] {
-        let copies = self.kept.filter { $0.hasWritten && $0.start.copy == .optional }
-        let forgotten = self.isFork ? [] : self.forgottenWriters
-        return (copies + forgotten).map { Lineage.marks(ofWriting: $0.start).place }
-            + forgotten.map { Lineage.marks(ofWriting: $0.start).command }
-    }
-
-    /// Whether a step that is not copied, or a child that starts anew, may have written to the network.
-    var mayLeaveWrites: Bool {
-        guard self.forgottenWriters.isEmpty else { return true }
-        let resumed = Set(self.children.map(\.start.key))
-        return (self.unkept + [self.repeatedRow].compactMap(\.self)).contains {
-            $0.hasWritten || $0.account?.isEmpty == false && !resumed.contains($0.start.key)
-        }
+    var writes: RetriedWrites {
+        RetriedWrites(
+            kept: self.kept, unkept: self.unkept + [self.repeatedRow].compactMap(\.self), undone: self.undoneSteps,
+            isFork: self.isFork)
     }
 
     /// Keeps nothing.
     init(restarting history: RunHistory) {
-        self.undoneKeys = Self.undoneKeys(in: history)
+        self.undoneSteps = UndoneSteps(in: history)
         self.unkept = Self.steps(of: history)
         self.begun = self.unkept.filter(\.mayForbidRepeat).map(\.start)
     }
@@ -73,12 +49,12 @@ struct RetryPlan {
     /// - Parameter holdsChildren: false if the retry could not store its `conditionalChildren`.
     init(_ history: RunHistory, from name: String?, acceptsChanges: Bool, holdsChildren: Bool = true) throws(MeshError)
     {
-        self.undoneKeys = Self.undoneKeys(in: history)
+        self.undoneSteps = UndoneSteps(in: history)
         self.isFork = name != nil && history.record.rows == nil
         self.acceptsChanges = acceptsChanges
         var steps = Self.steps(of: history)
         if history.record.rows != nil {
-            if let name { self.repeatedRow = steps.remove(at: try Self.position(of: name, in: steps)) }
+            if let name { self.repeatedRow = steps.remove(at: try steps.position(of: name)) }
             self.kept = steps.filter(\.hasSucceeded)
             self.children = steps.filter { !$0.hasSucceeded && $0.start.child != nil }
             self.deferChildren(after: history.count)
@@ -91,7 +67,7 @@ struct RetryPlan {
         // A signal that the retry begins at is not received again, so that a better one can take its place.
         var discarded: Int?
         if let name {
-            let cut = try Self.position(of: name, in: steps)
+            let cut = try steps.position(of: name)
             let key = steps[cut].start.key
             discarded = cut
             func isLater(_ index: Int) -> Bool {
@@ -205,12 +181,7 @@ struct RetryPlan {
         self.defersChildren = true
     }
 
-    /// The steps inside a step are undone with it.
-    func isUndone(_ step: RunHistory.Step) -> Bool {
-        !self.undoneKeys.isEmpty
-            && ([step.start.of ?? step.start.key] + StepKey.outerKeys(of: step.start.key))
-                .contains(where: self.undoneKeys.contains)
-    }
+    func isUndone(_ step: RunHistory.Step) -> Bool { self.undoneSteps.contains(step) }
 
     private static func steps(of history: RunHistory) -> [RunHistory.Step] {
         // The children that a fork has copied still belong to the run that it was forked from.
@@ -237,13 +208,6 @@ struct RetryPlan {
         for index in stopped..<steps.count where steps[index].hasSucceeded {
             if isConcurrent || steps[index].index >= stop { steps[index].start.isBeside = true }
         }
-    }
-
-    /// The last try of an undo says whether it worked. A child's result is void once its undo has begun.
-    private static func undoneKeys(in history: RunHistory) -> Set<String> {
-        let keys = history.steps.values.filter { $0.start.kind == .undo && ($0.hasSucceeded || $0.start.child != nil) }
-            .map { String(($0.start.of ?? $0.start.key).dropFirst(WorkerFrame.undoPrefix.count)) }
-        return Set(keys + keys.compactMap { history.steps[$0]?.start.of })
     }
 
     private mutating func leaveOut(_ step: RunHistory.Step, retriesChild: Bool, onlyIfCalled: Bool) {
@@ -352,34 +316,17 @@ struct RetryPlan {
         let isOfModel = ["the model's answer", "tool_choice"].contains(where: error.message.hasPrefix)
         return error.has(.invalidPlan) || error.has(.invalidOutput) && isOfModel
     }
-
-    private static func position(of name: String, in steps: [RunHistory.Step]) throws(MeshError) -> Int {
-        if let index = steps.firstIndex(where: { $0.start.key == name }) { return index }
-        let named = steps.indices.filter { steps[$0].start.name == name && steps[$0].start.of == nil }
-        if named.count == 1 { return named[0] }
-        let keys = (named.isEmpty ? Array(steps.indices) : named).map { steps[$0].start.key }
-        throw MeshError(
-            .invalidArgument,
-            named.isEmpty
-                ? "the run has no step '\(name.prefix(64))'" : "the run has several steps '\(name.prefix(64))'",
-            hint: keys.isEmpty ? "it has no steps at all" : "name one of: \(StepKey.list(keys, atMost: 50))")
-    }
 }
 
 extension AgentService {
-    func retryPlan(_ run: RunHistory, from step: String?, acceptsChanges: Bool) throws(MeshError) -> RetryPlan {
+    func positionalPlan(_ run: RunHistory, from step: String?, acceptsChanges: Bool) throws(MeshError) -> PositionalPlan
+    {
         let holdsChildren = self.engine.mesh.supports(.callRecords)
-        return try RetryPlan(run, from: step, acceptsChanges: acceptsChanges, holdsChildren: holdsChildren)
+        return try PositionalPlan(run, from: step, acceptsChanges: acceptsChanges, holdsChildren: holdsChildren)
     }
 }
 
 extension RunHistory.Step {
-    var hasSucceeded: Bool { self.end != nil && self.end?.error == nil }
-    /// The run that executed this call of an agent. For a copied step, that is the child of an earlier run.
-    var calledRun: String? { self.start.child ?? self.start.earlierChild }
-    /// It has completed, and is not one that an SDK adds to a function's steps.
-    var isDiscardable: Bool { self.hasSucceeded && self.start.kind != .timeout && !self.start.key.hasSuffix("~wait") }
-
     /// Among steps that begin together, the one without `isBeside` may enter the journal last. A short call enters it
     /// only when it ends, which may be after a cancel has ended another call of the same answer.
     fileprivate func hasBegunWith(_ other: RunHistory.Step, in answer: String?) -> Bool {
@@ -404,5 +351,33 @@ extension RunHistory.Step {
     fileprivate var mayForbidRepeat: Bool {
         guard self.end?.error == nil || self.end?.isInterrupted == true else { return false }
         return self.start.once ?? (self.start.isOrdered == nil && [.step, .tool].contains(self.start.kind))
+    }
+}
+
+extension RetriedCalls {
+    /// The end that a retry gives a step which it would execute again. Nil unless that would repeat an effect.
+    fileprivate func endToKeep(of step: RunHistory.Step) -> StepEnd? {
+        guard let call = self.effects[step.start.key] else { return nil }
+        if step.hasSucceeded { return step.start.node == nil ? step.end : nil }
+        guard call.state == .unknown, !Self.mayGoOn(step, for: call) else { return nil }
+        let reason = step.start.once == true ? "it is marked 'once'" : "it was approved once"
+        let error = AgentError(
+            .outcomeUnknown, "\(call.request.name) has begun in an earlier run, and may or may not have taken effect",
+            hint: "\(reason), so it was not executed again")
+        var end = StepEnd(key: step.start.key, error: error, at: wallClock())
+        end.account = step.end?.account
+        return end
+    }
+
+    /// Whether something else keeps the step from repeating what it has done.
+    private static func mayGoOn(_ step: RunHistory.Step, for call: CallEntry) -> Bool {
+        switch step.start.action {
+        // `Lineage.begun` names it.
+        case .node(let once): once
+        case .worker: call.isGuardedInside
+        // The child's retry keeps its steps, but a function may have had its effect outside them.
+        case .child(let child): !child.isOnce
+        case .wait: true
+        }
     }
 }

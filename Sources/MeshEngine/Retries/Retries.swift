@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshCore
-package import MeshEngine
 internal import MeshRuns
 internal import MeshStore
 internal import MeshWorkers
@@ -8,7 +7,16 @@ internal import MeshWorkspaces
 
 /// Retries and forks runs.
 package struct Retries: CallerService {
+    package typealias AnswerCheck = @Sendable ([RunHistory.Step], RunHistory) async throws -> Void
+
     package let service: AgentService
+    /// Throws unless the caller may give the answers among these steps, which the new run uses a second time.
+    let checkMayReuseAnswers: AnswerCheck
+
+    package init(service: AgentService, checkingAnswersWith check: @escaping AnswerCheck = { _, _ in }) {
+        self.service = service
+        self.checkMayReuseAnswers = check
+    }
 
     package struct Retry: Sendable {
         package var id: String
@@ -21,14 +29,15 @@ package struct Retries: CallerService {
 
     /// Starts a run that has the journal of this one up to a step.
     ///
-    /// Without `step`, or for a stalled run or a batch that has not completed, the new run takes over from this one, which is
-    /// possible once. Otherwise it is a fork, and this run stays as it is.
-    package func retry(_ id: String, from step: String? = nil, acceptsChanges: Bool = false) async throws -> Retry {
+    /// Without a step to fork from, or for a stalled run or a batch that has not completed, the new run takes over from this
+    /// one, which is possible once. Otherwise it is a fork, and this run stays as it is.
+    package func retry(_ id: String, _ request: RetryRequest = RetryRequest()) async throws -> Retry {
         try self.caller.checkMayChange()
+        if let open = try await self.settleStalledChildren(of: id, request) { return open }
         try self.engine.mesh.require(.retries)
         var backoff = PollBackoff(for: Self.trialWait)
         repeat {
-            if let retry = try await self.tryRetry(id, from: step, acceptsChanges: acceptsChanges) { return retry }
+            if let retry = try await self.tryRetry(id, request) { return retry }
         } while try await backoff.wait()
         throw MeshError(
             .conflict, "run \(id) is being tried on a worker's code, and was not retried",
@@ -36,10 +45,13 @@ package struct Retries: CallerService {
     }
 
     /// What `retry` would execute again. It changes nothing.
-    package func preview(_ id: String, from step: String?, acceptsChanges: Bool) async throws -> RetryPreview {
-        let history = try await self.source(id, from: step).history
-        let plan = try self.service.retryPlan(history, from: step, acceptsChanges: acceptsChanges)
-        return try await RetryPreview(of: history, plan, in: self.service)
+    package func preview(_ id: String, _ request: RetryRequest = RetryRequest()) async throws -> RetryPreview {
+        var preview = RetryPreview()
+        let stalled = request.from == nil ? try await self.stalledChildren(of: id) : []
+        for (prefix, child) in stalled { try await preview.add(child, request, below: prefix, in: self.service) }
+        guard stalled.isEmpty else { return preview }
+        try await preview.add(self.source(id, from: request.from).history, request, below: "", in: self.service)
+        return preview
     }
 
     /// The run whose journal a retry copies.
@@ -53,6 +65,9 @@ package struct Retries: CallerService {
             return try await self.source(turn, from: step)
         }
         try await self.checkIsNotRewound(history)
+        if let undone = history.record.undoneRun {
+            throw MeshError(.conflict, "run \(history.id) only undoes run \(undone)", hint: "retry its parent")
+        }
         let hasStep = step != nil && history.steps.values.contains { $0.start.key == step || $0.start.name == step }
         if !hasStep, history.record.continuation != nil {
             history = try await self.actors.history(of: try await self.service.latest(of: id)) ?? history
@@ -64,35 +79,36 @@ package struct Retries: CallerService {
     }
 
     /// Nil if the run could not hand over. A stalled run tries each worker's code, and such an attempt may execute a step.
-    private func tryRetry(_ id: String, from step: String?, acceptsChanges: Bool) async throws -> Retry? {
-        let (history, takesOver) = try await self.source(id, from: step)
+    private func tryRetry(_ id: String, _ request: RetryRequest) async throws -> Retry? {
+        let (history, takesOver) = try await self.source(id, from: request.from)
         if takesOver, history.record.open?.claim != nil { return nil }
         let funding = Funding(retrying: history.record, as: self.caller)
         try await self.service.budgets.check(funding)
-        let retry = self.id(ofRetryOf: history.id)
-        let parent = takesOver && history.record.open != nil ? history.record.parent : nil
-        let plan = try self.service.retryPlan(history, from: step, acceptsChanges: acceptsChanges)
-        if step != nil { try await self.service.questions.checkMayReuseAnswers(of: plan.kept, in: history) }
+        let request = try await self.binding(request, to: history)
         let copy = Copy(
-            id: retry, parent: parent, origin: takesOver ? history.record.lineage?.origin ?? history.id : nil,
-            takesOver: takesOver, acceptsChanges: acceptsChanges, funding: funding)
-        let discards: [String]
+            id: self.id(ofRetryOf: history.id),
+            parent: takesOver && history.record.open != nil ? history.record.parent : nil,
+            origin: takesOver ? history.record.lineage?.origin ?? history.id : nil, takesOver: takesOver,
+            funding: funding)
+        var preview = RetryPreview()
+        try await preview.add(history, request, below: "", in: self.service)
         do {
-            discards = try await self.start(copy, of: history, plan)
-            if plan.mayLeaveWrites { try await self.warn(retry, ofWritesIn: history, plan) }
+            try await self.start(copy, of: history, request)
+            if let keys = preview.stayingWrites { try await self.warn(copy.id, ofWritesAt: keys, in: history) }
         } catch {
-            _ = try? await self.actors.call(SystemPath.run(retry), RunActor.Command.discard, as: Ignored.self)
+            _ = try? await self.actors.call(SystemPath.run(copy.id), RunActor.Command.discard, as: Ignored.self)
             throw error
         }
-        let handOver = RunActor.Command.handOver(to: retry, progress: history.record.progress)
-        let (run, command) = takesOver ? (history.id, handOver) : (retry, .takeOver)
-        let hasBegun = try await self.actors.call(SystemPath.run(run), command, as: Bool.self).answer
-        return hasBegun ? Retry(id: retry, discards: discards) : nil
+        let handOver = RunActor.Command.handOver(to: copy.id, progress: history.record.progress)
+        let (run, command) = takesOver ? (history.id, handOver) : (copy.id, .takeOver)
+        let hasBegun = try await self.auditing(request, of: history, as: copy.id) {
+            try await self.actors.call(SystemPath.run(run), command, as: Bool.self).answer
+        }
+        return hasBegun ? Retry(id: copy.id, discards: preview.discards) : nil
     }
 
     /// Every reader of a run sees its warnings, so this one names steps and no URL.
-    private func warn(_ retry: String, ofWritesIn history: RunHistory, _ plan: RetryPlan) async throws {
-        guard let keys = try await RetryPreview(of: history, plan, in: self.service).stayingWrites else { return }
+    private func warn(_ retry: String, ofWritesAt keys: [String], in history: RunHistory) async throws {
         let warning = RunWarning(
             at: keys.first,
             "\(Self.writesWarning); 'meshnode runs show \(history.id)' lists them "
@@ -100,33 +116,17 @@ package struct Retries: CallerService {
         _ = try await self.actors.call(SystemPath.run(retry), RunActor.Command.warn(warning), as: Ignored.self)
     }
 
-    private struct Copy {
+    /// The new run.
+    struct Copy {
         var id: String
         var parent: RunParent?
         var origin: String?
         var takesOver: Bool
-        var acceptsChanges: Bool
         var funding: Funding
     }
 
-    /// Leaves the retry of a step's `earlierChild` on hold. A repeat after a crash finds the same retry.
-    package func retry(childAt step: StepStart, _ call: RunRequest, of parent: RunRecord) async throws -> ChildRetry {
-        guard let child = try await self.endedChild(step.earlierChild, of: call.parent?.run ?? "") else {
-            return .expired
-        }
-        if let end = try await self.result(of: child, as: step.key, isUndoable: parent.undo != nil) {
-            return .ended(end)
-        }
-        let copy = Copy(
-            id: self.id(ofRetryOf: child.id, below: call.parent), parent: call.parent, takesOver: true,
-            acceptsChanges: parent.lineage?.acceptsChanges == true, funding: Funding(call))
-        _ = try await self.start(
-            copy, of: child, self.service.retryPlan(child, from: nil, acceptsChanges: copy.acceptsChanges))
-        return .held(RunFork.Child(step: step.key, old: child.id, new: copy.id, progress: child.record.progress))
-    }
-
     /// Nil if it has expired.
-    private func endedChild(_ id: String?, of parent: String) async throws -> RunHistory? {
+    func endedChild(_ id: String?, of parent: String) async throws -> RunHistory? {
         guard let id, let child = try await self.actors.history(ofStopping: self.service.latest(of: id)) else {
             return nil
         }
@@ -137,7 +137,7 @@ package struct Retries: CallerService {
         return child
     }
 
-    private func id(ofRetryOf run: String, below parent: RunParent? = nil) -> String {
+    func id(ofRetryOf run: String, below parent: RunParent? = nil) -> String {
         self.engine.mesh.placement.id(
             like: parent.map { digest($0.run, run) } ?? randomID(), beside: SystemPath.run(run))
     }
@@ -182,97 +182,78 @@ package struct Retries: CallerService {
         }
     }
 
-    /// Leaves the new run, and the retries of its children, on hold. Returns what they discard.
-    private func start(_ copy: Copy, of history: RunHistory, _ plan: RetryPlan) async throws -> [String] {
-        let signals = plan.signals.isEmpty ? [] : [JSON.encode(SignalQueue(waiting: plan.signals))]
-        if plan.defersChildren { try self.engine.mesh.require(.batches) }
-        guard signals.first?.count ?? 0 <= JournalCopy.batchMax.bytes else {
+    /// Leaves the new run on hold.
+    func start(_ copy: Copy, of history: RunHistory, _ request: RetryRequest) async throws {
+        guard self.service.usesTable(toRetry: history) else {
+            return try await self.startByPosition(copy, of: history, request)
+        }
+        let plan = try RetryPlan(history, request)
+        if request.from != nil { try await self.checkMayReuseAnswers(plan.kept, history) }
+        let run = try await self.request(for: copy, of: history, lineage: plan.lineage(of: copy.id))
+        try await self.hold(run, as: copy.id, of: history, signals: plan.signals)
+        try await JournalCopy(of: history, to: copy.id, takesOver: copy.takesOver, through: self.actors)
+            .write(plan.kept, notes: plan.notes, table: plan.table)
+    }
+
+    func request(for copy: Copy, of history: RunHistory, lineage: Lineage) async throws -> RunRequest {
+        let record = history.record
+        var request = try await self.request(toRetry: history)
+        copy.funding.apply(to: &request, in: self.engine)
+        var lineage = lineage
+        lineage.origin = copy.origin
+        lineage.forkedFrom = history.id
+        if self.engine.mesh.supports(.undoOnFailure) {
+            // The steps in the journal of an undo have the id of the run that it undoes.
+            let latest = record.undoneRun ?? history.id
+            lineage.earlier = (record.lineage?.earlier ?? []).prefix(Lineage.earlierMax - 1) + [latest]
+        }
+        if record.hasLentWorkspace, self.engine.mesh.supports(.lentWorkspaces) { lineage.hasLentWorkspace = true }
+        request.parent = copy.parent
+        request.lineage = lineage
+        request.attachments = try await JournalCopy(of: history, to: copy.id, takesOver: false, through: self.actors)
+            .files(record.attachments)
+        request.workspace = record.workspace
+        request.keepBase(of: record)
+        if copy.parent != nil {
+            request.parent?.sharesWorkspace = record.parent?.sharesWorkspace
+            request.timeout = record.timeout ?? record.open?.timeout?.limit ?? request.timeout
+            request.parent?.hasDefaultTimeout = record.parent?.hasDefaultTimeout
+            request.parent?.isTimed = record.parent?.isTimed
+        } else {
+            request.tags?.failsFast = nil
+        }
+        request.suspectRequests(of: history)
+        var fork = RunFork(code: record.writer)
+        let isAnswered = record.open != nil || record.status == .completed || record.lineage?.next != nil
+        fork.history = record.open.flatMap { $0.gates.admitted > 0 ? $0.gates.history : nil } ?? record.history
+        fork.isAside = record.isAside ?? (isAnswered && !copy.takesOver ? true : nil)
+        // A child that starts from its beginning has a turn of its own in its session.
+        if record.undoneRun != nil { (fork.history, fork.isAside) = (nil, nil) }
+        if let files = request.workspace, self.engine.mesh.supports(.bases) {
+            fork.packs = try await self.actors.manifest(ifStored: files)?.packs.sorted()
+        }
+        request.fork = fork
+        return request
+    }
+
+    func hold(_ request: RunRequest, as id: String, of history: RunHistory, signals: [RunSignal]) async throws {
+        let entries = signals.isEmpty ? [] : [JSON.encode(SignalQueue(waiting: signals))]
+        guard entries.first?.count ?? 0 <= JournalCopy.batchMax.bytes else {
             throw MeshError(
                 .tooLarge,
                 "a retry of \(history.id) would repeat more than \(JournalCopy.batchMax.bytes >> 10) KiB of signals",
                 hint: "name a step to retry from, or start a new run")
         }
-        var request = try await self.request(toRetry: history)
-        copy.funding.apply(to: &request, in: self.engine)
-        let journal = JournalCopy(of: history, to: copy.id, takesOver: copy.takesOver, through: self.actors)
-        let inherited = try await RetryLineage(of: history, plan, as: copy.id, through: self.actors)
-        var lineage = inherited.lineage
-        var discards = inherited.discards
-        lineage.origin = copy.origin
-        lineage.forkedFrom = history.id
-        if self.engine.mesh.supports(.undoOnFailure) {
-            lineage.earlier = (history.record.lineage?.earlier ?? []).prefix(Lineage.earlierMax - 1) + [history.id]
-        }
-        if plan.defersChildren || lineage.failedChildren != nil, copy.acceptsChanges { lineage.acceptsChanges = true }
-        if history.record.hasLentWorkspace, self.engine.mesh.supports(.lentWorkspaces) {
-            lineage.hasLentWorkspace = true
-        }
-        request.parent = copy.parent
-        request.lineage = lineage
-        request.attachments = try await journal.files(history.record.attachments)
-        request.workspace = history.record.workspace
-        request.keepBase(of: history.record)
-        if copy.parent != nil {
-            request.parent?.sharesWorkspace = history.record.parent?.sharesWorkspace
-            request.timeout = history.record.timeout ?? history.record.open?.timeout?.limit ?? request.timeout
-            request.parent?.hasDefaultTimeout = history.record.parent?.hasDefaultTimeout
-            request.parent?.isTimed = history.record.parent?.isTimed
-        } else {
-            request.tags?.failsFast = nil
-        }
-        request.suspectRequests(of: history)
-        let budgets = (copy.parent?.budgets ?? []) + (request.budget == nil ? [] : [copy.id])
-        var fork = RunFork(code: history.record.writer)
-        var steps = plan.kept
-        var children = [(String, Copy, RunHistory, RetryPlan)]()
-        for var step in plan.children {
-            guard let child = try await self.endedChild(step.start.child, of: history.id) else { continue }
-            step.start.copy = .resumed
-            step.position = nil
-            step.end = try await self.result(of: child, as: step.start.key, isUndoable: request.undo != nil)
-            if step.end == nil {
-                var parent = RunParent(
-                    run: copy.id, agent: history.agent, step: step.start.key, depth: (copy.parent?.depth ?? 0) + 1,
-                    gates: (copy.parent?.gates ?? []) + request.gates.map(\.path),
-                    budgets: budgets.isEmpty ? nil : budgets)
-                parent.descend(from: copy.parent, budget: request.budget, in: self.engine.mesh)
-                let plan = try self.service.retryPlan(child, from: nil, acceptsChanges: copy.acceptsChanges)
-                let retry = Copy(
-                    id: self.id(ofRetryOf: child.id, below: parent), parent: parent, takesOver: true,
-                    acceptsChanges: copy.acceptsChanges, funding: copy.funding)
-                fork.children.append(
-                    RunFork.Child(step: step.start.key, old: child.id, new: retry.id, progress: child.record.progress))
-                children.append((step.start.key, retry, child, plan))
-                step.start.childCall?.run = retry.id
-            }
-            steps.append(step)
-        }
-        let record = history.record
-        let isAnswered = record.open != nil || record.status == .completed || record.lineage?.next != nil
-        fork.history = record.open.flatMap { $0.gates.admitted > 0 ? $0.gates.history : nil } ?? record.history
-        fork.isAside = record.isAside ?? (isAnswered && !copy.takesOver ? true : nil)
-        if let files = request.workspace, self.engine.mesh.supports(.bases) {
-            fork.packs = try await self.actors.manifest(ifStored: files)?.packs.sorted()
-        }
-        request.fork = fork
         let (admission, _): (RunActor.Admission, _) = try await self.actors.call(
-            run: copy.id, .start(request), entries: signals)
+            run: id, .start(request), entries: entries)
         guard admission != .backlogIsFull else { throw MeshError.backlogIsFull(history.agent, self.service.settings) }
-        try await journal.write(steps, notes: ReplayNote.kept(of: history, with: plan.kept.filter { $0.end != nil }))
-        for (key, retry, child, plan) in children {
-            discards += try await self.start(retry, of: child, plan).map { "\(key)/\($0)" }
-        }
-        return discards
     }
 
     /// With the agent's current definition, which may have the fix.
     private func request(toRetry history: RunHistory) async throws -> RunRequest {
         let record = history.record
-        guard !history.isEvaluation else {
+        guard record.tags?.evaluation == nil else {
             throw MeshError(.conflict, "run \(history.id) belongs to an evaluation", hint: "evaluate its case again")
-        }
-        if let undone = record.undoneRun {
-            throw MeshError(.conflict, "run \(history.id) only undoes run \(undone)", hint: "retry its parent")
         }
         guard !record.isDraft else {
             throw MeshError(
@@ -302,17 +283,18 @@ package struct Retries: CallerService {
         request.budget = record.budget ?? record.open?.costs.budget
         request.spent = record.open?.costs.spent
         request.watchers = record.open?.watchers ?? []
-        if record.parent != nil { request.undo = request.undo ?? record.undo }
+        if record.parent != nil { request.undo = request.undo ?? record.undo.map { _ in .onFailure } }
         return request
     }
 
     /// The end of its parent's step. Nil unless the run has completed.
-    private func result(of run: RunHistory, as key: String, isUndoable: Bool) async throws -> StepEnd? {
+    func result(of run: RunHistory, as key: String, isUndoable: Bool) async throws -> StepEnd? {
         guard run.status == .completed else { return nil }
         var end = StepEnd(key: key, result: RawJSON(run.output ?? .null), at: run.end?.at ?? 0)
         if isUndoable, !run.undoable.isEmpty { end.effects = .undoable(run: run.id) }
         var findings = try await RecordedFiles(of: run).forParent(in: self.engine)
         if self.engine.mesh.supports(.callRecords) { findings.account = EffectAccount(of: run, hasCompleted: true) }
+        if self.engine.mesh.supports(.stepTables) { findings.effect = run.hasFacts ? run.effect : .direct }
         return end.inheriting(findings)
     }
 }

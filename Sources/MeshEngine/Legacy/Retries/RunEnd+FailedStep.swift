@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshEngine
 
 extension RunEnd {
     /// Nodes and SDKs up to 0.2.0 do not name the step that has failed a run, but pass its message on unchanged.

@@ -1,11 +1,10 @@
-internal import MeshAPI
-internal import MeshEngine
+package import MeshAPI
 internal import MeshRuns
 
 // The Python SDK records a result as JSON text, or as `{"typed": TEXT}` with the names of its types.
 extension RunHistory.Step {
     /// The result as its function has returned it.
-    var shownResult: JSONValue? {
+    package var shownResult: JSONValue? {
         guard let result = self.end?.result?.value else { return nil }
         guard self.isPython, let text = result.string ?? result["typed"]?.string,
             let parsed = try? JSON.decode(JSONValue.self, from: text.utf8),
@@ -18,7 +17,7 @@ extension RunHistory.Step {
     }
 
     /// Whether a worker has executed it. Some steps of the node itself also name a node.
-    var isPython: Bool {
+    package var isPython: Bool {
         let start = self.start
         guard start.node != nil, start.name != nil || [.now, .random, .uuid, .graph].contains(start.kind) else {
             return false

@@ -1,0 +1,63 @@
+internal import MeshAPI
+internal import MeshRuns
+
+/// A step at which a retry stalls, since it could be an effect of an earlier run. A stored format, like `JournalEntry`.
+struct Doubt: Codable, Sendable {
+    /// A run's record has them, and every turn decodes that. A later retry meets the others.
+    static let storedMax = 32
+    private static let candidatesMax = 5
+
+    @Boxed var start: StepStart
+    /// The slots of the first effects that it could be, and how many there are.
+    var candidates: [String]
+    var count: Int
+    /// It is the call of a child that has expired, and that cannot safely start from its beginning.
+    var isExpiredChild: Bool?
+    var input: JSONValue?
+
+    private enum CodingKeys: String, CodingKey { case start, candidates, count, isExpiredChild, input }
+
+    init(_ start: StepStart, among rows: Set<Int>, of table: StepTable, isExpiredChild: Bool = false) {
+        self.start = start
+        self.candidates = rows.sorted().prefix(Self.candidatesMax).map { table.rows[$0].slot }
+        self.count = rows.count
+        self.isExpiredChild = isExpiredChild ? true : nil
+    }
+
+    var reason: String {
+        guard self.isExpiredChild != true else {
+            return "its child has expired after it had taken effect, and a new start could repeat or lose an effect"
+        }
+        let others = self.count == 1 ? "an effect" : "one of \(self.count) effects"
+        guard self.start.facts?.isHidden != true else {
+            return "it shows no input, and could be \(others) of an earlier run"
+        }
+        return "it could be \(others) of an earlier run with another input"
+    }
+}
+
+extension RunStall {
+    /// - Parameter doubts: not empty.
+    init(_ doubts: [Doubt], in run: String) {
+        let key = doubts[0].start.key
+        let others = doubts.count > 1 ? "; so are \(StepKey.list(doubts.dropFirst().map(\.start.key)))" : ""
+        self.init(at: key, "step \(key) is unsettled: \(doubts[0].reason)\(others)")
+        self.doubts = Array(doubts.prefix(Doubt.storedMax))
+        self.unsettled = self.doubts?.map(\.start.key)
+        self.hint = Settlement.hint(for: key, in: run)
+    }
+
+    /// By its key, or by a name that no other doubt has.
+    func doubt(named name: String) -> Doubt? {
+        let named = self.doubts?.filter { $0.start.name == name } ?? []
+        return self.doubts?.first { $0.start.key == name } ?? (named.count == 1 ? named[0] : nil)
+    }
+}
+
+extension Settlement {
+    static func hint(for key: String, in run: String) -> String {
+        let step = key.allSatisfy { $0.isLetter || $0.isNumber || "#/_-.~:".contains($0) } ? key : "STEP"
+        return "if it has not happened, run 'meshnode runs retry \(run) --execute \(step)'; if it has, give its result "
+            + "with --result \(step)=JSON; --dry-run lists the steps to settle"
+    }
+}

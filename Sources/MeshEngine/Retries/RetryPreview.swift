@@ -1,0 +1,255 @@
+package import MeshAPI
+internal import MeshCore
+package import MeshRuns
+
+/// What a retry would execute again, and what a person must settle. A child's step follows its key and a slash.
+package struct RetryPreview: Codable, Sendable {
+    /// A step that the retry cannot decide.
+    package struct Unsettled: Codable, Sendable {
+        package var step: String
+        package var name: String
+        @Nullable package var input: JSONValue?
+        package var reason: String
+        /// The first few of the earlier effects that it could be.
+        package var candidates: [Candidate] = []
+    }
+
+    package struct Candidate: Codable, Sendable {
+        /// Its key in the run that took it.
+        package var step: String
+        /// `completed` or `unknown`.
+        package var state: String
+        package var input: JSONValue?
+        package var result: JSONValue?
+    }
+
+    package struct Failure: Codable, Sendable {
+        package var step: String
+        package var name: String
+        package var error: String
+    }
+
+    /// How the steps of a child that starts from its beginning repeat.
+    enum Restart { case all, exceptOnce, ifChanged }
+
+    private static let keysMax = 1_000
+    private static let childrenMax = 200
+
+    /// These execute again if the code reaches them. They have completed, or may have taken effect.
+    package private(set) var repeats: [String] = []
+    /// These execute again only if the code now gives them another name or other arguments.
+    package private(set) var repeatsIfChanged: [String] = []
+    /// The steps that the new run does not keep, and whose network writes stay in effect. Nil if there are none.
+    package private(set) var stayingWrites: [String]?
+    /// The next three are nil only in the answer of an older node.
+    package private(set) var unsettled: [Unsettled]? = []
+    /// The `once` steps that were stopped, and that get `outcome_unknown` unless they are settled.
+    package private(set) var interrupted: [String]? = []
+    package private(set) var replayedFailures: [Failure]? = []
+    /// False if there are too many steps, or if a child has expired, has continued or may not be read.
+    package private(set) var isComplete = true
+    /// The completed steps that the retry does not keep, however many they are.
+    private(set) var discards: [String] = []
+    private var childrenRead = 0
+
+    package init() {}
+
+    /// Adds the keys of another run that are not listed yet. Nil stands for a run that was not read.
+    package mutating func merge(_ other: RetryPreview?) {
+        guard let other, self.repeats.count + self.repeatsIfChanged.count < Self.keysMax else {
+            self.isComplete = false
+            return
+        }
+        self.repeats = Set(self.repeats + other.repeats).sorted()
+        self.repeatsIfChanged = Set(self.repeatsIfChanged + other.repeatsIfChanged).subtracting(self.repeats).sorted()
+        if let keys = other.stayingWrites { self.stayingWrites = Set(keys + (self.stayingWrites ?? [])).sorted() }
+        self.isComplete = self.isComplete && other.isComplete
+    }
+
+    mutating func add(_ run: RunHistory, _ request: RetryRequest, below prefix: String, in service: AgentService)
+        async throws
+    {
+        guard service.usesTable(toRetry: run) else {
+            return try await self.addByPosition(run, request, below: prefix, in: service)
+        }
+        let plan = try RetryPlan(run, request)
+        self.addDoubts(of: run, below: prefix, in: service)
+        for step in plan.forgotten { try await self.add(step, .all, below: prefix, in: service) }
+        for row in plan.table where row.path == nil && row.outcome != .retired {
+            // The steps of the runs before this one have other keys.
+            let own = run.steps[row.end?.key ?? row.start.key].flatMap { $0.start.effect == row.slot ? $0 : nil }
+            let step = own ?? row.step
+            if row.has(.settled) {
+                if row.outcome == .failed, row.has(.effect), step.calledRun == nil {
+                    self.list(prefix + row.start.key, .all)
+                }
+                if row.outcome == .completed || step.calledRun == nil { continue }
+            }
+            switch row.outcome {
+            case .completed, .undone:
+                let restart: Restart = row.has(.keepsEnd) ? .ifChanged : row.outcome == .undone ? .all : .exceptOnce
+                try await self.add(step, restart, below: prefix, in: service)
+            case .unknown where row.has(.once):
+                if own != nil { self.noteUnknown(step, of: run, below: prefix, in: service) }
+            case _ where row.has(.keepsEnd): break
+            case _ where step.calledRun != nil:
+                try await self.add(resuming: step, request.forChild(in: row.slot), below: prefix, in: service)
+            default: if row.has(.effect) { self.list(prefix + row.start.key, .all) }
+            }
+        }
+        // A fork starts the children that it does not keep from their beginning.
+        for step in plan.unkept where plan.isFork && step.calledRun != nil && !step.hasSucceeded {
+            try await self.add(step, .all, below: prefix, in: service)
+        }
+        self.discard(plan.unkept.filter { $0.start.isBookkeeping || $0.start.kind == .signal }, below: prefix)
+        for step in plan.writes.forgotten { self.noteWrites(at: prefix + step.start.key) }
+        try await self.add(copies: plan.kept, of: run, below: prefix, in: service)
+        for step in plan.kept where step.start.copy == .resumed && step.end == nil {
+            try await self.add(resuming: step, request.forChild(in: step.start.effect), below: prefix, in: service)
+        }
+        let showsErrors = Self.showsValues(of: run, to: service)
+        for step in plan.standing where step.start.mayTakeEffect && step.start.call == nil && !plan.isFork {
+            guard let error = step.end?.error, self.replayedFailures?.count ?? 0 < Self.keysMax else { continue }
+            self.replayedFailures?.append(
+                Failure(
+                    step: prefix + step.start.firstKey, name: step.start.title,
+                    error: showsErrors ? error.message.clipped(to: AgentLimits.noteLengthMax) : error.code))
+        }
+    }
+
+    mutating func add(copies: [RunHistory.Step], of run: RunHistory, below prefix: String, in service: AgentService)
+        async throws
+    {
+        // The steps before a stall have already matched the new code.
+        let matched = run.record.open?.stall?.step.flatMap { run.steps[$0]?.index } ?? 0
+        for step in copies {
+            let isFree = step.start.copy == .loose ? step.index >= matched : step.start.facts?.isProvisional == true
+            if step.start.copy == .optional || isFree {
+                try await self.add(step, .ifChanged, below: prefix, in: service)
+            }
+        }
+    }
+
+    mutating func add(
+        resuming step: RunHistory.Step, _ request: RetryRequest, below prefix: String, in service: AgentService
+    )
+        async throws
+    {
+        guard let id = step.calledRun, let child = try await self.read(id, isLatest: true, in: service),
+            child.status != .completed
+        else { return }
+        var request = request
+        request.from = nil
+        try await self.add(child, request, below: prefix + step.start.key + "/", in: service)
+    }
+
+    mutating func add(_ step: RunHistory.Step, _ restart: Restart, below prefix: String, in service: AgentService)
+        async throws
+    {
+        let key = prefix + step.start.key
+        if step.hasWritten, restart != .ifChanged { self.noteWrites(at: key) }
+        let restart = restart == .exceptOnce && step.start.once == true ? .ifChanged : restart
+        if restart != .ifChanged { self.discard([step], below: prefix) }
+        let mayHaveHappened = step.start.mayTakeEffect && step.start.childCall == nil && step.end?.isInterrupted ?? true
+        if step.isDiscardable || mayHaveHappened && restart != .ifChanged { self.list(key, restart) }
+        guard let id = step.calledRun, let child = try await self.read(id, isLatest: false, in: service)
+        else { return }
+        let undone = UndoneSteps(in: child)
+        for inner in child.orderedSteps where inner.start.key != WorkerFrame.body && inner.start.kind != .undo {
+            let isFreed = restart == .exceptOnce && undone.contains(inner)
+            try await self.add(inner, isFreed ? .all : restart, below: key + "/", in: service)
+        }
+    }
+
+    mutating func discard(_ steps: [RunHistory.Step], below prefix: String) {
+        self.discards += steps.filter(\.isDiscardable).map { prefix + $0.start.key }
+    }
+
+    mutating func noteWrites(at key: String) {
+        let keys = self.stayingWrites ?? []
+        if keys.count < Self.keysMax, !keys.contains(key) { self.stayingWrites = keys + [key] }
+    }
+
+    /// For a retry without a table.
+    mutating func noteIfUnknown(
+        _ step: RunHistory.Step, of run: RunHistory, below prefix: String, in service: AgentService
+    ) {
+        guard step.start.once == true, step.start.childCall == nil, step.end?.isInterrupted ?? true else { return }
+        self.noteUnknown(step, of: run, below: prefix, in: service)
+    }
+
+    /// For a `once` step whose outcome is unknown. The node learns its input when the function has met it.
+    private mutating func noteUnknown(
+        _ step: RunHistory.Step, of run: RunHistory, below prefix: String, in service: AgentService
+    ) {
+        guard (self.unsettled?.count ?? 0) + (self.interrupted?.count ?? 0) < Self.keysMax else {
+            self.isComplete = false
+            return
+        }
+        guard let error = step.end?.error, error != .canceled else {
+            self.interrupted?.append(prefix + step.start.key)
+            return
+        }
+        let input = Self.showsValues(of: run, to: service) ? run.recordedInput(of: step) : nil
+        self.unsettled?.append(
+            Unsettled(
+                step: prefix + step.start.firstKey, name: step.start.title, input: input.map(EarlierStep.shown),
+                reason: "it may or may not have taken effect, and must not execute twice"))
+    }
+
+    private mutating func addDoubts(of run: RunHistory, below prefix: String, in service: AgentService) {
+        guard let doubts = run.record.stall?.doubts else { return }
+        let (table, isShown) = (StepTable(of: run), Self.showsValues(of: run, to: service))
+        for doubt in doubts {
+            let candidates = doubt.candidates.compactMap(table.row(withSlot:)).map { table.rows[$0] }.map { row in
+                Candidate(
+                    step: prefix + row.start.key, state: row.outcome == .completed ? "completed" : "unknown",
+                    input: isShown ? row.input : nil,
+                    result: isShown ? row.step.shownResult.map(EarlierStep.shown) : nil)
+            }
+            self.unsettled?.append(
+                Unsettled(
+                    step: prefix + doubt.start.key, name: doubt.start.title, input: isShown ? doubt.input : nil,
+                    reason: doubt.reason, candidates: candidates))
+        }
+    }
+
+    private static func showsValues(of run: RunHistory, to service: AgentService) -> Bool {
+        run.showsValues && service.permissions.concealment(of: run.record) == nil
+            && StepAudience(service, reading: run.record) == .operators
+    }
+
+    private mutating func list(_ key: String, _ restart: Restart) {
+        if self.repeats.count + self.repeatsIfChanged.count >= Self.keysMax {
+            self.isComplete = false
+        } else if restart == .ifChanged {
+            self.repeatsIfChanged.append(key)
+        } else {
+            self.repeats.append(key)
+        }
+    }
+
+    private mutating func read(_ id: String, isLatest: Bool, in service: AgentService) async throws -> RunHistory? {
+        var child: RunHistory?
+        self.childrenRead += 1
+        if self.childrenRead <= Self.childrenMax {
+            let id = isLatest ? try await service.latest(of: id) : id
+            if try await service.record(of: id) != nil { child = try await service.actors.history(of: id) }
+        }
+        if child == nil || child?.record.lineage?.next != nil { self.isComplete = false }
+        return child
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case repeats, unsettled, interrupted
+        case repeatsIfChanged = "repeats_if_changed"
+        case stayingWrites = "staying_writes"
+        case replayedFailures = "replayed_failures"
+        case isComplete = "complete"
+    }
+}
+
+extension StepStart {
+    /// A Swift step has its name as its kind.
+    var title: String { self.name ?? self.kind.rawValue }
+}

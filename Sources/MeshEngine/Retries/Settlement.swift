@@ -1,0 +1,133 @@
+package import MeshAPI
+internal import MeshCore
+internal import MeshRuns
+
+/// A person's decision about a step that a retry cannot decide.
+package enum Settlement: Sendable {
+    case execute
+    /// It has happened with this result.
+    case result(JSONValue)
+
+    /// A result travels in the command that copies it.
+    static let resultBytesMax = 32 << 10
+}
+
+/// What a retry is asked to do.
+package struct RetryRequest: Sendable {
+    /// The step to fork from.
+    package var from: String?
+    package var acceptsChanges = false
+    package var matchesByInput = false
+    /// By the keys of their steps. The key of a child's step follows that of the child and a slash.
+    package var settlements: [String: Settlement] = [:]
+    /// The settlements, once they are bound to their steps.
+    var settled = SettledSteps()
+    /// The run is a child that was undone, and starts from its beginning.
+    var restarts = false
+    /// The run belongs to a run that was forked, and so do its children.
+    var borrowsChildren = false
+
+    package init(forkingFrom step: String? = nil, acceptsChanges: Bool = false) {
+        self.from = step
+        self.acceptsChanges = acceptsChanges
+    }
+
+    /// For the child in this slot.
+    func forChild(in slot: String) -> RetryRequest {
+        var request = RetryRequest(acceptsChanges: self.acceptsChanges)
+        request.matchesByInput = self.matchesByInput
+        request.settled.rows = self.settled.rows.filter { $0.path?.first == slot }.map { row in
+            var row = row
+            row.path = row.path.flatMap { $0.count > 1 ? Array($0.dropFirst()) : nil }
+            return row
+        }
+        return request
+    }
+}
+
+/// Settlements as rows of a table, so that each binds to its step's name and input, and lasts until a step claims it.
+struct SettledSteps: Sendable {
+    var rows: [EarlierStep] = [] {
+        didSet { self.slots = Set(self.rows.map { $0.path?.first ?? $0.slot }) }
+    }
+    private var slots: Set<String> = []
+
+    /// Whether the step, or one of its child's, is settled.
+    func concern(_ start: StepStart) -> Bool { self.slots.contains(start.effect) }
+
+    /// A settlement of a step in the table changes that row. The others come first, so that they are found first.
+    func applied(to table: [EarlierStep]) -> [EarlierStep] {
+        guard !self.rows.isEmpty else { return table }
+        var table = table
+        var added: [EarlierStep] = []
+        let places = Dictionary(table.indices.filter { table[$0].path == nil }.map { (table[$0].slot, $0) }) { $1 }
+        for var row in self.rows {
+            if row.path == nil, let answered = row.start.facts?.claims.flatMap({ places[$0] }) {
+                table[answered].set(.answered)
+            }
+            guard row.path == nil, let index = places[row.slot] else {
+                added.append(row)
+                continue
+            }
+            row.start = table[index].start
+            row.traits.formUnion(table[index].traits.intersection([.effect]))
+            row.set(.inPlace, table[index].has(.inPlace))
+            table[index] = row
+        }
+        return added + table
+    }
+}
+
+extension Settlement {
+    /// The row for a step of this run. Throws unless the step can be settled.
+    func row(for key: String, in run: RunHistory) throws(MeshError) -> EarlierStep {
+        var row: EarlierStep
+        if let doubt = run.record.stall?.doubt(named: key) {
+            row = EarlierStep(start: doubt.start, outcome: .failed)
+            row.start.slot = "\(doubt.start.key)@\(run.id.prefix(8))+"
+            // A result stands for the earlier effect if that can be only one.
+            let isAnswered = if case .result = self { doubt.count == 1 } else { doubt.isExpiredChild == true }
+            row.start.facts?.claims = isAnswered ? doubt.candidates.first : nil
+        } else {
+            let steps = run.orderedSteps.filter { $0.start.kind != .undo }
+            let named = steps[try steps.position(of: key)].start.firstKey
+            let step = TriedStep.all(of: steps.filter { $0.start.firstKey == named })[0]
+            try Self.check(step, in: run)
+            row = EarlierStep(start: step.start, outcome: .failed)
+            (row.start.copy, row.start.facts) = (nil, StepFacts())
+            row.start.childCall = row.start.childCall.map { StepStart.Child(resuming: step.last.calledRun, like: $0) }
+        }
+        row.traits = [.settled, .inPlace]
+        guard case .result(let value) = self else { return row }
+        guard value.json.utf8.count <= Self.resultBytesMax, value.depth <= AgentLimits.valueDepthMax else {
+            throw MeshError(.tooLarge, "the result of a settlement has at most \(Self.resultBytesMax >> 10) KiB")
+        }
+        // The node's own tools return text.
+        let isText = row.start.kind == .tool && row.start.work == nil
+        row.end = StepEnd(
+            key: row.start.key, result: RawJSON(Secrets.redactor.redact(isText ? .string(value.text) : value)))
+        row.outcome = .completed
+        row.traits.formUnion([.keepsEnd, .effect])
+        return row
+    }
+
+    private static func check(_ step: TriedStep, in run: RunHistory) throws(MeshError) {
+        guard step.start.mayTakeEffect, !step.key.hasSuffix(StepKey.classifierSuffix) else {
+            throw MeshError(
+                .invalidArgument, "step \(step.key) has no effect to settle",
+                hint: "'meshnode runs retry \(run.id) --from \(step.key)' executes it again")
+        }
+        guard !step.hasSucceeded || run.record.stall?.step == step.last.start.key else {
+            throw MeshError(
+                .conflict, "step \(step.key) has completed, so there is nothing to settle",
+                hint: "'meshnode runs retry \(run.id) --dry-run' lists the steps to settle")
+        }
+        if let outer = StepKey.outerKeys(of: step.key).compactMap({ run.steps[$0] }).first(where: {
+            $0.hasSucceeded && $0.start.work != nil && !$0.start.kind.isDecision
+        }) {
+            throw MeshError(
+                .conflict, "step \(step.key) lies inside step \(outer.start.key), which has completed",
+                hint: "'meshnode runs retry \(run.id) --from \(step.key)' executes both again")
+        }
+    }
+}

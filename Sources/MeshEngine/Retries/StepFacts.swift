@@ -1,0 +1,93 @@
+internal import MeshRuns
+
+/// What a step records so that a retry can recognize it. A stored format, like `JournalEntry`.
+package struct StepFacts: Codable, Sendable {
+    /// In `saw`, it stands for all failures before the step.
+    static let allFailures = "*"
+
+    /// The keys of the failures that its task had seen, and had not yet followed with a step.
+    var saw: [String]?
+    /// Its branch has several tasks, so a task may have seen further failures by way of another.
+    var sharesBranch: Bool?
+    /// Its digest does not show what it works on.
+    var isHidden: Bool?
+    /// A digest of the input that `StepStart.digest` omits, such as a child's session or a question's prompt.
+    var item: String?
+
+    // MARK: In a retry
+
+    /// The slot of the row in the table that it has claimed.
+    var claims: String?
+    /// It hides its input, and was taken for the only earlier step of its name.
+    var isGuess: Bool?
+    /// A person has decided that it executes.
+    var isSettled: Bool?
+    /// It has drawn a value that the earlier run did not have, such as a uuid or a model's answer.
+    var isDrawn: Bool?
+    /// An execution of it in an earlier run may have taken effect.
+    var earlierEffect: EffectMark?
+
+    // MARK: On a copy
+
+    /// Names the step or the model's call around it; see `StepStart.scope(slot:)`.
+    var scope: String?
+    /// Its position identifies it only until the paths part.
+    var isProvisional: Bool?
+    /// It was approved for one execution.
+    var isApproved: Bool?
+    /// Its child belongs to a run that was forked, so a retry copies that child and leaves it as it is.
+    var isBorrowed: Bool?
+
+    private enum CodingKeys: String, CodingKey {
+        case saw, sharesBranch, isHidden, item, claims, isGuess, isSettled, isDrawn, earlierEffect
+        case scope, isProvisional, isApproved, isBorrowed
+    }
+}
+
+/// Says that a step has read its idempotency key, or that a child has had an effect. A stored format.
+package enum EffectMark: String, Codable, Sendable {
+    case direct
+    /// The child has also gone on after a failure, so a new start would give its steps each other's idempotency keys.
+    case afterDetour
+
+    static func strongest(_ marks: some Sequence<EffectMark?>) -> EffectMark? {
+        marks.contains(.afterDetour) ? .afterDetour : marks.contains(.direct) ? .direct : nil
+    }
+}
+
+extension StepStart {
+    /// It only steers a replay, and has no row in a table.
+    var isBookkeeping: Bool {
+        self.kind.isDecision || self.kind.isBesideModel
+            || [.sleep, .timeout, .recover, .patch, .note, .refused, .body, .undo].contains(self.kind)
+    }
+
+    var asksModel: Bool { self.kind == .model || self.purpose?.kind == .model }
+
+    /// It gives another value each time that it executes.
+    var draws: Bool { self.asksModel || [.now, .random, .uuid].contains(self.kind) }
+
+    /// It runs a user's code or reaches another system. A Swift step has its name as its kind.
+    var mayTakeEffect: Bool {
+        [.tool, .agent, .remoteAgent, .divert].contains(self.kind)
+            || self.work != nil && !self.isBookkeeping && !self.draws && self.kind != .graph
+    }
+
+    /// The key of the first try, also for the pause between two tries.
+    var firstKey: String {
+        guard self.kind == .sleep, self.key.hasSuffix("~wait"), let mark = self.key.dropLast(5).lastIndex(of: "~")
+        else { return self.of ?? self.key }
+        return String(self.key[..<mark])
+    }
+
+    /// Names the model's call that it serves, or else the step around it, in the same way in every retry.
+    ///
+    /// - Parameter slot: gives the slot of the step with a key, or nil if no step that encloses others has that key.
+    func scope(slot: (String) -> String?) -> String? {
+        if let call = self.call { return "\(slot(call.step) ?? call.step)/\(call.index)" }
+        for key in StepKey.outerKeys(of: self.key).reversed() {
+            if let found = slot(key) { return found }
+        }
+        return nil
+    }
+}
