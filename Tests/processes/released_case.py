@@ -31,10 +31,11 @@ class ReleasedCase(MeshCase):
     def view(self, name: str) -> Any:
         return self.get(f"/v1/runs/{self.runs[name]}")
 
-    def open(self, archive: Path, services: Services, *flags: str) -> None:
+    def open(self, archive: Path, services: Services | None, *flags: str) -> None:
         """The archive holds a data directory or a backup."""
-        self.services = services
-        self.addCleanup(services.close)
+        if services:
+            self.services = services
+            self.addCleanup(services.close)
         self.saved = json.loads(lzma.decompress(archive.with_name("runs.json.xz").read_bytes()))
         self.runs = dict(self.saved["runs"])
         self.clock = Clock(self.mesh.folder, self.saved["time"] + 60)
