@@ -13,25 +13,84 @@ extension NodeAPI {
         return try await self.decoded(RetryPreview.self, NodeAPI.path(ofRun: id) + "/retry?" + query)
     }
 
-    /// What the retry that a run's stall or error suggests would execute again. Empty if the node cannot tell.
+    /// What the retry that a run's stall or error suggests would execute again, and the steps to settle in it. Empty if
+    /// the node cannot tell.
     func retryAdvice(for run: RunView) async -> [String] {
-        guard run.stalled == nil else {
-            let plain = try? await self.previewRetry(of: run.id).value.text(of: "a retry of \(run.id)")
-            let accepting = try? await self.previewRetry(of: run.id, acceptsChanges: true).value
-            return [plain, accepting?.text(of: "with --accept-changes, it")].compactMap(\.self)
+        if let stall = run.stalled {
+            guard let plain = try? await self.previewRetry(of: run.id).value else { return [] }
+            let accepting =
+                stall.unsettled == nil ? try? await self.previewRetry(of: run.id, acceptsChanges: true).value : nil
+            return [plain.text(of: "a retry of \(run.id)"), accepting?.text(of: "with --accept-changes, it")]
+                .compactMap(\.self) + plain.settlingLines(for: run.id)
         }
+        guard run.rows == nil, run.status == .failed || run.status == .canceled else { return [] }
         // The error may come from a child, so only its hint says which run and step are meant.
         let prefix = "meshnode runs retry "
-        guard run.rows == nil, let command = run.error?.hint.split(separator: "'").last(where: { $0.hasPrefix(prefix) })
-        else { return [] }
-        let words = command.dropFirst(prefix.count).split(separator: " ", maxSplits: 2).map(String.init)
-        guard let id = words.first, let preview = try? await self.previewRetry(of: id, from: words.dropFirst(2).first)
-        else { return [] }
-        return [preview.value.text(of: "'\(command)'")]
+        let command = run.error?.hint.split(separator: "'").last { $0.hasPrefix(prefix) }
+        let words = command?.dropFirst(prefix.count).split(separator: " ", maxSplits: 2).map(String.init) ?? []
+        let step = words.count == 3 && words[1] == "--from" ? words[2] : nil
+        // The hint of a step to settle names the step's parent run or none, but the command is for the run at the top.
+        let isExact = words.count == 1 || step != nil
+        let id = isExact ? words[0] : run.id
+        guard let preview = try? await self.previewRetry(of: id, from: step).value else { return [] }
+        let lines = preview.settlingLines(for: id)
+        guard let command else { return lines }
+        return [preview.text(of: isExact ? "'\(command)'" : "a retry of \(id)")] + lines
     }
 }
 
 extension RetryPreview {
+    /// The steps that a person must or may settle in a retry of this run, each with its command.
+    func settlingLines(for run: String, atMost limit: Int = 5) -> [String] {
+        func labeled(_ label: String, _ value: JSONValue?) -> String { value.map { ", \(label) \($0.json)" } ?? "" }
+        func commands(_ step: String) -> [String] {
+            let (execute, result) = Self.options(settling: step)
+            return [
+                "  if it has not happened: meshnode runs retry \(run) \(execute)",
+                "  if it has happened:     meshnode runs retry \(run) \(result)",
+            ]
+        }
+        var entries: [[String]] = []
+        for step in self.unsettled ?? [] {
+            var lines = ["step \(step.step) is unsettled: \(step.reason)"]
+            if let input = step.input { lines.append("  input: \(input.json)") }
+            for earlier in step.candidates {
+                let state = earlier.state == "completed" ? "completed" : "outcome unknown"
+                let values = labeled("input", earlier.input) + labeled("result", earlier.result)
+                lines.append("  it could be the earlier \(earlier.step): \(state)\(values)")
+            }
+            entries.append(lines + commands(step.step))
+        }
+        for step in self.interrupted ?? [] {
+            entries.append(
+                ["step \(step) is marked 'once' and was interrupted, so it gets outcome_unknown unless you settle it"]
+                    + commands(step))
+        }
+        for failure in self.replayedFailures ?? [] {
+            entries.append([
+                "step \(failure.step) has failed, and a retry only replays that: \(failure.error)",
+                "  to execute it again: meshnode runs retry \(run) \(Self.option("--execute", failure.step))",
+            ])
+        }
+        var lines = entries.prefix(limit).flatMap(\.self)
+        if entries.count > limit {
+            lines.append("'meshnode runs retry \(run) --dry-run' lists \(counted(entries.count - limit, "more step"))")
+        }
+        if entries.count > 1 { lines.append("a run is retried once, so give the options of all steps in one command") }
+        return lines.map { printable($0) }
+    }
+
+    static func options(settling step: String) -> (execute: String, result: String) {
+        (self.option("--execute", step), self.option("--result", step + "=JSON"))
+    }
+
+    /// For a shell. A step's key may have any characters, also a dash at its start.
+    private static func option(_ name: String, _ value: String) -> String {
+        // By scalars, since a combining mark after a quote would hide the quote.
+        let escaped = value.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined()
+        return name + (value.utf8.first == UInt8(ascii: "-") ? "='" : " '") + escaped + "'"
+    }
+
     func text(of subject: String, atMost limit: Int = 20) -> String {
         var parts: [String] = []
         if !self.repeats.isEmpty {

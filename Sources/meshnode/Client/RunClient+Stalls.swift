@@ -64,6 +64,11 @@ extension RunView {
     }
 
     var stallLines: [String] {
+        if let stall = self.stalled, let step = stall.unsettled?.first {
+            let (execute, result) = RetryPreview.options(settling: step)
+            let remedy = "settle it: meshnode runs retry \(self.id) \(execute), or \(result); --dry-run shows more"
+            return [stall.location.map { "line:     " + $0 }, remedy].compactMap(\.self).map { printable($0) }
+        }
         let other =
             self.undoing == true ? "cancel \(self.id), which skips the undo" : "retry \(self.id) [--accept-changes]"
         let stall = self.stalled

@@ -40,6 +40,13 @@ struct CommandLineTests {
             (["send", "/a", "--at", "noon"], "such as 2026-12-24T18:00:00Z"),
             (["send", "/a", "--at", "2999-12-24T18:00:00+01:00"], "more than a year away"),
             (["send", "/a", "--delay", "2m", "--ttl", "1m"], "increase --ttl"),
+            (["runs", "retry", "0123abcd", "--result", "pay#0=receipt"], "a text needs double quotes"),
+            (
+                ["runs", "retry", "0123abcd", "--execute", "a=b c#0", "--result", #"a=b c#0="x=1""#],
+                "a=b c#0 is settled twice"
+            ),
+            (["runs", "retry", "0123abcd", "--execute", "pay#0", "--from", "pay#0"], "do not go with --from"),
+            (["runs", "retry", "--agent", "pay", "--match-by-input"], "need the id of a run"),
             (["statsu"], "did you mean 'meshnode status'?"), (["frobnicate"], "the commands are new, dev, "),
             (["event", "snd", "x"], "did you mean 'meshnode event send'?"),
             (["keys", "instal"], "did you mean 'meshnode keys install'?"),
