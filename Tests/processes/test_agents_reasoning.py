@@ -122,6 +122,16 @@ class Reasoning(AgentCase):
         )
         self.assertEqual(answer["choices"][0]["finish_reason"], "length")
 
+    def test_a_model_learns_that_its_child_was_cut_off_also_in_a_fork(self) -> None:
+        note = "\n\n[This answer was cut off at the token limit, and is incomplete.]"
+        for finish, expected in ("length", "a.py" + note), ("stop", "a.py"):
+            child = self.agent(self.model(stream(completion({"content": "a.py"}, finish=finish))))
+            model = self.model([Call("finder", {"query": "Which files?"})], ["done"], ["done"])
+            run = self.ask(self.agent(model, tools=[{"name": "finder", "type": "agent", "agent": child}]))
+            fork = self.succeed(self.node.command("runs", "retry", run["id"], "--from", "model#1")).stdout.strip()
+            self.wait_run(fork)
+            self.assertEqual([each.contents("tool") for each in model.requests], [[], [expected], [expected]])
+
     def test_large_results_are_shortened_once_and_the_question_stays(self) -> None:
         def reply(request: Request) -> list[Status] | list[Call]:
             results = request.contents("tool")

@@ -169,14 +169,16 @@ struct Toolbox: Boxable, Sendable {
             let output = try await run.call(
                 name, input, variables: run.variables, timeout: tool.timeout, isTimeoutDefault: tool.isTimeoutDefault,
                 key: key)
-            return ToolLimits.text(of: Array(output.text.utf8))
+            return ToolLimits.text(of: Array(output.text.utf8)) + Self.note(onChildAt: key, in: run)
         case .agent(let name, let transform):
             let input = arguments.object?.count == 1 ? arguments["query"] ?? arguments : arguments
             let variables = try run.variables.merging(Self.context(transform, of: arguments)) { $1 }
             func callChild() async throws -> String {
-                try await UninvitedNames.$ofChild.withValue(tool.parameters.undeclaredNames(in: arguments)) {
+                let answer = try await UninvitedNames.$ofChild.withValue(tool.parameters.undeclaredNames(in: arguments))
+                {
                     try await run.call(name, input, variables: variables, timeout: tool.timeout, key: key).text
                 }
+                return answer + Self.note(onChildAt: key, in: run)
             }
             guard tool.sharesWorkspace else { return try await callChild() }
             return try await self.requireWorkspace().share(with: name, at: key, callChild)
@@ -185,6 +187,11 @@ struct Toolbox: Boxable, Sendable {
             return try await agent.call(tool, arguments, key: key, in: run, using: self.environment.http)
         case .mcp: throw AgentError(.unknownTool, "\(tool.name) is an MCP server, not one of its tools")
         }
+    }
+
+    /// Without it, a model would take the first part of a child's answer for all of it.
+    private static func note(onChildAt key: String, in run: RunContext) -> String {
+        run.wasTruncated(step: key) ? "\n\n[This answer was cut off at the token limit, and is incomplete.]" : ""
     }
 
     /// The files that the model gets with the result of the call under this key. Of a workspace it gets only images.
