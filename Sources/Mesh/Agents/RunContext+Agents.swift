@@ -8,13 +8,20 @@ extension RunContext {
     ///
     /// - Parameters:
     ///   - name: says what the step does, such as `search`.
+    ///   - input: what the step works on. A retry recognizes the step by it, and a replay stalls if it differs.
     ///   - once: after a crash during `body`, the step fails with `outcome_unknown` instead of executing again.
     ///   - body: the work. It must not use the run's context, since a replay skips it.
     @discardableResult
     public func step<Value: Codable & Sendable>(
-        _ name: String, once: Bool = false, _ body: (RunStep) async throws -> Value
+        _ name: String, input: (any Encodable & Sendable)? = nil, once: Bool = false,
+        _ body: (RunStep) async throws -> Value
     ) async throws -> Value {
-        try await self.host.step(self.start(self.stable(name)), once: once, body).value
+        try await self.host.step(self.identity(of: self.stable(name), input: input), once: once, body).value
+    }
+
+    func identity(of name: String, input: Payload?) throws(AgentError) -> StepIdentity {
+        guard let input else { return self.start(name) }
+        return self.start(name, input: try ExactJSON(input, as: "the input of the step \(name)"))
     }
 
     /// Sends a `progress` event to the run's readers. It is not recorded.

@@ -16,6 +16,7 @@ extension RunContext {
     ///
     /// - Parameters:
     ///   - name: says what the step does, such as `search`.
+    ///   - input: what the step works on. A retry recognizes the step by it, and a replay stalls if it differs.
     ///   - once: after a crash during `body`, the step fails with `outcome_unknown`. Neither that nor a timeout is retried.
     ///   - timeout: cancels a try that takes longer, which then fails with `step_timeout`.
     ///   - retry: tries again after an error, and withdraws the failed try's chunks. All tries have the same `idempotencyKey`.
@@ -24,7 +25,8 @@ extension RunContext {
     ///     its own `timeout` and `retry`. A run that fails is undone if its agent has ``Agent/undoesOnFailure``.
     @discardableResult @_disfavoredOverload
     public func step<Value: Codable & Sendable>(
-        _ name: String, once: Bool = false, timeout: Duration? = nil, retry: RetryPolicy? = nil,
+        _ name: String, input: (any Encodable & Sendable)? = nil, once: Bool = false, timeout: Duration? = nil,
+        retry: RetryPolicy? = nil,
         _ body: @escaping @Sendable (RunStep) async throws -> Value,
         undo: (@Sendable (Value, RunStep) async throws -> Void)? = nil
     ) async throws -> Value {
@@ -44,7 +46,8 @@ extension RunContext {
                 }
             }
         }
-        let done = try await host.tries(of: self.start(name), options, timeout: timeout, retry: retry, body) { key in
+        let first = try self.identity(of: name, input: input)
+        let done = try await host.tries(of: first, options, timeout: timeout, retry: retry, body) { key in
             // The node may have recorded the step before its branch was canceled.
             guard host.replaying != nil else { return }
             addUndo(of: key) { host in

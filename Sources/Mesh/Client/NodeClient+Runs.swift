@@ -27,18 +27,33 @@ extension NodeClient {
     ///   - id: a failed, canceled or stalled run, or with `step` any run. A stalled run ends as canceled.
     ///   - step: the key or unique name of the first step to execute again. The default is the one that failed or stalled.
     ///   - acceptChanges: keeps all recorded results, although the code now gives their steps other arguments.
+    ///   - settlements: by the keys that ``previewRetry(_:from:acceptChanges:)`` lists. Not with `step`.
+    ///   - matchByInput: a step with another visible input is another effect, also in children and later retries.
     ///   - output: the type of the run's output.
+    /// - Returns: the new run, or the run itself if it only waits for a stalled child, which is then retried.
     public func retry<Output>(
-        _ id: String, from step: String? = nil, acceptChanges: Bool = false, output: Output.Type = Output.self
+        _ id: String, from step: String? = nil, acceptChanges: Bool = false,
+        settlements: [String: Settlement] = [:], matchByInput: Bool = false, output: Output.Type = Output.self
     ) async throws -> Run<Output> {
         var body: [String: ExactJSON] = ["accept_changes": .bool(acceptChanges)]
         body["from"] = step.map(ExactJSON.string)
+        // An older node refuses these fields.
+        if !settlements.isEmpty { body["settle"] = .object(try settlements.mapValues { try $0.json() }) }
+        if matchByInput { body["match_by_input"] = .bool(true) }
         // A repeat would fork the run a second time.
         let run = try await self.send(
             .init(post: .object(body), to: NodeAPI.path(ofRun: id) + "/retry"), isRepeatable: false)
         var retry: Run<Output> = self.attach(to: try RunInfo(run).id)
         retry.discards = run["discards"]?.array?.map(\.text) ?? []
         return retry
+    }
+
+    /// What a retry with these arguments would execute again, and the steps to settle. It changes nothing.
+    public func previewRetry(_ id: String, from step: String? = nil, acceptChanges: Bool = false) async throws
+        -> RetryPreview
+    {
+        let query = "accept_changes=\(acceptChanges)" + (step.map { "&from=" + percentEncoded($0) } ?? "")
+        return try RetryPreview(await self.send(.init("GET", NodeAPI.path(ofRun: id) + "/retry?" + query)))
     }
 
     /// Sends a signal, and returns once it is durable. It is kept until the run receives it.

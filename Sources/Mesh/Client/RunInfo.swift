@@ -101,8 +101,10 @@ public struct RunStall: Codable, Hashable, Sendable {
     public let recorded: String?
     /// The input that the code has now, likewise.
     public let asked: String?
-    /// The likely cause, if the code has not changed.
+    /// The likely cause if the code has not changed, or how to settle a step.
     public let hint: String?
+    /// The keys of the steps that need a ``Settlement`` in the next retry. Nil for other stalls.
+    public let unsettled: [String]?
 }
 
 /// A part of a list of runs, newest first.

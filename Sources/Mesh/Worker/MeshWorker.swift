@@ -136,7 +136,8 @@ public struct MeshWorker: Service {
         code["version"] = self.version.map(ExactJSON.string)
         let process = ProcessInfo.processInfo
         var hello: Frame = [
-            "type": "hello", "protocol": 1, "features": ["order", "workspace"], "slots": .integer(self.slots),
+            "type": "hello", "protocol": 1, "features": ["order", "workspace", .string(WorkerFrame.retriesFeature)],
+            "slots": .integer(self.slots),
             "instance": .string(
                 "swift-\(process.processIdentifier)-\(String(UInt32.random(in: 0 ... .max), radix: 16))"),
             "agents": .array(agents.values.map { .object($0.contract.merging(code) { $1 }) }),

@@ -8,6 +8,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     struct State {
         /// The node's frames for each step in progress.
         var answers: [String: Inbox<NodeFrame.Answer>] = [:]
+        /// Those of the steps in progress, for the node's `describe`.
+        var inputs: [String: ExactJSON] = [:]
         /// Nothing more may be sent about its steps, not even that they were canceled.
         var isStopped = false
         /// A chunk was lost, so the run must not complete.
@@ -119,6 +121,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     func receive(_ line: [UInt8], type: String) {
         guard let frame = try? JSON.decode(NodeFrame.self, from: line) else { return }
         self.sequencer?.receive(frame)
+        if case .describe(let key, let wantsInput) = frame { self.describe(key, withInput: wantsInput) }
         guard case .answer(let key, let answer) = frame else { return }
         self.state.withLock { state in
             if self.start.changed == true, case .result(let result) = answer, result.replayed == true {
@@ -127,6 +130,15 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             if case .result(let result) = answer, let files = result.files { state.changes.replay(files) }
             return state.answers[key]
         }?.add(answer)
+    }
+
+    /// The node waits for the answer, so it gets one also without an input.
+    private func describe(_ key: String, withInput: Bool) {
+        let input = self.state.withLock { withInput ? $0.inputs[key] : nil }.flatMap { try? Self.checked($0, as: "") }
+        let fields: ExactJSON = ["input": input ?? .null]
+        guard let description = try? convert(fields, to: WorkerFrame.Description.self, code: .invalidValue, as: "")
+        else { return }
+        try? self.send(.described(key: key, description))
     }
 
     // MARK: Steps
@@ -141,6 +153,11 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         var start = WorkerFrame.Step(step, once: options.once)
         start.of = options.firstTry
         start.undo = options.isUndoable ? true : nil
+        if let earlier = self.start.earlier, let text = step.input?.canonical, text.contains(self.id.prefix(8)) {
+            start.earlier = earlier.map { step.inputDigest(of: text.replacing(run: self.id, with: $0)) }
+        }
+        if let input = step.input { self.state.withLock { $0.inputs[step.key] = input } }
+        defer { if step.input != nil { self.state.withLock { $0.inputs[step.key] = nil } } }
         let value: Value = try await self.request(.step(key: step.key, start), key: step.key) { answers in
             let answer = try await Self.answer(&answers)
             guard case .execute(let order) = answer else {
@@ -164,14 +181,19 @@ final class WorkerRun: AgentHost, StepOutput, Work {
                 end.value = json
             } catch {
                 try Task.checkCancellation()
-                let failure = AgentError(thrown: error)
+                let failure = AgentError(thrownInStep: error)
                 result = .failure(failure)
                 end.error = FrameFailure(failure)
+                // The person who settles the step needs to see what it has worked on.
+                if options.once, failure.exactDetails?["outcome"] == "unknown" {
+                    end.input = step.input.flatMap { try? Self.checked($0, as: "") }
+                }
             }
             end.files = running.files.withLock { $0 }.map { files in
                 self.state.withLock { $0.changes.record(files.keys) }
             }
             end.usage = running.usage.map(FrameUsage.init)
+            end.keyed = running.hasReadKey ? true : nil
             end.clock = HeldGrant.clock
             try self.send(.end(key: step.key, end))
             _ = try await Self.answer(&answers)
