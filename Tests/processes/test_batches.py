@@ -183,7 +183,7 @@ class Batches(BatchCase):
         unknown = self.retry(batch)
         errors = self.column(self.node.command("runs", "watch", batch), "error", 1)
         self.assertEqual([error and error["code"] for error in errors], ["outcome_unknown", None] * 2)
-        self.assertIn(f"runs retry {unknown} --from row#0", errors[0]["hint"])
+        self.assertIn(f"runs retry {unknown} --execute row#0/pay#0", errors[0]["hint"])
         self.refuse(self.node.command("runs", "retry", batch, "--from", "row#0"), 1, f"already retried as {unknown}")
 
         self.refuse(self.node.command("runs", "retry", unknown, "--from", "row#0", "--from=row#2"), 2, "names one step")

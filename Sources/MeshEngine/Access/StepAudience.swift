@@ -39,7 +39,7 @@ package enum StepAudience: Sendable {
             : "\(subject) shown only to admins, observers and the agent's workers."
     }
 
-    /// Anthropic has it in `system`. The Responses API has its messages in `input`, and takes `instructions` too.
+    /// Some providers have it in `system`. The Responses API has its messages in `input`, and takes `instructions` too.
     package static func withoutSystemPrompt(_ request: JSONValue) -> JSONValue {
         guard var body = request.object else { return request }
         for name in ["system", "instructions"] where body[name] != nil { body[name] = self.hidden }

@@ -11,7 +11,7 @@ extension RunHistory.Step {
             parsed.depth <= 4 * AgentLimits.valueDepthMax
         else { return result }
         let value = result.string == nil ? Self.withoutTypes(parsed) : parsed
-        // A tool of the OpenAI Agents SDK also records what it has changed in the agent's context.
+        // The tool of one framework also records what it has changed in the agent's context.
         guard self.start.kind == .tool, value.object?.keys == ["output", "is_error", "context"] else { return value }
         return value["output"].map(Self.withoutTypes)
     }

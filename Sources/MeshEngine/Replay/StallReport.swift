@@ -111,6 +111,8 @@ extension RunHistory {
 
     /// Guardrails apply when a step is read, which the engine cannot do.
     var showsValues: Bool {
-        self.steps.values.allSatisfy { $0.start.isUnrecorded != true && $0.start.guardrails == nil }
+        (self.steps.values.map(\.start) + self.earlier.map(\.start)).allSatisfy {
+            $0.isUnrecorded != true && $0.guardrails == nil
+        }
     }
 }

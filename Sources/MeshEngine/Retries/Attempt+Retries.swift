@@ -28,8 +28,7 @@ extension Attempt {
         guard self.record.rows == nil else { return nil }
         let isFirstTry = start.firstKey == start.key && start.kind != .undo
         guard isFirstTry, self.record.open?.undoing == nil else {
-            self.inheritSlot(&start)
-            return nil
+            return try await self.placeFurtherTry(&start)
         }
         let place = try await self.findPlace(of: &start, prompt: prompt)
         guard place != .recorded else { return nil }
@@ -81,6 +80,10 @@ extension Attempt {
                     state.history.steps[start.key].map { !$0.isCopied || state.retry?.hasNewFailure != true } == true
                 facts.saw = state.failures.note(
                     start, after: hint?.cause, isFollowing: !isReplayed && !start.isBookkeeping)
+                // A step that begins again after a crash keeps what it had seen.
+                if let old = state.history.steps[start.key], !old.isCopied {
+                    facts.saw = old.start.facts?.saw ?? facts.saw
+                }
                 if facts.saw != nil, !start.isBookkeeping { state.hasDetour = true }
             }
             // The digest of an older SDK may stand for a position.
@@ -93,6 +96,21 @@ extension Attempt {
             start.facts = facts
             return start
         }
+    }
+
+    /// A failure that stands answers for all tries of its step.
+    private func placeFurtherTry(_ start: inout StepStart) async throws -> StepEnd? {
+        self.inheritSlot(&start)
+        let (key, first) = (start.key, start.firstKey)
+        let (order, parting, row) = self.state.withLock { state in
+            let wasCopied = state.retry?.withdrawn.remove(key) != nil
+            let row = state.history.steps[key] == nil ? state.retry?.standing[first] : nil
+            return (wasCopied ? state.replay.order : nil, state.retry?.parting, row)
+        }
+        await order?.withdraw(key)
+        try await parting?.value
+        guard row != nil, start.of != nil, start.kind != .undo, !self.isDryRun else { return nil }
+        return try await self.reuse(row, for: start)
     }
 
     /// A further try has the slot of the first, and an undo has one that is derived from its step's.
@@ -211,24 +229,22 @@ extension Attempt {
         var (start, slot) = (request.start, fresh)
         var row: EarlierStep?
         switch verdict {
-        case .unsettled(let rows):
-            retry.doubts[key] = retry.doubts[key] ?? (retry.doubts.count, Doubt(start, among: rows, of: retry.table))
-            if retry.doubts[key]?.doubt.count != rows.count {
-                retry.doubts[key]?.doubt = Doubt(start, among: rows, of: retry.table)
-            }
+        case .unsettled:
+            retry.doubts[key] = (retry.doubts[key]?.number ?? retry.doubts.count, request)
             return (verdict, nil)
         case .new: break
         case .recorded(let index), .again(let index), .anew(let index), .outcomeUnknown(let index):
             let found = retry.table.rows[index]
             start.adopt(found, isInPlace: request.isInPlace)
             if verdict == .recorded(index) { start.copy = .exact }
+            if start.copy != nil, found.end?.error != nil { retry.standing[key] = found }
             if verdict != .anew(index) { slot = found.slot }
             start.slot = slot == key ? nil : slot
             retry.table.claim(index, by: start)
             row = found
         }
         start.slot = slot == key ? nil : slot
-        if start.copy == nil, start.draws || row?.has(.draws) == true {
+        if start.copy == nil ? start.draws || row?.has(.draws) == true : row?.start.facts?.isDrawn == true {
             start.facts?.isDrawn = true
             retry.noteDraw(at: key)
         }
@@ -241,12 +257,17 @@ extension Attempt {
     /// Nil while another task may still claim an effect.
     private func stallForDoubts(in state: AttemptState, waitingSince since: ContinuousClock.Instant) -> RunStall? {
         guard state.replay.stall == nil else { return state.replay.stall }
-        let doubts = (state.retry?.doubts ?? [:]).values.sorted { $0.number < $1.number }.map(\.doubt)
-        let around = Set((doubts.map(\.start.key) + state.waits.awaited).flatMap(StepKey.outerKeys))
-        guard .now - max(since, state.changed) >= Self.doubtDelay, state.replay.held <= doubts.count,
-            state.busyKeys.allSatisfy({ around.contains($0) || $0 == WorkerFrame.body })
+        guard let retry = state.retry, .now - max(since, state.changed) >= Self.doubtDelay,
+            state.replay.held <= retry.doubts.count
         else { return nil }
-        return RunStall(doubts, in: self.id)
+        let around = Set(state.waits.awaited.union(retry.doubts.keys).flatMap(StepKey.outerKeys))
+        guard state.busyKeys.allSatisfy({ around.contains($0) || $0 == WorkerFrame.body }) else { return nil }
+        let doubts = retry.doubts.values.sorted { $0.number < $1.number }.prefix(Doubt.storedMax).compactMap {
+            waiting -> Doubt? in
+            guard case .unsettled(let rows) = retry.table.verdict(for: waiting.request) else { return nil }
+            return Doubt(waiting.request.start, among: rows, of: retry.table)
+        }
+        return doubts.isEmpty ? nil : RunStall(doubts, in: self.id)
     }
 
     /// A child that starts from its beginning gives its steps the idempotency keys of their positions.
@@ -264,7 +285,7 @@ extension Attempt {
         let hasExpired: Bool
         do {
             defer { self.change { $0.releaseHold() } }
-            hasExpired = try await self.actors.record(of: child) == nil
+            hasExpired = try await self.actors.record(of: self.service.latest(of: child)) == nil
         }
         if hasExpired { try await self.stall(RunStall([doubt], in: self.id), at: request.start.key) }
     }
@@ -299,7 +320,9 @@ extension Attempt {
             (question.id, question.run, question.step) = (
                 RunMachine.question(at: start.key, of: self.id), self.id, start.key
             )
-            try await self.append([.began(start), .asked(question), .ended(end), .settled(questions: [question.id])])
+            var (start, stored) = (start, try await self.actors.storing(end))
+            (start.at, stored.at) = (wallClock(), wallClock())
+            try await self.append([.began(start), .asked(question), .ended(stored), .settled(questions: [question.id])])
             try await self.refreshOrAbandon()
             return end
         }

@@ -15,9 +15,11 @@ struct CopiedSteps: Sendable {
     mutating func earlierForm(
         of start: StepStart, prompt: String?, like known: StepStart, in history: RunHistory, isChanged: Bool
     ) -> (start: StepStart, prompt: String?) {
+        var start = start
+        // A resumed child keeps the digest that its idempotency keys are derived from.
+        if known.facts?.claims != nil, start.earlierDigests.contains(known.digest ?? "") { start.digest = known.digest }
         guard known.copy != nil else { return (start, prompt) }
         if known.slot == nil || known.copy != .exact { self.asked.insert(start.key) }
-        var start = start
         let plainPart = known.digest?.prefix { $0 != "." }
         // The input of an optional step may come from a step that was executed again.
         if start.digest == known.digest || start.earlierDigests.contains(known.digest ?? "")

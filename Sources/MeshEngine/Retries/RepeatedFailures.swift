@@ -78,7 +78,7 @@ struct RepeatedFailures {
 
     /// For a failure before the one that has ended the run: the function has dealt with it.
     private func wasHandled(_ step: TriedStep, _ alone: [Substring: [Int]], _ end: Int) -> Bool {
-        guard let next = self.follower(of: step).map({ self.steps[$0] }) else {
+        guard let next = self.reaction(to: step).map({ self.steps[$0] }) else {
             return self.next(after: step, in: alone).map { self.steps[$0].first.index < end } ?? false
         }
         // Executing a `once` step again would only give the function another error.
@@ -87,8 +87,8 @@ struct RepeatedFailures {
     }
 
     /// Whether its task has gone on to an effect of another name, or has tried the same step again with an effect.
-    private func hasFallback(_ step: TriedStep, from first: Int? = nil) -> Bool {
-        guard let first = first ?? self.follower(of: step),
+    func hasFallback(_ step: TriedStep, from first: Int? = nil) -> Bool {
+        guard let first = first ?? self.reaction(to: step),
             let task = self.tasks[StepKey.branch(of: self.steps[first].key)]
         else { return false }
         let later = task[Self.place(in: task) { $0 >= first }...]
@@ -132,6 +132,17 @@ struct RepeatedFailures {
             let turn = earlier.turn.flatMap { first in next?.turn.map { min(first, $0) } }
             self.parting = (min(earlier.position, position), turn)
         }
+    }
+
+    /// Its follower, unless that only begins another task of the same kind, as when the failure has freed a lock.
+    private func reaction(to step: TriedStep) -> Int? {
+        guard let index = self.follower(of: step) else { return nil }
+        let (next, own) = (self.steps[index].start, StepKey.branch(of: step.key))
+        guard !own.hasPrefix(StepKey.branch(of: next.key)), step.start.call == nil,
+            let first = self.tasks[own]?.first.map({ self.steps[$0].start }), first.kind == next.kind,
+            first.name == next.name
+        else { return index }
+        return self.next(after: step, in: self.tasks)
     }
 
     private func follower(of step: TriedStep) -> Int? {

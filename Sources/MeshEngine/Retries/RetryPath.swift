@@ -8,10 +8,12 @@ struct RetryPath: Sendable {
     private(set) var unreached: Set<String> = []
     /// Those of them, and the rows in place that have not failed, whose positions hold only until the paths part.
     private var provisional: Set<String> = []
-    /// The keys of the failed rows with such a position.
+    /// The keys of the failed and the settled rows with such a position.
     private var provisionalFailures: Set<String> = []
     /// For each key, the copies inside that step, with its further tries.
     private var inner: [String: [String]] = [:]
+    /// The same, for the steps that execute again.
+    private var optional: [String: [String]] = [:]
     /// The earlier runs took steps at the same time.
     private(set) var isConcurrent = false
 
@@ -21,6 +23,9 @@ struct RetryPath: Sendable {
             guard !step.isPinned, step.end != nil else { continue }
             if step.start.firstKey != key { self.inner[step.start.firstKey, default: []].append(key) }
             for outer in StepKey.outerKeys(of: key) { self.inner[outer, default: []].append(key) }
+            if step.start.copy == .optional, !step.start.isNodes, let outer = StepKey.outerKeys(of: key).last {
+                self.optional[outer, default: []].append(key)
+            }
             self.unreached.insert(key)
             // The function never asks for what the node has recorded beside a model's step.
             if step.start.facts?.isProvisional == true, !step.start.isNodes { self.provisional.insert(key) }
@@ -28,7 +33,7 @@ struct RetryPath: Sendable {
         for row in run.earlier where row.has(.inPlace) && row.path == nil {
             self.isConcurrent = self.isConcurrent || row.start.isBeside == true
             guard row.isProvisional, run.steps[row.start.key] == nil else { continue }
-            if row.outcome == .completed || row.outcome == .undone {
+            if row.outcome == .completed && !row.has(.settled) || row.outcome == .undone {
                 self.provisional.insert(row.start.key)
             } else {
                 self.provisionalFailures.insert(row.start.key)
@@ -62,7 +67,11 @@ struct RetryPath: Sendable {
     ///   - isMismatch: an exact copy has differed, so no position holds any more.
     mutating func part(at key: String?, isMismatch: Bool, table: StepTable) -> Parting? {
         var keys = self.provisional.union(self.provisionalFailures)
-        if let key { keys.insert(key) }
+        if let key {
+            keys.insert(key)
+            // A step's function may take another path each time that it executes.
+            for outer in StepKey.outerKeys(of: key) { keys.formUnion(self.optional.removeValue(forKey: outer) ?? []) }
+        }
         if isMismatch {
             keys.formUnion(self.unreached)
             keys.formUnion(table.rows.filter { $0.has(.inPlace) }.map(\.start.key))
@@ -101,6 +110,8 @@ extension EarlierStep {
             var row = EarlierStep(step, in: run)
             row.set(.missed)
             row.set(.keepsEnd, step.last.end?.error != .canceled)
+            // A failure may have had a fallback.
+            if step.outcome == .failed, step.start.mayTakeEffect, step.start.call == nil { row.set(.effect) }
             // The person who accepts changes expects that no completed step executes again.
             if step.start.copy == .loose, step.hasSucceeded, step.start.mayTakeEffect { row.set(.effect) }
             return row

@@ -40,7 +40,7 @@ struct RetryPlan {
         let named = try request.from.map { name throws(MeshError) in steps[try steps.position(of: name)] }
         if run.record.rows == nil { self.divide(steps, from: named) } else { self.resumeRows(steps, anew: named) }
         if self.isFork { self.forgotten += Self.rows(leftBy: run).filter { $0.has(.effect) }.map(\.step) }
-        self.table = request.settled.applied(to: self.table + (self.isFork ? [] : self.inheritedRows()))
+        self.table = request.settled.applied(to: self.table, and: self.isFork ? [] : self.inheritedRows())
     }
 
     /// What the retry's steps need besides the table. `retry` is the id of the new run.
@@ -212,7 +212,11 @@ struct RetryPlan {
             row.set(.keepsEnd, false)
             row.set(.mayStand, failures.unfollowed.contains(step.key))
         } else if !step.hasSucceeded {
-            row.set(.keepsEnd, step.last.end?.error != .canceled && (self.request.restarts || failures.isPast(step)))
+            // If the step were not recognized, it would take effect beside its fallback.
+            if step.start.mayTakeEffect, step.start.call == nil, failures.hasFallback(step) { row.set(.effect) }
+            row.set(
+                .keepsEnd,
+                step.last.end?.error ?? .canceled != .canceled && (self.request.restarts || failures.isPast(step)))
         } else if step.start.kind == .model, step.start.digest == nil || calls.wasAskedInVain(step.last, failures.keys)
         {
             row.set(.keepsEnd, calls.keptAnswers.contains(step.key) && !self.request.restarts)

@@ -1,6 +1,7 @@
 package import MeshAPI
 internal import MeshCore
 package import MeshRuns
+internal import MeshStore
 
 /// What a retry would execute again, and what a person must settle. A child's step follows its key and a slash.
 package struct RetryPreview: Codable, Sendable {
@@ -17,7 +18,7 @@ package struct RetryPreview: Codable, Sendable {
     package struct Candidate: Codable, Sendable {
         /// Its key in the run that took it.
         package var step: String
-        /// `completed` or `unknown`.
+        /// `completed`, or `unknown` if it or its fallback may have taken effect.
         package var state: String
         package var input: JSONValue?
         package var result: JSONValue?
@@ -73,7 +74,7 @@ package struct RetryPreview: Codable, Sendable {
             return try await self.addByPosition(run, request, below: prefix, in: service)
         }
         let plan = try RetryPlan(run, request)
-        self.addDoubts(of: run, below: prefix, in: service)
+        try await self.addDoubts(of: run, below: prefix, in: service)
         for step in plan.forgotten { try await self.add(step, .all, below: prefix, in: service) }
         for row in plan.table where row.path == nil && row.outcome != .retired {
             // The steps of the runs before this one have other keys.
@@ -93,7 +94,10 @@ package struct RetryPreview: Codable, Sendable {
                 if own != nil { self.noteUnknown(step, of: run, below: prefix, in: service) }
             case _ where row.has(.keepsEnd): break
             case _ where step.calledRun != nil:
+                let met = (self.unsettled, self.interrupted, self.replayedFailures)
                 try await self.add(resuming: step, request.forChild(in: row.slot), below: prefix, in: service)
+                // Only a child of this very run has a key that a settlement can name.
+                if own == nil { (self.unsettled, self.interrupted, self.replayedFailures) = met }
             default: if row.has(.effect) { self.list(prefix + row.start.key, .all) }
             }
         }
@@ -106,6 +110,14 @@ package struct RetryPreview: Codable, Sendable {
         try await self.add(copies: plan.kept, of: run, below: prefix, in: service)
         for step in plan.kept where step.start.copy == .resumed && step.end == nil {
             try await self.add(resuming: step, request.forChild(in: step.start.effect), below: prefix, in: service)
+        }
+        for step in plan.standing where step.calledRun != nil && !plan.isFork {
+            var inner = RetryPreview()
+            inner.childrenRead = self.childrenRead
+            try await inner.add(resuming: step, RetryRequest(), below: prefix, in: service)
+            self.childrenRead = inner.childrenRead
+            self.unsettled? += inner.unsettled ?? []
+            self.replayedFailures? += inner.replayedFailures ?? []
         }
         let showsErrors = Self.showsValues(of: run, to: service)
         for step in plan.standing where step.start.mayTakeEffect && step.start.call == nil && !plan.isFork {
@@ -197,15 +209,23 @@ package struct RetryPreview: Codable, Sendable {
                 reason: "it may or may not have taken effect, and must not execute twice"))
     }
 
-    private mutating func addDoubts(of run: RunHistory, below prefix: String, in service: AgentService) {
+    private mutating func addDoubts(of run: RunHistory, below prefix: String, in service: AgentService) async throws {
         guard let doubts = run.record.stall?.doubts else { return }
         let (table, isShown) = (StepTable(of: run), Self.showsValues(of: run, to: service))
         for doubt in doubts {
-            let candidates = doubt.candidates.compactMap(table.row(withSlot:)).map { table.rows[$0] }.map { row in
-                Candidate(
-                    step: prefix + row.start.key, state: row.outcome == .completed ? "completed" : "unknown",
-                    input: isShown ? row.input : nil,
-                    result: isShown ? row.step.shownResult.map(EarlierStep.shown) : nil)
+            var candidates: [Candidate] = []
+            for row in doubt.candidates.compactMap(table.row(withSlot:)).map({ table.rows[$0] }) {
+                var candidate = Candidate(
+                    step: prefix + row.start.key, state: row.outcome == .completed ? "completed" : "unknown")
+                if isShown {
+                    (candidate.input, candidate.result) = (row.input, row.step.shownResult.map(EarlierStep.shown))
+                    if let id = row.start.earlierChild, let child = try await service.actors.start(ofRun: id),
+                        service.permissions.maySee(child.record)
+                    {
+                        candidate.input = EarlierStep.shown(Secrets.lastRedactor.redact(child.input))
+                    }
+                }
+                candidates.append(candidate)
             }
             self.unsettled?.append(
                 Unsettled(

@@ -20,7 +20,9 @@ struct RetryState: Sendable {
     /// Ends when the journal has the latest parting.
     var parting: Task<Void, any Error>?
     /// The steps that wait for the other tasks to claim theirs, by their keys.
-    var doubts: [String: (number: Int, doubt: Doubt)] = [:]
+    var doubts: [String: (number: Int, request: StepTable.Request)] = [:]
+    /// The rows whose errors steps have got, by the keys of those steps.
+    var standing: [String: EarlierStep] = [:]
     /// A step that this run has executed has failed, so its task may take another path than before.
     var hasNewFailure = false
     /// The tasks that have drawn a new value, and those that have started them.
@@ -30,6 +32,10 @@ struct RetryState: Sendable {
     init(_ run: RunHistory) {
         self.table = StepTable(of: run)
         self.path = RetryPath(run)
+        for (key, step) in run.steps where !step.isCopied && step.start.copy != nil && step.end?.error != nil {
+            let index = step.start.facts?.claims.flatMap(self.table.row(withSlot:))
+            self.standing[key] = index.map { [table = self.table] in table.rows[$0] }
+        }
         for step in run.steps.values where step.start.facts?.isDrawn == true { self.noteDraw(at: step.start.key) }
     }
 

@@ -56,16 +56,21 @@ struct SettledSteps: Sendable {
     func concern(_ start: StepStart) -> Bool { self.slots.contains(start.effect) }
 
     /// A settlement of a step in the table changes that row. The others come first, so that they are found first.
-    func applied(to table: [EarlierStep]) -> [EarlierStep] {
+    ///
+    /// - Parameter rows: those of the run's own steps.
+    func applied(to rows: [EarlierStep], and inherited: [EarlierStep]) -> [EarlierStep] {
+        var table = rows + inherited
         guard !self.rows.isEmpty else { return table }
-        var table = table
         var added: [EarlierStep] = []
+        let keepsPlaces = rows.allSatisfy { $0.has(.inPlace) }
         let places = Dictionary(table.indices.filter { table[$0].path == nil }.map { (table[$0].slot, $0) }) { $1 }
         for var row in self.rows {
             if row.path == nil, let answered = row.start.facts?.claims.flatMap({ places[$0] }) {
                 table[answered].set(.answered)
             }
             guard row.path == nil, let index = places[row.slot] else {
+                // A failure that is repeated before the step may give its key to another.
+                if row.path == nil, !keepsPlaces { row.set(.inPlace, false) }
                 added.append(row)
                 continue
             }
@@ -85,9 +90,8 @@ extension Settlement {
         if let doubt = run.record.stall?.doubt(named: key) {
             row = EarlierStep(start: doubt.start, outcome: .failed)
             row.start.slot = "\(doubt.start.key)@\(run.id.prefix(8))+"
-            // A result stands for the earlier effect if that can be only one.
-            let isAnswered = if case .result = self { doubt.count == 1 } else { doubt.isExpiredChild == true }
-            row.start.facts?.claims = isAnswered ? doubt.candidates.first : nil
+            row.start.facts?.claims = self.answers(doubt, in: run) ? doubt.candidates.first : nil
+            row.start.facts?.isProvisional = StepTable.showsInput(doubt.start) ? nil : true
         } else {
             let steps = run.orderedSteps.filter { $0.start.kind != .undo }
             let named = steps[try steps.position(of: key)].start.firstKey
@@ -109,6 +113,14 @@ extension Settlement {
         row.outcome = .completed
         row.traits.formUnion([.keepsEnd, .effect])
         return row
+    }
+
+    /// Whether it stands for the only effect that the step could be.
+    private func answers(_ doubt: Doubt, in run: RunHistory) -> Bool {
+        guard case .result(let value) = self, doubt.count == 1 else { return doubt.isExpiredChild == true }
+        // If that effect is another step after all, only its input could find it again.
+        return StepTable.showsInput(doubt.start)
+            || run.earlier.first { $0.slot == doubt.candidates.first }?.step.shownResult == value
     }
 
     private static func check(_ step: TriedStep, in run: RunHistory) throws(MeshError) {

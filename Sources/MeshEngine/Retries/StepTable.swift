@@ -65,7 +65,8 @@ struct StepTable: Sendable {
     private var slots: Set<String> = []
     /// The rows that a step with a hidden input has claimed by its name alone.
     private var guesses: [Name: Int] = [:]
-    private var missedEffects: Set<Name> = []
+    /// The names of the completed effects that the function has not reached, by their branches.
+    private var missedEffects: [Substring: Set<Name>] = [:]
     /// A step has got a slot that is not its key.
     private var hasMoved = false
 
@@ -83,7 +84,8 @@ struct StepTable: Sendable {
         case .completed: return request.isOnce ? .recorded(index) : .again(index)
         case .unknown: return request.isOnce || row.has(.once) ? .outcomeUnknown(index) : .again(index)
         case .failed:
-            let stands = row.has(.mayStand) && self.missedEffects.contains { $0 != Self.name(of: row.start) }
+            let missed = self.missedEffects[StepKey.branch(of: row.start.key)] ?? []
+            let stands = row.has(.mayStand) && missed.contains { $0 != Self.name(of: row.start) }
             return stands ? .recorded(index) : .again(index)
         }
     }
@@ -103,10 +105,7 @@ struct StepTable: Sendable {
             for input in Self.inputs(of: start) {
                 let exact = Name(kind: name.kind, name: name.name, scope: scope, input: input)
                 guard let index = self.unclaimed[exact]?.first else { continue }
-                let isCertain = Self.sight(of: start) == .shown || self.counts[exact] == 1
-                if isCertain || self.rows[index].has(.settled) && self.rows[index].start.key == start.key {
-                    return index
-                }
+                if Self.sight(of: start) == .shown || self.counts[exact] == 1 { return index }
             }
         }
         return nil
@@ -172,13 +171,13 @@ struct StepTable: Sendable {
         self.bySlot[row.slot] = index
         self.slots.insert(row.slot)
         guard row.outcome != .retired else { return }
-        if !isCounted, !row.has(.settled) || row.has(.effect) { self.count(row.start) }
+        if !isCounted { self.count(row.start) }
         if row.has(.inPlace), self.byKey[row.start.key] == nil { self.byKey[row.start.key] = index }
         if let scope = row.start.facts?.scope { self.byScope[scope, default: []].append(index) }
         for name in Self.names(of: row.start) { self.unclaimed[name, default: []].append(index) }
         for group in Self.groups(of: row) { self.effects[group, default: []].insert(index) }
         if row.has(.missed), row.has(.effect), row.outcome == .completed {
-            self.missedEffects.insert(Self.name(of: row.start))
+            self.missedEffects[StepKey.branch(of: row.start.key), default: []].insert(Self.name(of: row.start))
         }
     }
 
@@ -186,7 +185,7 @@ struct StepTable: Sendable {
     mutating func claim(_ index: Int, by start: StepStart) {
         guard self.claimed.insert(index).inserted else { return }
         let row = self.rows[index]
-        self.hasMoved = self.hasMoved || start.slot != nil
+        self.hasMoved = self.hasMoved || start.slot != nil || start.effect != row.slot
         self.withdrawEffect(index)
         for name in Self.names(of: row.start) {
             while let first = self.unclaimed[name]?.first, self.claimed.contains(first) {
@@ -239,6 +238,7 @@ struct StepTable: Sendable {
         return start.kind == .question || start.item != nil ? .captured : .shown
     }
 
+    static func showsInput(_ start: StepStart) -> Bool { self.sight(of: start) == .shown }
     static func hidesInput(_ start: StepStart) -> Bool { self.sight(of: start) == .hidden }
 
     /// Its own comes first. The others have the id of an earlier run in place of this run's.

@@ -53,7 +53,9 @@ package struct JournalReader {
         self.index += 1
         let entry = try JSON.decode(JournalEntry.self, from: line)
         if room != nil, case .began(let start) = entry { self.kinds[start.key] = start.kind }
-        if let room, case .earlier(var row) = entry, let end = row.end, !room.takes(end, ofKind: row.start.kind) {
+        if let room, case .earlier(var row) = entry, !row.has(.settled), let end = row.end,
+            !room.takes(end, ofKind: row.start.kind)
+        {
             row.end = end.abridged()
             return .earlier(row)
         }

@@ -16,7 +16,9 @@ extension RunHistory {
         let isFirst = lineage.forkedFrom == nil || self.record.undoneRun != nil && lineage.earlier == nil
         return isFirst && lineage.steps == nil && lineage.moved == nil && lineage.children == nil
             && lineage.undone == nil && lineage.begun ?? [Lineage.everyStep] == [Lineage.everyStep]
-            && self.steps.values.allSatisfy { $0.start.facts != nil || $0.start.key == WorkerFrame.body }
+            && self.steps.values.allSatisfy {
+                $0.start.facts != nil || !$0.start.mayTakeEffect && $0.start.kind != .model
+            }
     }
 }
 

@@ -158,7 +158,12 @@ class Worker:
             "instance": self._instance,
             "slots": self._slots,
             "clock": clock(),
-            "features": [*self._features, _files.FEATURE, "text_results", *(["standby"] if os.environ.get("MESHNODE_WORKER") else [])],
+            "features": [
+                *self._features,
+                _files.FEATURE,
+                "text_results",
+                *(["standby"] if os.environ.get("MESHNODE_WORKER") else []),
+            ],
             "agents": [handler.declaration for handler in self.agents.values()],
             "actors": [actor.contract for actor in self.actors.values()],
             "inactive": sorted(self._inactive),
