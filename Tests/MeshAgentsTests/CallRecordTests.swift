@@ -156,7 +156,7 @@ private struct Journal {
         journal.ask("model#0/0", answer: true)
         journal.begin("model#0/0")
         journal.fail("model#0/0", .canceled)
-        let kept = try RetryPlan(journal.history, from: nil, acceptsChanges: false).kept
+        let kept = try PositionalPlan(journal.history, from: nil, acceptsChanges: false).kept
         #expect(kept.map(\.start.key) == ["model#0", "model#0/0/approval", "model#0/0"])
         #expect(kept.last?.end?.error?.has(.outcomeUnknown) == true)
     }

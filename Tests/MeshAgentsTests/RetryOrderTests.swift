@@ -40,7 +40,7 @@ import Testing
     func anyOrder(canceled: [Int]) throws {
         let completed = (0..<3).filter { !canceled.contains($0) }.map { "model#1/\($0)" }
         for order in self.orders(of: [0, 0, 1, 1, 2, 2]) {
-            let plan = try RetryPlan(self.history(of: order, canceled: canceled), from: nil, acceptsChanges: false)
+            let plan = try PositionalPlan(self.history(of: order, canceled: canceled), from: nil, acceptsChanges: false)
             #expect(plan.kept.map(\.start.key).sorted() == self.earlier + completed, "\(order)")
         }
     }
@@ -60,7 +60,7 @@ import Testing
         var end = RunEnd(status: .failed)
         end.failedStep = "ship#0"
         history.apply(.finished(end))
-        let plan = try RetryPlan(history, from: nil, acceptsChanges: false)
+        let plan = try PositionalPlan(history, from: nil, acceptsChanges: false)
         #expect(plan.kept.map(\.start.key) == ["winner#0", "loser#0", "race#0"])
     }
 
@@ -81,7 +81,7 @@ import Testing
                 history.apply(.ended(StepEnd(key: start.key, error: canceled.contains(number) ? .canceled : nil)))
             }
             history.apply(.finished(end))
-            let plan = try RetryPlan(history, from: nil, acceptsChanges: false)
+            let plan = try PositionalPlan(history, from: nil, acceptsChanges: false)
             #expect(plan.kept.map(\.start.key).sorted() == completed, "\(order)")
         }
     }

@@ -29,7 +29,14 @@ enum Promise: String, CaseIterable {
     case accounts = "a failed child lists its effects"
     case rewinds = "a rewind keeps a note of every effect"
     case recordedFirst = "a tool executes only after its start and the model's reply are recorded"
+    case noRepeats = "a retry repeats no effect"
+    case noLosses = "a retry loses no effect"
+    case ownOutcomes = "no step gets another's idempotency key or result"
+    case askedFor = "nothing executes that the code has not asked for"
+    case noQuestions = "an ordinary program asks nobody"
+    case wayOn = "every run has a way on to completion"
 
+    static let ofRetries = [Promise.noRepeats, .noLosses, .ownOutcomes, .askedFor, .noQuestions, .wayOn]
     static let ofConversations = [
         Promise.validRequests, .messages, .ownResults, .knownEffects, .approvals, .accounts, .rewinds, .recordedFirst,
     ]
@@ -157,7 +164,7 @@ final class Checks: @unchecked Sendable {
             case .began(let start): run.starts[start.key] = start
             case .ended(let end): self.ended(end, in: &run, id)
             case .finished(let end): run.end = end
-            case .asked, .settled, .wrote, nil: break
+            case .asked, .settled, .wrote, .earlier, .parted, nil: break
             }
         }
     }

@@ -43,7 +43,20 @@ enum Flaw: String, CaseIterable, ExpressibleByArgument {
     case steeringLosesItsText
     case retryKeepsEarlierExchange
 
-    var subject: Subject { Promise.ofConversations.contains(self.promise) ? .conversations : .programs }
+    /// The worker lacks the feature `retries`, so it gets the rule of 0.5.0.
+    case matchingByPosition
+    case unreportedKey
+    /// The person gives a result without looking at the books.
+    case resultWithoutEffect
+    case unmarkedHiddenInput
+    case callForNextOrder
+    case runInDigest
+    case nobodySettles
+
+    var subject: Subject {
+        if Promise.ofRetries.contains(self.promise) { return .retries }
+        return Promise.ofConversations.contains(self.promise) ? .conversations : .programs
+    }
 
     /// That of the seeds in which the bug can show.
     var cast: World.Cast {
@@ -78,11 +91,17 @@ enum Flaw: String, CaseIterable, ExpressibleByArgument {
         case .resultWithoutID: .validRequests
         case .rewindWithoutNote: .rewinds
         case .interruptOnlyCancels, .steeringLosesItsText, .retryKeepsEarlierExchange: .messages
+        case .matchingByPosition, .unreportedKey: .noRepeats
+        case .resultWithoutEffect: .noLosses
+        case .unmarkedHiddenInput: .ownOutcomes
+        case .callForNextOrder: .askedFor
+        case .runInDigest: .noQuestions
+        case .nobodySettles: .wayOn
         }
     }
 
     func change(_ body: inout [UInt8], _ state: inout ActorState) {
-        guard self.subject == .programs else { return self.change(inConversation: &body) }
+        guard self.subject != .conversations else { return self.change(inConversation: &body) }
         typealias Command = RunActor.Command
         switch (self, try? JSON.decode(Command.self, from: body)) {
         case (.sharedClaim, .claim(let dispatch, let token, let host, _, _)):

@@ -69,7 +69,7 @@ import MeshEngine
     }
 
     private func catches(_ flaw: Flaw) -> Bool {
-        let count: UInt64 = flaw.subject == .programs ? 2_000 : 100
+        let count: UInt64 = flaw.subject == .programs ? 2_000 : flaw.subject == .retries ? 300 : 100
         let seed = (self.seed..<self.seed + count).first {
             World(flaw.subject, seed: $0, flaw: flaw, narrates: self.narrate).run()?.promise == flaw.promise
         }

@@ -7,7 +7,7 @@ import MeshRuns
 
 /// What a search generates.
 enum Subject: String, CaseIterable, ExpressibleByArgument {
-    case programs, conversations
+    case programs, conversations, retries
 }
 
 /// The agents of one seed, and the clients that use them.

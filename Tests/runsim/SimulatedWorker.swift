@@ -53,7 +53,8 @@ final class SimulatedWorker: @unchecked Sendable {
         self.links.append(link)
         let hello: JSONValue = [
             "type": "hello", "protocol": 1, "instance": .string("\(self.name).\(self.life)"),
-            "slots": .integer(self.slots), "agents": .array(self.world.scenario.contracts), "features": ["order"],
+            "slots": .integer(self.slots), "agents": .array(self.world.scenario.contracts),
+            "features": self.world.hasRetries ? ["order", "retries"] : ["order"],
             "clock": .integer(Int(self.clock)),
         ]
         link.post(JSON.encode(hello))
@@ -122,6 +123,8 @@ final class SimulatedWorker: @unchecked Sendable {
     }
 
     func strike() { self.inflict(oneOf: Fault.allCases + [.kill]) }
+
+    func kill() { self.inflict(oneOf: [.kill]) }
 
     private func inflict() { self.inflict(oneOf: self.kinds) }
 

@@ -24,6 +24,8 @@ final class World: @unchecked Sendable {
 
     let flaw: Flaw?
     let cast: Cast
+    /// The workers announce the feature `retries`.
+    let hasRetries: Bool
     /// Their checks are off.
     let ignored: [Promise]
     private(set) var settings = AgentSettings()
@@ -35,7 +37,8 @@ final class World: @unchecked Sendable {
     private(set) lazy var partitions = Partitions(in: self)
     private(set) lazy var workload = Workload(in: self)
     private(set) lazy var scenario: any Scenario =
-        self.conversation.map { ConversationScenario($0, in: self) } ?? self.workload
+        self.subject == .retries
+        ? BillingScenario(in: self) : self.conversation.map { ConversationScenario($0, in: self) } ?? self.workload
     private(set) lazy var checks = Checks(in: self)
     private(set) lazy var longRequests = LongRequests(in: self)
     private var brokenLinks: [[Int]] = []
@@ -44,19 +47,24 @@ final class World: @unchecked Sendable {
     private var lives = 0
     private var kinds: [Fault] = []
     private var ambushes = 0
-    /// Nil if the seed generates programs.
+    private let subject: Subject
+    /// Nil unless the seed generates a conversation.
     private let conversation: ConversationScenario.Kind?
     private let narrates: Bool
     private let scheduler = Scheduler.shared
 
     init(_ subject: Subject, seed: UInt64, flaw: Flaw? = nil, ignoring: [Promise] = [], narrates: Bool = false) {
-        (self.flaw, self.ignored, self.narrates) = (flaw, ignoring, narrates)
+        (self.subject, self.flaw, self.ignored, self.narrates) = (subject, flaw, ignoring, narrates)
         let scheduler = self.scheduler
         scheduler.reset(seed: seed)
         let cast = scheduler.pick([Cast.nodes, .nodes, .nodes, .nodes, .workers, .workers, .workers, .oldWorkers])
         let kinds = ConversationScenario.Kind.allCases
         self.conversation = subject == .conversations ? kinds[Int(seed) % kinds.count] : nil
-        self.cast = self.conversation.map { $0 == .yaml ? .nodes : .workers } ?? flaw?.cast ?? cast
+        self.cast =
+            subject == .retries
+            ? .workers : self.conversation.map { $0 == .yaml ? .nodes : .workers } ?? flaw?.cast ?? cast
+        let isOld = self.cast == .oldWorkers || self.conversation == .oldWorker || seed % 5 == 1
+        self.hasRetries = subject == .retries ? flaw != .matchingByPosition : !isOld
         Chance.seeded.withLock { $0 = RandomSource(seed: ~seed) }
         self.settings.activationsMax = scheduler.pick([1, 2, 100])
         self.settings.commandsMax = scheduler.pick([2, 64])
@@ -64,11 +72,10 @@ final class World: @unchecked Sendable {
         // Replays then read every value again, and children wait for their turns.
         if self.settings.commandsMax == 2 { (self.settings.keptValueBytes, self.settings.childStartsMax) = (0, 1) }
         self.settings.leader = { [weak self] in self?.partitions.leader(of: $0).localNode }
-        self.settings.retryChild = { try await $2.service.retries.retry(childAt: $0, $1, of: $2.record) }
         self.nodes = (0..<3).map(self.start)
         for partition in self.partitions.all { self.partitions.elect(scheduler.pick(self.nodes), in: partition) }
         if self.cast != .nodes { self.workers = (0..<scheduler.draw(1...2)).map { SimulatedWorker($0, in: self) } }
-        // A conversation has further faults among its actions.
+        // The other subjects have further faults among their actions.
         if subject == .programs ? self.cast != .oldWorkers : scheduler.chance(50) { self.planFaults() }
         self.scenario.begin()
     }
