@@ -5,16 +5,15 @@ import os
 import random
 import unittest
 
-from support import wait_until
+from released_support import send
 from test_run_engine import EngineCase
 
 # A copied child fails the run (26), a task calls a child after its failure (35), and tasks change their numbers (61).
 KNOWN_SEEDS = (26, 35, 61)
 # A new `once` step follows the copy of a resumed child.
 KNOWN_SHARING_SEEDS = (44,)
+EXECUTE = {"execute": True}
 AGENTS = """
-from meshnode import OutcomeUnknown
-
 async def need(gate: str) -> None:
     if not os.path.exists(gate):
         raise ConnectionError(f"{gate} is down")
@@ -23,10 +22,7 @@ async def perform(program: list, ctx: Context) -> None:
     for operation in program:
         match operation:
             case ["once" | "shared" as kind, name]:
-                try:
-                    await ctx.step(name.replace(".", "-") if kind == "once" else kind, note, name, once=True)
-                except OutcomeUnknown:
-                    pass
+                await ctx.step(name.replace(".", "-") if kind == "once" else kind, note, name, once=True)
             case ["plain", name]:
                 await ctx.step("note", note, name)
                 open(name, "w").close()
@@ -107,24 +103,73 @@ def generate(tag, draw, shares_names):
     return block(draw.randint(2, 3)), gates
 
 
-class RetryChains(EngineCase):
+def is_done(program, effects):
+    """Whether these effects include all that a generated program has when it completes."""
+
+    def holds(operation):
+        match operation:
+            case ["once" | "shared", name]:
+                return name in effects
+            case ["need", _]:
+                return True
+            case ["call", _, body] | ["reraise", body, _]:
+                return is_done(body, effects)
+            case ["catch", body, handler]:
+                return is_done(body, effects) or (holds(body[0]) and is_done(handler, effects))
+        return all(is_done(branch, effects) for branch in operation[1:])
+
+    return all(map(holds, program))
+
+
+class RetryCase(EngineCase):
+    def retry(self, run, body=None):
+        return self.request("POST", f"/v1/runs/{run['id']}/retry", body or {}, status=202)
+
+    def at_rest(self, run):
+        """The run once it has ended, or it or a descendant has stalled. `doubts` has the steps that keep it open."""
+
+        def resting():
+            view = self.view(run)
+            if view["ended"]:
+                return view | {"doubts": []}
+            doubts = send(self.node, "GET", f"/v1/runs/{run}/retry")[1].get("unsettled") or []
+            if view["stalled"]:
+                return view | {"doubts": doubts}
+            # The run may have ended or stalled between the two requests.
+            view = self.view(run)
+            return view | {"doubts": doubts} if doubts and not view["ended"] and not view["stalled"] else None
+
+        return self.node.wait_until(f"run {run} ends or stalls", resting)
+
+    def wait_run(self, run, status="completed"):
+        """Fails at once if the run stalls."""
+        view = self.at_rest(run)
+        self.assertEqual((view["doubts"], view["stalled"], view["status"]), ([], None, status), view)
+        return view
+
+    def stalled_at(self, run, step):
+        """A run that has stalled at this one unsettled step."""
+        view = self.at_rest(run)
+        self.assertEqual((view["stalled"] or {}).get("unsettled"), [step], view)
+        self.assertEqual([doubt["step"] for doubt in view["doubts"]], [step])
+        return view
+
+
+class RetryChains(RetryCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
         cls.worker(AGENTS)
 
-    def retry(self, run, body=None):
-        return self.request("POST", f"/v1/runs/{run['id']}/retry", body or {}, status=202)
+    def retry_with(self, program, *gates):
+        """The id of the retry of a program that has failed without these gates."""
+        failed = self.wait_run(self.start("scripted", program), "failed")
+        for gate in gates:
+            self.open(gate)
+        return self.retry(failed)["id"]
 
-    def complete(self, program, *fixes):
-        """Each fix names the gates to open before a retry."""
-        run = self.start("scripted", program)
-        for gates in fixes:
-            failed = self.wait_run(run, "failed")
-            for gate in gates:
-                self.open(gate)
-            run = self.retry(failed)["id"]
-        self.wait_run(run)
+    def execute(self, run, step):
+        return self.retry(run, {"settle": {step: EXECUTE}})["id"]
 
     def fail_in_cleanup(self, tag):
         """A child fails, and then the handler that would raise its error again."""
@@ -136,8 +181,10 @@ class RetryChains(EngineCase):
 
     def test_a_copied_child_that_fails_the_retry_is_resumed_by_the_next(self):
         run = self.wait_run(self.retry(self.fail_in_cleanup("copy"))["id"], "failed")
+        preview = self.get(f"/v1/runs/{run['id']}/retry")
+        self.assertLessEqual({"scripted#1", "scripted#1/copy-mail#0"}, set(preview["repeats_if_changed"]))
         retry = self.retry(run)
-        self.assertEqual(retry["discards"], ["scripted#1", "copy-log#0", "scripted#1/copy-mail#0"])
+        self.assertEqual((retry["discards"], preview["repeats"]), (["copy-log#0"], ["copy-log#0"]))
         run = self.wait_run(retry["id"], "failed")
         self.open("copy-ship")
         self.wait_run(self.retry(run)["id"])
@@ -172,29 +219,42 @@ class RetryChains(EngineCase):
 
     def test_a_step_or_child_that_gets_another_key_does_not_take_effect_again(self):
         forms = {"step": lambda name: ["shared", name], "child": lambda name: ["call", "scripted", [["once", name]]]}
-        for tag, form in forms.items():
+        for (kind, form), way in itertools.product(forms.items(), ("execute", "match")):
+            tag, step = f"{kind}-{way}", "shared#0" if kind == "step" else "scripted#0"
             with self.subTest(tag):
                 body = [["need", f"{tag}-gate"], form(f"{tag}.body")]
                 program = [["finally", body, [form(f"{tag}.cleanup")]], form(f"{tag}.later")]
-                self.complete(program, [f"{tag}-gate"])
-                self.assertEqual([self.notes(tag).count(f"{tag}.{name}") for name in ("cleanup", "later")], [1, 1])
+                run = self.stalled_at(self.retry_with(program, f"{tag}-gate"), step)
+                self.assertEqual(self.notes(tag), [f"{tag}.cleanup"])
+                decision = {"settle": {step: EXECUTE}} if way == "execute" else {"match_by_input": True}
+                self.assertFalse(self.wait_run(self.retry(run, decision)["id"]).get("warnings"))
+                self.assertEqual(self.notes(tag), [f"{tag}.{name}" for name in ("cleanup", "body", "later")])
 
     def test_equal_once_steps_each_take_effect(self):
         beep = ["shared", "equal.beep"]
         program = [beep, ["finally", [["need", "equal-gate"], beep], [beep]], beep]
-        self.complete(program, ["equal-gate"])
+        self.wait_run(self.retry_with(program, "equal-gate"))
         self.assertEqual(self.notes("equal"), ["equal.beep"] * 4)
 
     def test_a_child_with_another_key_takes_the_once_steps_that_had_not_begun(self):
         cleanup = ["call", "scripted", [["once", "rest.a"], ["need", "rest-inner"], ["once", "rest.b"]]]
         body = [["need", "rest-gate"], ["call", "scripted", []]]
-        self.complete([["finally", body, [["catch", [cleanup], []]]]], ["rest-gate", "rest-inner"])
+        program = [["finally", body, [["catch", [cleanup], []]]]]
+        run = self.stalled_at(self.retry_with(program, "rest-gate", "rest-inner"), "scripted#0")
+        self.assertEqual((run["doubts"][0]["input"], self.notes("rest")), ([], ["rest.a"]))
+        self.wait_run(self.execute(run, "scripted#0"))
         self.assertEqual(self.notes("rest"), ["rest.a", "rest.b"])
 
     def test_a_child_that_has_moved_does_not_hold_back_an_equal_one_in_the_next_retry(self):
         child = ["call", "scripted", [["once", "next.mail"]]]
         body = [["need", "next-1"], ["call", "scripted", []]]
-        self.complete([["finally", body, [child]], ["need", "next-2"], child], ["next-1"], ["next-2"])
+        program = [["finally", body, [child]], ["need", "next-2"], child]
+        run = self.stalled_at(self.retry_with(program, "next-1"), "scripted#0")
+        self.assertEqual((run["doubts"][0]["input"], self.notes("next")), ([], ["next.mail"]))
+        run = self.wait_run(self.execute(run, "scripted#0"), "failed")
+        self.assertEqual(self.notes("next"), ["next.mail"])
+        self.open("next-2")
+        self.wait_run(self.retry(run)["id"])
         self.assertEqual(self.notes("next"), ["next.mail"] * 2)
 
     def test_a_resumed_child_that_another_task_takes_repeats_no_once_step(self):
@@ -208,7 +268,7 @@ class RetryChains(EngineCase):
         al, bo = (["session", name, [["once", "own.mail"]]] for name in ("al", "bo"))
         first = [["need", "own-gate"], al, ["plain", "own.sent"]]
         second = [["catch", [["need", "own-gate"], ["wait", "own.sent"]], []], bo]
-        self.complete([["both", first, second]], ["own-gate"])
+        self.wait_run(self.retry_with([["both", first, second]], "own-gate"))
         self.assertEqual(self.notes("own").count("own.mail"), 2)
 
     def test_random_programs_repeat_no_once_step(self):
@@ -223,22 +283,32 @@ class RetryChains(EngineCase):
             with self.subTest(seed=seed):
                 draw, tag = random.Random(seed), f"{prefix}{seed}"
                 program, gates = generate(tag, draw, shares_names)
-                run = self.ended(self.start("scripted", program))
-                for _ in range(4 * len(gates) + 8):
-                    if run["status"] == "completed":
-                        break
+                run = self.at_rest(self.start("scripted", program))
+                retries, settled = 4 * len(gates) + 8, set()
+                while run["status"] != "completed" and retries:
+                    if run["doubts"]:
+                        self.assertTrue(shares_names, (run["doubts"], program))
+                        run = self.settle_from_notes(run, tag, settled)
+                        continue
+                    self.assertEqual((run["status"], run["stalled"]), ("failed", None), program)
+                    self.assertRegex(run["error"]["message"], r"gate\d+ is down", program)
                     for gate in gates:
                         if draw.random() < (0.8 if f"{gate} is" in run["error"]["message"] else 0.1):
                             self.open(gate)
-                    run = self.ended(self.retry(run)["id"])
+                    run, retries = self.at_rest(self.retry(run)["id"]), retries - 1
                 effects = self.notes(tag)
                 self.assertFalse({name for name in effects if effects.count(name) > 1}, program)
                 self.assertEqual(run["status"], "completed", (run.get("error"), program))
+                self.assertTrue(is_done(program, effects), (effects, program))
 
-    def ended(self, run):
-        view = wait_until(f"run {run} has ended", lambda: ((now := self.view(run))["ended"] or now["stalled"]) and now)
-        self.assertIsNone(view["stalled"])
-        return view
+    def settle_from_notes(self, run, tag, settled):
+        """Inputs are unique, so the node must recognize the steps in the notes, and ask only once about any other."""
+        for doubt in run["doubts"]:
+            name = doubt["input"]["text"] if doubt["name"] == "shared" else doubt["input"][0][1]
+            self.assertNotIn(name, [*self.notes(tag), *settled], doubt)
+            settled.add(name)
+        settle = {doubt["step"]: EXECUTE for doubt in run["doubts"]}
+        return self.at_rest(self.retry(run, {"settle": settle})["id"])
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ import random
 import unittest
 
 from support import wait_until
-from test_run_engine import EngineCase
+from test_retry_chains import EXECUTE, RetryCase
 
 # isort: split
 import agent_client
@@ -122,6 +122,8 @@ async def pool(tag: str, ctx: Context) -> list:
     async def pay(item: str) -> str:
         if tag == "children" and item not in "AD":
             return await ctx.call(transfer, [tag, item])
+        if tag == "captured":
+            return await ctx.step(f"pay-{item}", lambda: settle(ctx, tag, item))
         undoable = ctx.with_options(undo=lambda item: effect(ctx, tag, f"un{item}"))
         return await undoable.step("pay", settle, ctx, tag, item, once=tag == "single")
 
@@ -183,6 +185,8 @@ async def queued(plan: dict, ctx: Context) -> dict:
         mine = items[number :: plan["tasks"]] if plan["fixed"] else items
         while mine:
             item = mine.pop(0)
+            with open(f"{tag}-task{number}", "w") as current:
+                current.write(item)
             try:
                 paid[item] = await step(item, number)
             except ConnectionError as error:
@@ -250,7 +254,7 @@ async def registering(tag: str, ctx: Context) -> str:
 """
 
 
-class RetryEffects(EngineCase):
+class RetryEffects(RetryCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
@@ -262,14 +266,14 @@ class RetryEffects(EngineCase):
         self.open(tag)
         return run
 
-    def retry(self, run, body=None):
-        return self.request("POST", f"/v1/runs/{run['id']}/retry", body or {}, status=202)
-
     def effects(self, tag):
         return [note.split(".")[1] for note in self.notes(tag)]
 
     def keys(self, tag, name):
         return {note for note in self.notes(tag) if note.split(".")[1] == name}
+
+    def replayed_failures(self, run):
+        return [each["step"] for each in self.get(f"/v1/runs/{run['id']}/retry")["replayed_failures"]]
 
     def cli(self, *arguments):
         return self.succeed(self.node.command(*arguments))
@@ -283,7 +287,7 @@ class RetryEffects(EngineCase):
         for _ in range(2):
             run = self.wait_run(self.retry(run)["id"], "failed")
             self.assertEqual(run["error"]["code"], "outcome_unknown")
-        self.assertIn("--from wire#0", run["error"]["hint"])
+        self.assertIn("--execute wire#0", run["error"]["hint"])
         self.assertIn("'once', it does not execute again", self.cli("runs", "retry", run["id"]).stderr)
         self.assertEqual(self.effects("once"), ["wire"])
         self.wait_run(self.retry(first, {"from": "wire"})["id"])
@@ -301,7 +305,9 @@ class RetryEffects(EngineCase):
     def test_a_retry_names_what_it_discards_and_keeps_a_completed_once_step(self):
         retry = self.retry(self.failed("compensating", "api"))
         self.assertEqual(retry["discards"], ["release#0"])
-        self.assertEqual([each["step"] for each in self.wait_run(retry["id"])["warnings"]], ["page#0"])
+        [warning] = self.wait_run(retry["id"])["warnings"]
+        self.assertEqual(warning["step"], "release#0")
+        self.assertRegex(warning["message"], "did not use: release#0, page#0$")
         self.assertEqual(self.effects("api"), ["release", "mail", "page"])
         one = self.cli("runs", "retry", self.failed("compensating", "one")["id"])
         self.assertIn("discards 1 completed step: release#0", one.stderr)
@@ -330,7 +336,7 @@ class RetryEffects(EngineCase):
         self.wait_run(self.retry(self.failed("hashing", "hash"))["id"])
         self.assertEqual(self.effects("hash"), ["pay"])
         retry = self.retry(self.failed("drifting", "drift"))["id"]
-        self.assertEqual(wait_until("it has stalled", lambda: self.view(retry)["stalled"])["step"], "pay#0")
+        self.assertEqual((self.at_rest(retry)["stalled"]["step"], self.effects("drift")), ("pay#0", ["pay"]))
 
     def test_a_failure_undoes_steps_and_children_and_a_retry_executes_them_with_new_keys(self):
         self.open("trip-pay")
@@ -346,7 +352,11 @@ class RetryEffects(EngineCase):
     def test_tasks_that_swap_their_items_keep_the_keys_and_results_of_those(self):
         for tag in ("swap", "single", "children"):
             with self.subTest(tag):
-                run = self.wait_run(self.retry(self.failed("pool", tag))["id"], "failed")
+                first = self.failed("pool", tag)
+                # The child that pays E has another name than the step that pays D, so it counts as a fallback.
+                standing = self.replayed_failures(first)
+                self.assertEqual(standing, ["1/pay#0"] if tag == "children" else [])
+                run = self.wait_run(self.retry(first, {"settle": dict.fromkeys(standing, EXECUTE)})["id"], "failed")
                 self.open(f"{tag}-D")
                 retry = self.retry(run)["id"]
                 wait_until("it waits", lambda id=retry: "signal go" in (self.view(id)["waiting_for"] or ""))
@@ -362,6 +372,13 @@ class RetryEffects(EngineCase):
                 ended = self.wait_run(retry)
                 self.assertEqual(("".join(ended["output"]), ended.get("warnings") or []), ("ABCDE.", []))
 
+    def test_a_settled_failure_of_a_closure_keeps_its_key_in_another_task(self):
+        run = self.failed("pool", "captured")
+        self.assertEqual(self.replayed_failures(run), ["1/pay-D#0"])
+        self.wait_run(self.retry(run, {"settle": {"1/pay-D#0": EXECUTE}})["id"], "failed")
+        self.assertEqual("".join(self.effects("captured")), "ABCDEAD")
+        self.assertEqual([len(self.keys("captured", item)) for item in "ABCDE"], [1] * 5)
+
     def retry_queue(self, form, seed, **given):
         """Generates tasks that pay eight items and go on after a failure. Returns the plan and the run's retry."""
         chance, tag = random.Random(f"{form}{seed}"), f"{form}{seed}"
@@ -370,7 +387,11 @@ class RetryEffects(EngineCase):
         plan["failing"] = [chance.choice("AB"), chance.choice("ABCDEFGH")]
         run = self.ask("queued", plan, status="failed")
         self.open(tag)
-        retry = self.retry(run)
+        # The payment after a failure counts as its fallback if it has another name, or could be the same step.
+        standing = self.replayed_failures(run)
+        if form not in ("named", "hidden", "swift", "nested"):
+            self.assertEqual(standing, [])
+        retry = self.retry(run, {"settle": dict.fromkeys(standing, EXECUTE)})
         return plan | {"repeats": len(set(plan["failing"])) + len(retry["discards"])}, retry["id"]
 
     def check_paid_once(self, plan, retry):
@@ -381,8 +402,26 @@ class RetryEffects(EngineCase):
         self.assertEqual((len(notes), len({note.split(".")[2] for note in notes})), (8, 8))
         return ended.get("warnings")
 
+    def settle_queue(self, plan, run):
+        """Settles each stall from the notes. Only a payment that has failed may get a new key."""
+        tag, items = plan["tag"], list(plan["delays"])
+        for _ in range(4 * len(items)):
+            view, settle = self.at_rest(run), {}
+            if not view["doubts"]:
+                break
+            for doubt in view["doubts"]:
+                item = (self.mesh.folder / f"{tag}-task{doubt['step'].split('/')[0]}").read_text()
+                is_paid = self.effects(tag).count(item) > (item in plan["failing"])
+                settle[doubt["step"]] = {"result": item} if is_paid else EXECUTE
+            run = self.retry(view, {"settle": settle})["id"]
+        self.assertEqual(self.wait_run(run)["output"], {item: item for item in items})
+        for item in items:
+            self.assertIn(len(self.keys(tag, item)), (1, 2) if item in plan["failing"] else (1,), item)
+        notes = set(self.notes(tag))
+        self.assertEqual(len({note.split(".")[2] for note in notes}), len(notes))
+
     def test_generated_queue_workers_pay_each_item_under_one_key(self):
-        forms = ("closure", "named", "partial", "method", "changing")
+        forms = ("closure", "named", "partial", "method")
         retries = [self.retry_queue(form, seed) for form in forms for seed in range(2)]
         retries += [
             self.retry_queue("numbered", 0, fixed=True),
@@ -392,25 +431,34 @@ class RetryEffects(EngineCase):
             with self.subTest(plan["tag"]):
                 self.assertFalse(self.check_paid_once(plan, retry))
 
-    def test_a_retry_stalls_if_looping_tasks_hide_their_items(self):
-        for form in ("hidden", "swift"):
-            plan, retry = self.retry_queue(form, 1, fixed=True)
-            self.assertIn(
-                "--accept-changes", wait_until("it has stalled", lambda id=retry: self.view(id)["stalled"])["reason"]
-            )
-            self.assertEqual(len(self.effects(plan["tag"])), 8)
-            warnings = self.check_paid_once(plan, self.retry({"id": retry}, {"accept_changes": True})["id"])
-            self.assertIn("by position", warnings[0]["message"])
+    def test_queue_workers_whose_arguments_change_pay_no_item_under_a_second_key(self):
+        for seed in range(2):
+            with self.subTest(seed=seed):
+                self.settle_queue(*self.retry_queue("changing", seed))
 
-    def test_a_retry_warns_if_nested_tasks_hide_their_items(self):
-        self.assertIn("by position", self.check_paid_once(*self.retry_queue("nested", 0, fixed=True))[0]["message"])
+    def test_a_retry_stalls_if_looping_or_nested_tasks_hide_their_items(self):
+        for form, seed in ("hidden", 1), ("swift", 1), ("nested", 0):
+            with self.subTest(form):
+                plan, retry = self.retry_queue(form, seed, fixed=True)
+                run, items, failing = self.at_rest(retry), list(plan["delays"]), set(plan["failing"])
+                self.assertIn("--execute", run["stalled"]["hint"])
+                effects = self.effects(plan["tag"])
+                self.assertEqual(len(effects[8:]), len(failing.intersection(effects[8:])))
+                run = self.at_rest(self.retry(run, {"accept_changes": True, "match_by_input": True})["id"])
+                self.assertEqual((bool(run["doubts"]), self.effects(plan["tag"])), (True, effects))
+                self.settle_queue(plan, run["id"])
+                self.assertCountEqual(self.effects(plan["tag"]), [*items, *failing])
 
     def test_accepted_changes_may_move_items_to_other_tasks(self):
         old = self.worker(f"SHARES = 'AD', 'BE', 'CF'{SHARED}{PAYERS}")
         run = self.failed("payers", "fewer")
         self.end(old)
         self.worker(f"SHARES = 'ACE', 'BDG'{SHARED}{PAYERS}")
-        ended = self.wait_run(self.retry(run, {"accept_changes": True})["id"])
+        run = self.stalled_at(self.retry(run, {"accept_changes": True})["id"], "1/pay#2")
+        [doubt] = run["doubts"]
+        self.assertEqual((doubt["input"]["name"], [each["result"] for each in doubt["candidates"]]), ("G", ["F"]))
+        self.assertCountEqual(self.effects("fewer"), "ABCDEF")
+        ended = self.wait_run(self.retry(run, {"settle": {"1/pay#2": EXECUTE}})["id"])
         self.assertEqual((ended["output"], sorted(self.effects("fewer"))), ([[*"ACE"], [*"BDG"]], [*"ABCDEFG"]))
         self.assertEqual([each["step"] for each in ended["warnings"]], ["2/pay#1"])
         self.assertNotIn("interrupted", self.cli("runs", "show", ended["id"]).stdout)
