@@ -118,6 +118,7 @@ final class World: @unchecked Sendable {
     }
 
     var latency: Int { self.scheduler.draw(self.scheduler.chance(self.percent.late) ? 0...6_000 : 0...3) }
+    var doublesMessages: Bool { self.percent.doubled > 0 }
     var commitTime: Int { self.scheduler.draw(self.slowDisks > 0 ? 0...3_000 : 0...10) }
 
     func areLinked(_ one: SimulatedNode, _ other: SimulatedNode) -> Bool {

@@ -111,6 +111,8 @@ final class SimulatedOperator: @unchecked Sendable {
         for (call, latest) in self.scenario.meanings
         where call.isChild && self.deletesChildren && self.scenario.round < 5 {
             guard self.record(latest.run) != nil, self.scheduler.chance(40) else { continue }
+            // A late copy of its `start` would create it again. No real child expires so soon.
+            if self.world.doublesMessages { break }
             self.world.note("> deletes the child \(call.result), \(latest.run)")
             self.expired.insert(call)
             self.scenario.count(.expiries)
