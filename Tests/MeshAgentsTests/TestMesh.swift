@@ -267,7 +267,7 @@ extension AgentService {
                 begun[step.key, default: 0] += 1
             case .ended(let step): #expect(ended.insert(step.key).inserted, "\(step.key) was recorded twice")
             case .finished: ends += 1
-            case .accepted, .attempt, .asked, .settled, .wrote: break
+            case .accepted, .attempt, .asked, .settled, .wrote, .earlier, .parted: break
             }
         }
         #expect(ends == 1)

@@ -271,11 +271,14 @@ extension Attempt {
     }
 
     /// A child that starts from its beginning gives its steps the idempotency keys of their positions.
+    /// They fit only if it takes the same path again.
     private func stallIfChildHasExpired(_ request: StepTable.Request) async throws {
         guard request.start.kind == .agent else { return }
         let found = self.state.withLock { state -> (child: String, doubt: Doubt)? in
             guard let table = state.retry?.table, case .again(let index) = table.verdict(for: request),
-                table.rows[index].start.facts?.earlierEffect == .afterDetour,
+                let effect = table.rows[index].start.facts?.earlierEffect,
+                effect == .afterDetour || state.replay.check?.isChanged == true
+                    || state.history.record.lineage?.acceptsChanges == true,
                 let child = table.rows[index].start.earlierChild
             else { return nil }
             state.replay.held += 1

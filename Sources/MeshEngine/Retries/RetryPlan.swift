@@ -122,7 +122,7 @@ struct RetryPlan {
                 var row = self.row(for: step, failures, calls, cause: cause, keepsAll: !settled.isEmpty)
                 row.set(.inPlace, isInPlace)
                 let isRedone = isInPlace && !failures.keys.contains(step.key) && row.outcome != .undone
-                if isLate || isAfterUndone || isRedone { row.start.facts?.isProvisional = true }
+                if isLate || isAfterUndone || isRedone || self.loosensPlaces { row.start.facts?.isProvisional = true }
                 if changesFiles, hasLeftOutFiles, !row.has(.once) { row.set(.keepsEnd, false) }
                 let isPinned = self.add(row, for: step, isPinned: changesFiles && row.has(.keepsEnd))
                 hasLeftOutFiles = hasLeftOutFiles || changesFiles && !isPinned
@@ -250,10 +250,11 @@ struct RetryPlan {
         return isPinned
     }
 
+    /// Changed code may give any key to another step. The steps of a run that waits for a settlement have matched it.
+    private var loosensPlaces: Bool { self.request.acceptsChanges && self.run.record.stall?.doubts == nil }
+
     private mutating func keep(_ step: TriedStep, isOptional: Bool, isLate: Bool) {
-        // The steps of a run that waits for a settlement have matched its code.
-        let hasMatched = self.run.record.stall?.doubts != nil
-        let isLoose = self.request.acceptsChanges && !hasMatched
+        let (hasMatched, isLoose) = (self.run.record.stall?.doubts != nil, self.loosensPlaces)
         if !step.hasSucceeded, step.last.end?.error != .canceled { self.standing.append(step.last) }
         for var copy in step.steps where copy.end != nil {
             let isPinned = copy.isPinned
@@ -307,6 +308,7 @@ struct RetryPlan {
         return Self.rows(leftBy: self.run).map { row in
             var row = row
             if !keepsPlaces { row.set(.inPlace, false) }
+            if self.loosensPlaces { row.start.facts?.isProvisional = true }
             if self.request.borrowsChildren, row.start.childCall != nil { row.start.facts?.isBorrowed = true }
             return row
         }
