@@ -324,8 +324,17 @@ describe("a worker", { concurrency: true }, () => {
     });
     await assert.rejects(run.result(), /broken/);
     isBroken = false;
-    await (await run.retry()).result();
-    assert.deepEqual(sent, ["cleanup", "later"]);
+    // The body's message could be the cleanup's with another text, so a person must say that it is not.
+    const stalled = await run.retry();
+    await until("the retry stalls", () => stalled.get().then((now) => now.stalled));
+    const { unsettled } = await stalled.previewRetry();
+    assert.deepEqual(
+      unsettled.map(({ step, input }) => [step, input]),
+      [["send#0", "body"]],
+    );
+    assert.deepEqual(sent, ["cleanup"]);
+    await (await stalled.retry({ matchByInput: true })).result();
+    assert.deepEqual(sent, ["cleanup", "body", "later"]);
   });
 
   test("finishes a step that was not awaited, and reports such a wait", async () => {
