@@ -193,7 +193,7 @@ class Batches(BatchCase):
         complete = self.retry(first, "--from", "row#2")
         keys = self.column(self.node.command("runs", "watch", batch), "output")
         fork = self.request("POST", f"/v1/runs/{complete}/retry", {"from": "row#1"}, status=202)
-        self.assertEqual(fork["discards"], ["row#1"])
+        self.assertEqual(fork["discards"], ["row#1", "row#1/pay#0"])
         again = self.column(self.node.command("runs", "watch", fork["id"]), "output")
         self.assertEqual([old == new for old, new in zip(keys, again, strict=True)], [True, False, True, True])
         self.assertEqual(self.notes("paid")[4:], ["paid.slow1", "paid.slow2", "paid.a"])
