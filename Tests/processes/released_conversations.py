@@ -72,14 +72,15 @@ class ConversationServices(Services):
 
 def start_typescript(
     mesh: Mesh, node: Node, phase: str, release: Path | None, source: str = "conversation_agents.ts", **variables: str
-) -> None:
+) -> Spawned:
     """Starts a worker of Tests/fixtures with a release's SDK, or else with that of the checkout."""
     sdk, project = ROOT / "cluster/sdk/typescript", mesh.folder / "project"
     if release:
         with tarfile.open(release / "typescript.tar.xz") as archive:
             archive.extractall(sdk := mesh.folder / "typescript")
     # Node strips no types below node_modules, but follows a link out of it.
-    (project / "node_modules").mkdir(parents=True)
+    (project / "node_modules").mkdir(parents=True, exist_ok=True)
+    (project / "node_modules/meshnode").unlink(missing_ok=True)
     (project / "node_modules/meshnode").symlink_to(sdk)
     (project / "package.json").write_text(json.dumps({"type": "module"}))
     command = [NODE, shutil.copy(FIXTURES / source, project)]
@@ -92,3 +93,4 @@ def start_typescript(
     wait_until("the worker is attached", lambda: "serving" in worker.text() or process.poll() is not None)
     if process.poll() is not None:
         raise Failure(f"the worker exited with {process.returncode}:\n{worker.text()}")
+    return worker

@@ -1,13 +1,15 @@
 """The failed, stalled and half-retried runs of 0.5.0 can be retried and settled, and keep their idempotency keys.
 
-Tests/fixtures/make_retry_directories.py started them, and Tests/fixtures/retry_agents.py is their worker.
+Tests/fixtures/make_retry_directories.py started them, and Tests/fixtures/retry_agents.py and .ts are their workers.
 """
 
 import unittest
 from typing import Any
 
 from released_case import NEW, ReleasedCase
+from released_conversations import start_typescript
 from released_support import FIXTURES, effects, need, released_sdk, send, start_plans
+from typescript_support import needs_typescript
 
 RELEASE = FIXTURES / "5871295"
 STEPS = ["reserve", "charge", "check", "pack", "send", "bill"]
@@ -72,21 +74,38 @@ class ReleasedRetries(ReleasedCase):
         keys = list((old | new).values())
         self.assertEqual(len(set(keys)), len(keys), "two steps share a key")
 
-    def check_retries(self, has_old_sdk: bool) -> None:
+    def check_python(self, has_old_sdk: bool) -> None:
         self.open(RELEASE / "retries/stopped.tar.xz", None)
         self.check_saved_answers()
         sdk = released_sdk(self.mesh, RELEASE) if has_old_sdk else {}
         start_plans(self.mesh, self.node, "retry_agents.py", PHASE=NEW, **sdk)
+        self.check_retries()
+
+    def check_typescript(self, has_old_sdk: bool) -> None:
+        self.open(RELEASE / "retries-typescript/stopped.tar.xz", None)
+        self.check_saved_answers()
+        start_typescript(self.mesh, self.node, NEW, RELEASE if has_old_sdk else None, "retry_agents.ts")
+        self.check_retries()
+
+    def check_retries(self) -> None:
         retries = self.check_failed, self.check_half_retried, self.check_stalled
         for check in *retries, self.check_execute, self.check_result, self.check_child, self.check_keys:
             with self.subTest(check.__name__):
                 check()
 
     def test_the_runs_of_5871295_with_its_sdk(self) -> None:
-        self.check_retries(has_old_sdk=True)
+        self.check_python(has_old_sdk=True)
 
     def test_the_runs_of_5871295_with_this_sdk(self) -> None:
-        self.check_retries(has_old_sdk=False)
+        self.check_python(has_old_sdk=False)
+
+    @needs_typescript
+    def test_the_typescript_runs_of_5871295_with_its_sdk(self) -> None:
+        self.check_typescript(has_old_sdk=True)
+
+    @needs_typescript
+    def test_the_typescript_runs_of_5871295_with_this_sdk(self) -> None:
+        self.check_typescript(has_old_sdk=False)
 
 
 if __name__ == "__main__":
