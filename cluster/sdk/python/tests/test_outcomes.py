@@ -28,6 +28,8 @@ async def failing(fault: str) -> AsyncIterator[str]:
                 await reader.read()
             elif fault == "cut":
                 writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\npart")
+            elif fault.isdigit():
+                writer.write(f"HTTP/1.1 {fault} No\r\nContent-Length: 0\r\n\r\n".encode())
             elif fault == "reset":
                 linger = struct.pack("ii", 1, 0)
                 writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
@@ -45,7 +47,7 @@ async def failing(fault: str) -> AsyncIterator[str]:
 async def get(library: str, url: str, seconds: float) -> None:
     if library == "aiohttp":
         async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(sock_read=seconds)) as session:
-            await (await session.get(url)).read()
+            await (await session.get(url, raise_for_status=True)).read()
         return
     module = urllib.request if library == "urllib" else pytest.importorskip(library)
 
@@ -56,12 +58,12 @@ async def get(library: str, url: str, seconds: float) -> None:
         elif library == "openai":
             module.OpenAI(base_url=url, api_key="test", timeout=seconds, max_retries=0).models.list()
         else:
-            module.get(url, timeout=seconds)
+            module.get(url, timeout=seconds).raise_for_status()
 
     await asyncio.to_thread(call)
 
 
-@pytest.mark.parametrize("fault", ["silent", "closed", "cut", "reset", "refused"])
+@pytest.mark.parametrize("fault", ["silent", "closed", "cut", "reset", "502", "504", "refused", "503"])
 @pytest.mark.parametrize("library", ["urllib", "aiohttp", "httpx", "requests", "openai"])
 async def test_only_a_refused_request_has_a_known_outcome(
     library: str, fault: str, monkeypatch: pytest.MonkeyPatch
@@ -70,7 +72,7 @@ async def test_only_a_refused_request_has_a_known_outcome(
     async with failing(fault) as url:
         with pytest.raises(Exception) as raised:
             await get(library, url, 0.5 if fault == "silent" else 30)
-    assert is_unknown(raised.value) == (fault != "refused"), repr(raised.value)
+    assert is_unknown(raised.value) == (fault not in ("refused", "503")), repr(raised.value)
 
 
 def test_a_timeout_while_connecting_is_known(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -143,6 +143,8 @@ test("an error is judged with its causes and its members", () => {
     coded("ETIMEDOUT", "read"),
     coded("EPIPE", "write"),
     new APIConnectionTimeoutError(),
+    Object.assign(new Error(), { status: 504 }),
+    caused(Object.assign(new Error(), { response: { statusCode: 502 } })),
     new AggregateError([coded("ECONNREFUSED", "connect"), caused(coded("ECONNRESET"))]),
   ];
   const known = [
@@ -150,6 +152,7 @@ test("an error is judged with its causes and its members", () => {
     caused(coded("ENOTFOUND", "getaddrinfo")),
     Object.assign(new AggregateError([coded("ETIMEDOUT", "connect")]), { code: "ETIMEDOUT" }),
     new MeshError("signal_timeout", "late"),
+    Object.assign(new Error(), { status: 503, response: null }),
     cycle,
     "timeout",
   ];

@@ -18,6 +18,8 @@ _LOST = re.compile(
     r"|^(httpx|httpcore)\d*\.(Read|Write)Error$|^urllib3\.ProtocolError$"
 )
 _LOST_NUMBERS = (errno.ECONNRESET, errno.ECONNABORTED, errno.EPIPE, errno.ETIMEDOUT)
+# With these a gateway says that it has lost the server behind it, which may have got the request.
+_GATEWAY_STATUSES = (502, 504, 520, 524)
 _UNCONNECTED = re.compile(
     r"\.(ConnectionRefusedError|gaierror|ConnectError|ConnectTimeout(Error)?|PoolTimeout|ClientConnectorError)$"
     r"|^aiohttp\.ConnectionTimeoutError$"
@@ -69,7 +71,17 @@ def _is_interruption(error: BaseException) -> bool:
         return error.code in ("step_timeout", "timeout")
     if isinstance(error, OSError) and error.errno in _LOST_NUMBERS:
         return True
-    return any(_TIMEOUT.search(name) or _LOST.search(name) for name in _names(error))
+    return _has_gateway_status(error) or any(_TIMEOUT.search(name) or _LOST.search(name) for name in _names(error))
+
+
+def _has_gateway_status(error: BaseException) -> bool:
+    """It reads no property, since that would run a stranger's code."""
+    for holder in error, vars(error).get("response"):
+        fields = getattr(holder, "__dict__", {})
+        statuses = (fields.get(name) for name in ("status", "status_code", "code"))
+        if any(isinstance(status, int) and status in _GATEWAY_STATUSES for status in statuses):
+            return True
+    return False
 
 
 def _is_unconnected(error: BaseException) -> bool:

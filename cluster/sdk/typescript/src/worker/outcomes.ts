@@ -7,7 +7,11 @@ const LOST =
   /^(ECONNRESET|ECONNABORTED|EPIPE|UND_ERR_SOCKET|UND_ERR_RES_CONTENT_LENGTH_MISMATCH|ERR_STREAM_PREMATURE_CLOSE)$/;
 const UNCONNECTED = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ERR_SOCKET_CONNECTION_TIMEOUT)$/;
 
-type Failure = Error & { code?: unknown; syscall?: unknown; errors?: unknown };
+// With these a gateway says that it has lost the server behind it, which may have got the request.
+const GATEWAY_STATUSES: unknown[] = [502, 504, 520, 524];
+
+type Answer = { status?: unknown; statusCode?: unknown };
+type Failure = Error & Answer & { code?: unknown; syscall?: unknown; errors?: unknown; response?: Answer };
 
 /** Whether the error is a timeout or the loss of a connection, or has one among its causes. */
 export function isOutcomeUnknown(error: unknown, seen = new Set<unknown>()): boolean {
@@ -32,5 +36,7 @@ function isUnconnected(error: Failure): boolean {
 function isInterruption(error: Failure): boolean {
   // A signal or an answer that has not come leaves nothing in doubt.
   if (error instanceof MeshError) return error.code === "step_timeout" || error.code === "timeout";
+  const statuses = [error, error.response].flatMap((each) => [each?.status, each?.statusCode]);
+  if (statuses.some((status) => GATEWAY_STATUSES.includes(status))) return true;
   return LOST.test(String(error.code)) || TIMEOUT.test(`${error.name} ${error.constructor.name} ${String(error.code)}`);
 }
