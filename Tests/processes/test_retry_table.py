@@ -14,10 +14,10 @@ from typescript_support import needs_typescript
 # isort: split
 from agent_client import apply
 
-ORDERS, EXECUTE = list("ABCD"), {"execute": True}
+ORDERS, EXECUTE, ASYNC = list("ABCD"), {"execute": True}, {"Prefer": "respond-async"}
 # A run's tag names its notes, and the gate without which the check of order B fails.
 AGENTS = """
-import http.client
+import http.client, time
 from meshnode import Mesh
 
 mesh = Mesh()
@@ -28,6 +28,16 @@ async def check(tag: str, order: str) -> None:
 
 async def pay(tag: str, order: str, *reference: str) -> str:
     await note(f"{tag}.{order}")
+    return order
+
+async def check_and_pay(tag: str, order: str, time: str) -> str:
+    await check(tag, order)
+    return await pay(tag, order)
+
+async def pay_and_time_out(tag: str, order: str) -> str:
+    await pay(tag, order)
+    if order == "C":
+        raise TimeoutError("the bank has not answered")
     return order
 
 receipts = {}
@@ -41,11 +51,18 @@ async def bill_one(ctx: Context, tag: str, form: str, order: str) -> str:
         return await ctx.call(bill_child, [tag, order])
     if form == "model":
         return await ctx.call(tag, order)
-    await ctx.step("check", check, tag, order)
+    if form != "stamped":
+        await ctx.step("check", check, tag, order)
     if form == "keyed":
         return await ctx.step("pay", pay_with_key, ctx, tag, order)
     if form == "closure":
         return await ctx.step("pay", lambda: pay(tag, order), once=True)
+    if form == "stamped":
+        return await ctx.step("pay", check_and_pay, tag, order, str(await ctx.now()), once=True)
+    if form == "clock":
+        return await ctx.step("pay", pay, tag, order, time.time(), once=True)
+    if form == "late":
+        return await ctx.step("pay", pay_and_time_out, tag, order, once=True)
     if form == "uuid":
         return await ctx.step("pay", pay, tag, order, str(await ctx.uuid()), once=True)
     return await ctx.step(f"pay {order}" if form == "named" else "pay", pay, tag, order, once=True)
@@ -56,7 +73,7 @@ async def bill_child(job: list[str], ctx: Context) -> str:
 
 async def bill_all(job: dict, ctx: Context) -> list[str]:
     paid, errors = [], []
-    for order in "ABCD":
+    for order in job.get("orders", "ABCD"):
         try:
             paid.append(await bill_one(ctx, job["tag"], job["form"], order))
         except Exception as error:
@@ -76,6 +93,17 @@ async def bill(job: dict, ctx: Context) -> list[str]:
 @mesh.agent
 async def delegate(job: dict, ctx: Context) -> list[str]:
     return await ctx.call(bill, job)
+
+def read_orders(tag: str) -> str:
+    return open(f"{tag}-orders").read()
+
+@mesh.agent
+async def bill_listed(tag: str, ctx: Context) -> list[str]:
+    return [await bill_one(ctx, tag, "keyed", order) for order in await ctx.step("list", read_orders, tag)]
+
+@mesh.agent
+async def delegate_listed(tag: str, ctx: Context) -> list[str]:
+    return await ctx.call(bill_listed, tag)
 
 async def pay_slowly(tag: str, order: str) -> str:
     if order == "B":
@@ -261,6 +289,94 @@ class RetryTable(EngineCase):
         self.assertEqual((doubt["step"], self.view(run)["ended"]), ("bill#0/pay#1", None))
         self.assertEqual(self.retry(run, settle={doubt["step"]: EXECUTE}), run)
         self.check_completes(run, "parent")
+
+    def test_a_caught_timeout_of_a_payment_is_unsettled_also_in_a_bulk_dry_run(self):
+        job = {"tag": "late", "form": "late", "orders": "ACD", "counts": True}
+        run = self.request("POST", "/v1/agents/bill/run", {"input": job, "labels": {"case": "late"}}, ASYNC, status=202)
+        preview = self.preview(run := self.wait_run(run["id"], "failed")["id"])
+        [doubt] = preview["unsettled"]
+        self.assertEqual((doubt["step"], doubt["input"]["order"], preview["replayed_failures"]), ("pay#1", "C", []))
+        bulk = "runs", "retry", "--label", "case=late", "--dry-run"
+        self.node.wait_until("the dry run names it", lambda: f"lists: {run}" in self.node.command(*bulk).stderr)
+        self.check_completes(self.retry(run, settle={"pay#1": {"result": "C"}}), "late", "ACD", list("ACD"))
+
+    def test_a_result_claims_its_only_candidate_after_a_new_uuid(self):
+        run = self.retry(self.failed_bill("only", "uuid", orders="ABC"))
+        for settlement in EXECUTE, {"result": "C"}:
+            doubt = self.doubt(run)
+            self.assertIn("matching by input does not cover it", doubt["reason"])
+            run = self.retry(run, settle={doubt["step"]: settlement})
+        self.check_completes(run, "only", "ABC", list("ABC"))
+
+    def test_a_result_claims_its_only_candidate_after_retries_that_have_settled_nothing(self):
+        run = self.failed_bill("stamp", "stamped", orders="ABC", counts=True)
+        run = self.retry(run, settle={"pay#1": EXECUTE})
+        for body in {}, {"match_by_input": True}, {"settle": {"pay#2": {"result": "C"}}}:
+            self.assertEqual(len(self.doubt(run)["candidates"]), 1)
+            run = self.retry(run, **body)
+        self.check_completes(run, "stamp", "ABC", list("ABC"))
+
+    def test_a_doubt_says_that_an_input_has_changed_since_its_settlement(self):
+        run = self.retry(self.failed_bill("clock", "clock", orders="BC"))
+        run = self.retry(run, settle={self.doubt(run)["step"]: EXECUTE})
+        self.assertIn("reads the clock or a random value outside a step", self.doubt(run)["reason"])
+        self.assertEqual(self.paid("clock"), "C")
+
+    def list_orders(self, tag, orders):
+        (self.mesh.folder / f"{tag}-orders").write_text(orders)
+
+    def delete_child(self, run):
+        [child] = [step["child"] for step in self.view(run)["steps"]]
+        self.succeed(self.node.command("runs", "delete", child))
+
+    def failed_with_expired_child(self, tag, new_orders):
+        """The child has paid A and C. Its parent's code stays the same."""
+        self.list_orders(tag, "ACBD")
+        run = self.failed("delegate_listed", tag)
+        self.delete_child(run)
+        self.list_orders(tag, new_orders)
+        return run
+
+    def test_an_expired_child_that_takes_another_path_keeps_the_key_of_each_payment(self):
+        self.check_completes(self.retry(self.failed_with_expired_child("swap", "CADB")), "swap", output=list("CADB"))
+
+    def test_an_expired_child_stalls_at_a_payment_that_could_be_an_earlier_one(self):
+        run = self.retry(self.failed_with_expired_child("front", "BDAC"))
+        self.node.wait_until("the child stalls", lambda: send(self.node, "GET", f"/v1/runs/{run}/retry")[0] == 200)
+        [doubt] = self.preview(run)["unsettled"]
+        self.assertEqual((doubt["step"], len(doubt["candidates"])), ("bill_listed#0/pay#0", 2))
+        self.assertEqual(self.paid("front"), "AC")
+        self.check_completes(self.retry(run, match_by_input=True), "front", output=list("BDAC"))
+
+    def test_an_expired_child_that_had_gone_on_after_a_failure_is_unsettled_as_a_whole(self):
+        run = self.failed_bill("detour", "keyed", "delegate")
+        self.delete_child(run)
+        self.assertIn("its child has expired", self.doubt(self.retry(run))["reason"])
+        self.assertEqual(self.paid("detour"), "ACD")
+
+    def failed_row(self, agent, tag, row):
+        """A batch of one row, whose run has failed and has expired."""
+        (rows := self.mesh.folder / f"{tag}-rows.json").write_text(json.dumps([row]))
+        batch = self.succeed(self.node.command("run", agent, "--each", rows, "--detach")).stdout.strip()
+        self.wait_run(batch, "failed")
+        [result] = self.node.command("runs", "watch", batch).stdout.splitlines()
+        self.succeed(self.node.command("runs", "delete", json.loads(result)["run"]))
+        self.open(tag)
+        return batch
+
+    def test_an_expired_row_of_a_batch_repeats_and_loses_no_payment(self):
+        self.list_orders("row", "ACBD")
+        batch = self.failed_row("bill_listed", "row", "row")
+        self.list_orders("row", "CADB")
+        retry = self.wait_run(self.retry(batch))["id"]
+        [result] = self.node.command("runs", "watch", retry).stdout.splitlines()
+        self.assertEqual((json.loads(result)["output"], self.paid("row")), (list("CADB"), "ABCD"))
+
+        retry = self.retry(self.failed_row("bill", "rows", {"tag": "rows", "form": "keyed"}))
+        self.wait_run(retry, "failed")
+        [result] = self.node.command("runs", "watch", retry).stdout.splitlines()
+        self.assertIn(f"runs retry {retry} --from row#0", json.loads(result)["error"]["hint"])
+        self.assertEqual(self.paid("rows"), "ACD")
 
     def test_execute_repeats_a_failure_that_a_retry_would_only_replay(self):
         run = self.wait_run(self.retry(self.failed_bill("counted", "named", counts=True)), "failed")["id"]

@@ -3696,6 +3696,7 @@ components:
         discarding: {type: integer, description: Retries that have discarded completed steps.}
         discards: {type: object, additionalProperties: {type: array, items: {type: string}}, description: Those steps for 20 retries by the new run's id.}
         preview: {$ref: '#/components/schemas/RetryPreview', description: 'In the dry run of a retry, for all of its runs together.'}
+        unsettled: {type: array, items: {type: string}, description: 'In the dry run of a retry, up to 100 runs that have steps to settle.'}
         errors:
           type: array
           description: The first 20 failures.

@@ -201,6 +201,10 @@ extension Attempt {
             let earlier =
                 start.earlierChild ?? known?.start.earlierChild ?? self.record.lineage?.failedChild(calledLike: start)
             start.childCall?.earlierRun = earlier
+            if let facts = known?.start.facts {
+                start.facts?.hadEffect = facts.hadEffect
+                start.facts?.outline = facts.outline
+            }
             let wait: RunActor.Wait
             do { wait = try makeWait() } catch {
                 // The failure is recorded, so that a replay sees it even if its cause is gone.
@@ -437,7 +441,7 @@ extension Attempt {
             end.error = Task.isCancelled ? .canceled : Secrets.redactor.redact(shown)
         }
         end.usage = step.usage
-        if step.hasReadKey, start.facts != nil, start.mayTakeEffect { end.effect = .direct }
+        if step.hasReadKey, start.facts != nil, start.mayTakeEffect { end.hasEffect = true }
         if kind == .tool { end.network = self.state.withLock { $0.networkUse.removeValue(forKey: step.key) } }
         if self.service.engine.mesh.supports(.positions) { end.progressEnd = live.progressEnd }
         // A worker's step keeps its writes even if it fails.

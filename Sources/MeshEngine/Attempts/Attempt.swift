@@ -206,12 +206,7 @@ package final class Attempt: Sendable {
                 self.inbox.invalidate()
             case .finish(var end):
                 end.findings = try await self.findingsForParent(at: end)
-                let account = await self.accountForParent(hasCompleted: end.status == .completed)
-                if case let effect = self.effectForParent, account != nil || effect != nil {
-                    end.findings = end.findings ?? Findings()
-                    end.findings?.account = account
-                    end.findings?.effect = effect
-                }
+                await self.addEffects(to: &end)
                 let entries = try await SessionRun(self).entry(for: &end).map { [$0] } ?? []
                 let next = end.status == .completed ? self.state.withLock { $0.next } : nil
                 let caller = end.status == .completed && next == nil ? self.inbox.caller.withLock { $0 } : nil

@@ -113,10 +113,8 @@ struct AttemptState {
     var failures: SeenFailures
     /// What the worker has said about the steps that have no facts yet, by their keys.
     var hints: [String: Hint] = [:]
-    /// Nil unless a step of this attempt may have taken effect.
-    var effect: EffectMark?
-    /// A task has gone on after a failure.
-    var hasDetour = false
+    /// A step of this attempt may have taken effect.
+    var hasEffect = false
     /// Only if the run has a table, from its first step on.
     @Boxed var retry: RetryState? = nil
     /// The rows of the table that are for its children, once the first of those is resumed.

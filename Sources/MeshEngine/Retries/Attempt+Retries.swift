@@ -43,7 +43,7 @@ extension Attempt {
     func noteOutcome(_ end: StepEnd, of start: StepStart) {
         guard start.facts != nil else { return }
         self.state.withLock { state in
-            state.effect = EffectMark.strongest([state.effect, end.effect, start.facts?.earlierEffect])
+            if end.hasEffect == true || start.facts?.hadEffect == true { state.hasEffect = true }
             if start.kind != .model, !start.kind.isDecision { state.failures.noteEnd(of: start.key) }
             guard let error = end.error, !start.kind.isBesideModel else { return }
             state.failures.noteFailure(of: start.key, isCancel: error == .canceled)
@@ -84,7 +84,6 @@ extension Attempt {
                 if let old = state.history.steps[start.key], !old.isCopied {
                     facts.saw = old.start.facts?.saw ?? facts.saw
                 }
-                if facts.saw != nil, !start.isBookkeeping { state.hasDetour = true }
             }
             // The digest of an older SDK may stand for a position.
             let isOld = start.work != nil && state.worker?.features.contains(WorkerFrame.retriesFeature) == false
@@ -265,24 +264,22 @@ extension Attempt {
         let doubts = retry.doubts.values.sorted { $0.number < $1.number }.prefix(Doubt.storedMax).compactMap {
             waiting -> Doubt? in
             guard case .unsettled(let rows) = retry.table.verdict(for: waiting.request) else { return nil }
-            return Doubt(waiting.request.start, among: rows, of: retry.table)
+            let start = waiting.request.start
+            return Doubt(
+                start, among: rows, of: retry.table, cause: retry.hasDrawn(before: start.key) ? .newValue : nil)
         }
         return doubts.isEmpty ? nil : RunStall(doubts, in: self.id)
     }
 
-    /// A child that starts from its beginning gives its steps the idempotency keys of their positions.
-    /// They fit only if it takes the same path again.
+    /// Without an outline, a child that starts from its beginning cannot recognize its earlier effects.
     private func stallIfChildHasExpired(_ request: StepTable.Request) async throws {
         guard request.start.kind == .agent else { return }
         let found = self.state.withLock { state -> (child: String, doubt: Doubt)? in
             guard let table = state.retry?.table, case .again(let index) = table.verdict(for: request),
-                let effect = table.rows[index].start.facts?.earlierEffect,
-                effect == .afterDetour || state.replay.check?.isChanged == true
-                    || state.history.record.lineage?.acceptsChanges == true,
-                let child = table.rows[index].start.earlierChild
+                table.rows[index].start.facts?.allowsNewChild == false, let child = table.rows[index].start.earlierChild
             else { return nil }
             state.replay.held += 1
-            return (child, Doubt(request.start, among: [index], of: table, isExpiredChild: true))
+            return (child, Doubt(request.start, among: [index], of: table, cause: .expiredChild))
         }
         guard let (child, doubt) = found else { return }
         let hasExpired: Bool
@@ -304,7 +301,7 @@ extension Attempt {
             if start.work != nil, self.state.withLock({ $0.worker?.recordsResultsAsText == true }) {
                 end.result = RawJSON(.string((end.result?.value ?? .null).json))
             }
-            (end.effect, end.undo) = (.direct, start.undo)
+            (end.hasEffect, end.undo) = (true, start.undo)
         }
         var start = start
         start.copy = .exact
@@ -384,17 +381,6 @@ extension Attempt {
         guard let key = keys.first else { return }
         await self.warn("an earlier run executed steps that this retry did not use: \(StepKey.list(keys))", at: key)
     }
-
-    /// What this run tells its parent's step of its effects.
-    var effectForParent: EffectMark? {
-        guard self.record.parent != nil, self.actors.mesh.supports(.stepTables) else { return nil }
-        return self.state.withLock { state in
-            let mark = EffectMark.strongest([
-                state.effect, state.history.effect, self.recordsFacts(state) ? nil : .direct,
-            ])
-            return mark != nil && state.hasDetour ? .afterDetour : mark
-        }
-    }
 }
 
 extension RunHistory {
@@ -405,13 +391,9 @@ extension RunHistory {
         return self.earlier.filter { $0.outcome == .completed && !claimed.contains($0.slot) }.map(\.step)
     }
 
-    /// Nil unless one of its steps, or of the runs that it retries, may have taken effect.
-    var effect: EffectMark? {
-        let steps = TriedStep.all(of: self.orderedSteps)
-        let rows = self.earlier.filter { $0.has(.effect) }.map { $0.start.facts?.earlierEffect ?? .direct }
-        guard let mark = EffectMark.strongest(steps.map(\.effect) + rows) else { return nil }
-        let hasDetour = steps.contains { $0.start.slot != nil || $0.start.facts?.saw != nil && !$0.start.isBookkeeping }
-        return hasDetour ? .afterDetour : mark
+    /// Whether one of its steps, or of the runs that it retries, may have taken effect.
+    var hasEffect: Bool {
+        self.earlier.contains { $0.has(.effect) } || TriedStep.all(of: self.orderedSteps).contains(where: \.hasEffect)
     }
 }
 
@@ -420,7 +402,7 @@ extension StepStart {
     fileprivate mutating func adopt(_ row: EarlierStep, isInPlace: Bool) {
         var facts = self.facts ?? StepFacts()
         facts.claims = row.slot
-        facts.earlierEffect = row.start.facts?.earlierEffect
+        (facts.hadEffect, facts.outline) = (row.start.facts?.hadEffect, row.start.facts?.outline)
         facts.isBorrowed = row.start.facts?.isBorrowed
         facts.isSettled = row.has(.settled) || row.outcome == .failed && row.has(.once) ? true : nil
         facts.isGuess = !isInPlace && StepTable.hidesInput(self) && row.has(.effect) ? true : nil

@@ -39,6 +39,11 @@ enum ChildRetry: Sendable {
             attempt.inbox.invalidate()
         case .expired:
             request.lineage?.begun = [Lineage.everyStep]
+            if let outline = start.facts?.outline, !outline.rows.isEmpty {
+                request.lineage?.hasTable = true
+                request.lineage?.outline = outline
+                request.lineage?.matchesByInput = attempt.record.lineage?.matchesByInput
+            }
             return false
         }
         return true
@@ -58,10 +63,13 @@ extension Retries {
             found = nil
         }
         guard let child = found else {
-            guard step.facts?.earlierEffect != .afterDetour else {
+            guard step.facts?.allowsNewChild == false else { return .expired }
+            guard attempt.record.rows != nil else {
                 throw MeshError(.conflict, "the earlier child of step \(step.key) cannot be read", hint: "retry again")
             }
-            return .expired
+            throw MeshError(
+                .conflict, "the run of this row has expired after it had taken effect",
+                hint: "'meshnode runs retry \(attempt.id) --from \(step.key)' executes all of its steps again")
         }
         let parent = attempt.record
         let isUndone = child.record.undoneRun != nil

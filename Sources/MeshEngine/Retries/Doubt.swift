@@ -3,6 +3,16 @@ internal import MeshRuns
 
 /// A step at which a retry stalls, since it could be an effect of an earlier run. A stored format, like `JournalEntry`.
 struct Doubt: Codable, Sendable {
+    /// What a person must know beyond the candidates.
+    enum Cause: String, Codable, Sendable {
+        /// It is the call of a child that has expired, and that cannot safely start from its beginning.
+        case expiredChild
+        /// Its task has drawn a new value, so `match_by_input` does not cover it.
+        case newValue
+        /// A person has settled a step of its key and name, which had another input.
+        case unstableInput
+    }
+
     /// A run's record has them, and every turn decodes that. A later retry meets the others.
     static let storedMax = 32
     private static let candidatesMax = 5
@@ -11,28 +21,36 @@ struct Doubt: Codable, Sendable {
     /// The slots of the first effects that it could be, and how many there are.
     var candidates: [String]
     var count: Int
-    /// It is the call of a child that has expired, and that cannot safely start from its beginning.
-    var isExpiredChild: Bool?
+    var cause: Cause?
     var input: JSONValue?
 
-    private enum CodingKeys: String, CodingKey { case start, candidates, count, isExpiredChild, input }
+    private enum CodingKeys: String, CodingKey { case start, candidates, count, cause, input }
 
-    init(_ start: StepStart, among rows: Set<Int>, of table: StepTable, isExpiredChild: Bool = false) {
+    init(_ start: StepStart, among rows: Set<Int>, of table: StepTable, cause: Cause? = nil) {
         self.start = start
         self.candidates = rows.sorted().prefix(Self.candidatesMax).map { table.rows[$0].slot }
         self.count = rows.count
-        self.isExpiredChild = isExpiredChild ? true : nil
+        self.cause = cause != .expiredChild && table.hasOtherSettlement(like: start) ? .unstableInput : cause
     }
 
     var reason: String {
-        guard self.isExpiredChild != true else {
+        guard self.cause != .expiredChild else {
             return "its child has expired after it had taken effect, and a new start could repeat or lose an effect"
         }
         let others = self.count == 1 ? "an effect" : "one of \(self.count) effects"
         guard self.start.facts?.isHidden != true else {
             return "it shows no input, and could be \(others) of an earlier run"
         }
-        return "it could be \(others) of an earlier run with another input"
+        let reason = "it could be \(others) of an earlier run with another input"
+        switch self.cause {
+        case .unstableInput:
+            return reason
+                + "; its input has changed since it was settled, so settling it again does not help if the code "
+                + "reads the clock or a random value outside a step"
+        case .newValue:
+            return reason + "; matching by input does not cover it, since its task has drawn a new time, uuid or answer"
+        default: return reason
+        }
     }
 }
 

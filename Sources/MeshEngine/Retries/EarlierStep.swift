@@ -80,12 +80,12 @@ extension EarlierStep {
         self.start.childCall?.earlierRun = step.last.calledRun
         self.start.childCall?.run = nil
         self.start.facts = self.start.facts ?? StepFacts()
-        self.start.facts?.earlierEffect = step.effect
+        step.noteEffects(in: &self.start)
         self.start.ranOn = step.last.node
         self.question = self.start.kind == .question ? run.question(at: self.start.key) : nil
         self.input = step.last.end?.decodedRecord?.input.map(Self.shown)
         self.position = step.last.position
-        self.set(.effect, step.effect != nil)
+        self.set(.effect, step.hasEffect)
         self.set(.once, step.isOnce)
         self.set(.draws, self.start.kind == .agent && self.end?.usage?.tokensOut ?? 0 > 0)
         self.set(
@@ -133,20 +133,23 @@ struct TriedStep {
         return self.steps.contains { $0.start.kind != .sleep && $0.end?.isInterrupted ?? true } ? .unknown : .failed
     }
 
-    /// Nil unless it may have taken effect, in this run or in an earlier one.
-    var effect: EffectMark? {
-        guard self.start.mayTakeEffect else { return nil }
-        let end = self.last.end
-        var own: EffectMark?
-        if self.start.childCall != nil {
-            let account = self.last.account
-            // Nothing is known of a child that has ended without its attempt.
-            own = account != nil && !self.hasSucceeded && end?.account == nil ? .afterDetour : end?.effect
-            if account?.isEmpty == false || self.isOnce && self.outcome != .failed { own = own ?? .direct }
-        } else if self.outcome == .unknown || self.hasSucceeded && (self.isOnce || end?.effect != nil) {
-            own = .direct
+    /// Whether it may have taken effect, in this run or in an earlier one.
+    var hasEffect: Bool {
+        guard self.start.mayTakeEffect else { return false }
+        guard self.start.facts?.hadEffect != true else { return true }
+        let isMarked = self.last.end?.hasEffect == true
+        guard self.start.childCall != nil else {
+            return self.outcome == .unknown || self.hasSucceeded && (self.isOnce || isMarked)
         }
-        return EffectMark.strongest([own, self.start.facts?.earlierEffect])
+        // A child that has ended without its attempt has an account that says that nothing is known.
+        let isUnknown = self.last.account != nil && !self.hasSucceeded && self.last.end?.account == nil
+        return isMarked || isUnknown || self.last.account?.isEmpty == false || self.isOnce && self.outcome != .failed
+    }
+
+    /// Gives a row or a copy what the next execution must know of this one.
+    func noteEffects(in start: inout StepStart) {
+        start.facts?.hadEffect = self.hasEffect ? true : nil
+        start.facts?.outline = self.last.end?.outline
     }
 
     mutating func change(_ change: (inout RunHistory.Step) -> Void) {

@@ -82,7 +82,7 @@ struct RepeatedFailures {
             return self.next(after: step, in: alone).map { self.steps[$0].first.index < end } ?? false
         }
         // Executing a `once` step again would only give the function another error.
-        return !self.keys.contains(next.key) || next.effect != nil || step.isOnce && step.outcome == .unknown
+        return !self.keys.contains(next.key) || next.hasEffect || step.isOnce && step.outcome == .unknown
             || step.start.kind == .agent && step.start.isBeside == true && Self.isSame(step, next)
     }
 
@@ -94,11 +94,11 @@ struct RepeatedFailures {
         let later = task[Self.place(in: task) { $0 >= first }...]
         for next in later.prefix(Self.searchedMax).map({ self.steps[$0] }) {
             guard next.start.kind == step.start.kind, next.start.name == step.start.name else {
-                if next.effect != nil { return true }
+                if next.hasEffect { return true }
                 continue
             }
             guard Self.isSame(step, next) else { return false }
-            if next.hasSucceeded || next.effect != nil || next.start.kind == .agent { return true }
+            if next.hasSucceeded || next.hasEffect || next.start.kind == .agent { return true }
         }
         return later.count > Self.searchedMax
     }

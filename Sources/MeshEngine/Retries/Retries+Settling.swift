@@ -24,6 +24,7 @@ extension Retries {
                 hint: "retry it without 'match_by_input'")
         }
         var (request, rows, children) = (request, [EarlierStep](), [String: RunHistory]())
+        var (owners, settled) = ([String: RunToSettle](), Set<[String]>())
         for (key, settlement) in request.settlements.sorted(by: { $0.key < $1.key }) {
             var (owner, rest, path) = (run, key, [String]())
             while owner.steps[rest] == nil, owner.record.stall?.doubt(named: rest) == nil,
@@ -39,16 +40,12 @@ extension Retries {
                 try self.checkMaySettle(child)
                 (owner, rest, path) = (child, String(rest.dropFirst(outer.count + 1)), path + [step.start.effect])
             }
-            var row = try settlement.row(for: rest, in: owner)
-            // An approval has allowed one execution, or one result.
-            let approvals = owner.steps.values.filter { step in
-                step.isConsent
-                    && (step.start.key.hasPrefix(row.start.key + "/")
-                        || row.start.call.map { $0.id == step.start.call?.id } == true)
-            }
-            try await self.checkMayReuseAnswers(approvals, owner)
+            let indexed = owners[owner.id] ?? RunToSettle(owner)
+            owners[owner.id] = indexed
+            var row = try settlement.row(for: rest, in: indexed)
+            try await self.checkMayReuseAnswers(indexed.approvals(of: row.start), owner)
             row.path = path.isEmpty ? nil : path
-            guard !rows.contains(where: { $0.slot == row.slot && $0.path == row.path }) else {
+            guard settled.insert(path + [row.slot]).inserted else {
                 throw MeshError(.invalidArgument, "step \(key) is settled twice", hint: "name each step once")
             }
             rows.append(row)

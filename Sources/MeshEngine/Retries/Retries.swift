@@ -294,7 +294,7 @@ package struct Retries: CallerService {
         if isUndoable, !run.undoable.isEmpty { end.effects = .undoable(run: run.id) }
         var findings = try await RecordedFiles(of: run).forParent(in: self.engine)
         if self.engine.mesh.supports(.callRecords) { findings.account = EffectAccount(of: run, hasCompleted: true) }
-        if self.engine.mesh.supports(.stepTables) { findings.effect = run.hasFacts ? run.effect : .direct }
+        if self.engine.mesh.supports(.stepTables), run.hasEffect || !run.hasFacts { findings.hasEffect = true }
         return end.inheriting(findings)
     }
 }

@@ -73,6 +73,7 @@ struct RetryPlan {
         self.kept = steps.filter(\.hasSucceeded)
         for var step in steps where !step.hasSucceeded && step.calledRun != nil {
             let earlier = step.calledRun
+            if !step.isCopied { TriedStep.all(of: [step])[0].noteEffects(in: &step.start) }
             step.start.childCall = step.start.childCall.map { StepStart.Child(resuming: earlier, like: $0) }
             (step.start.copy, step.end, step.position) = (.resumed, nil, nil)
             step.index += self.run.count
@@ -205,7 +206,8 @@ struct RetryPlan {
         var row = EarlierStep(step, in: self.run)
         if self.undone.contains(step.last) {
             (row.outcome, row.traits) = (.undone, [])
-            row.start.facts?.earlierEffect = nil
+            row.start.facts?.hadEffect = nil
+            row.start.facts?.outline = nil
             let undoing = self.run.steps[WorkerFrame.undoPrefix + step.key]?.start.child
             row.start.childCall?.earlierRun = undoing ?? step.last.calledRun
         } else if failures.keys.contains(step.key) {

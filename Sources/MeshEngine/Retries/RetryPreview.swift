@@ -55,6 +55,9 @@ package struct RetryPreview: Codable, Sendable {
 
     package init() {}
 
+    /// The run stalls or fails again unless a person settles a step.
+    package var needsPerson: Bool { self.unsettled?.isEmpty == false || self.interrupted?.isEmpty == false }
+
     /// Adds the keys of another run that are not listed yet. Nil stands for a run that was not read.
     package mutating func merge(_ other: RetryPreview?) {
         guard let other, self.repeats.count + self.repeatsIfChanged.count < Self.keysMax else {
@@ -122,6 +125,11 @@ package struct RetryPreview: Codable, Sendable {
         let showsErrors = Self.showsValues(of: run, to: service)
         for step in plan.standing where step.start.mayTakeEffect && step.start.call == nil && !plan.isFork {
             guard let error = step.end?.error, self.replayedFailures?.count ?? 0 < Self.keysMax else { continue }
+            // Although the code has caught its error, a person must not execute it again without looking.
+            if step.start.once == true, step.start.childCall == nil, step.end?.isInterrupted == true {
+                self.noteUnknown(step, of: run, below: prefix, in: service)
+                continue
+            }
             self.replayedFailures?.append(
                 Failure(
                     step: prefix + step.start.firstKey, name: step.start.title,

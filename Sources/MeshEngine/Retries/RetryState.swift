@@ -101,7 +101,7 @@ struct RetryState: Sendable {
         case .differs: return old.copy == .exact && old.facts?.isProvisional != true
         case .same: break
         }
-        let isEffect = TriedStep.all(of: [copy])[0].effect != nil
+        let isEffect = TriedStep.all(of: [copy])[0].hasEffect
         if !StepMatch.agree(old.digest, form.digest, isChanged: isChanged || old.copy == .optional) {
             // Changes were accepted. That settles no effect, and does not tell the turns of a loop apart.
             return old.copy == .loose && !isEffect && self.table.count(like: old) == 1

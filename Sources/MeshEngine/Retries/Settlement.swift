@@ -83,9 +83,47 @@ struct SettledSteps: Sendable {
     }
 }
 
+/// A run with the indexes that let each of many settlements find its step in constant time.
+struct RunToSettle {
+    let run: RunHistory
+    private let steps: [RunHistory.Step]
+    private let byKey: [String: TriedStep]
+    private let approvals: [RunHistory.Step]
+
+    init(_ run: RunHistory) {
+        self.run = run
+        self.steps = run.orderedSteps.filter { $0.start.kind != .undo }
+        self.approvals = self.steps.filter(\.isConsent)
+        self.byKey = Dictionary(
+            uniqueKeysWithValues: TriedStep.all(of: self.steps).flatMap { tried in
+                tried.steps.map { ($0.start.key, tried) }
+            })
+    }
+
+    /// By the key of one of its tries, or by a name that no other step has.
+    func step(named name: String) throws(MeshError) -> TriedStep {
+        if let step = self.byKey[name] { return step }
+        guard self.steps.contains(where: { $0.start.name == name }) else {
+            throw MeshError(
+                .invalidArgument, "the run has no step '\(name.prefix(64))'",
+                hint: "'meshnode runs retry RUN --dry-run' lists the steps to settle")
+        }
+        let step = self.steps[try self.steps.position(of: name)]
+        return self.byKey[step.start.key] ?? TriedStep.all(of: [step])[0]
+    }
+
+    /// Those that have allowed one execution of the step, or one result.
+    func approvals(of start: StepStart) -> [RunHistory.Step] {
+        self.approvals.filter {
+            $0.start.key.hasPrefix(start.key + "/") || start.call != nil && start.call?.id == $0.start.call?.id
+        }
+    }
+}
+
 extension Settlement {
     /// The row for a step of this run. Throws unless the step can be settled.
-    func row(for key: String, in run: RunHistory) throws(MeshError) -> EarlierStep {
+    func row(for key: String, in owner: RunToSettle) throws(MeshError) -> EarlierStep {
+        let run = owner.run
         var row: EarlierStep
         if let doubt = run.record.stall?.doubt(named: key) {
             row = EarlierStep(start: doubt.start, outcome: .failed)
@@ -93,9 +131,7 @@ extension Settlement {
             row.start.facts?.claims = self.answers(doubt, in: run) ? doubt.candidates.first : nil
             row.start.facts?.isProvisional = StepTable.showsInput(doubt.start) ? nil : true
         } else {
-            let steps = run.orderedSteps.filter { $0.start.kind != .undo }
-            let named = steps[try steps.position(of: key)].start.firstKey
-            let step = TriedStep.all(of: steps.filter { $0.start.firstKey == named })[0]
+            let step = try owner.step(named: key)
             try Self.check(step, in: run)
             row = EarlierStep(start: step.start, outcome: .failed)
             (row.start.copy, row.start.facts) = (nil, StepFacts())
@@ -117,7 +153,7 @@ extension Settlement {
 
     /// Whether it stands for the only effect that the step could be.
     private func answers(_ doubt: Doubt, in run: RunHistory) -> Bool {
-        guard case .result(let value) = self, doubt.count == 1 else { return doubt.isExpiredChild == true }
+        guard case .result(let value) = self, doubt.count == 1 else { return doubt.cause == .expiredChild }
         // If that effect is another step after all, only its input could find it again.
         return StepTable.showsInput(doubt.start)
             || run.earlier.first { $0.slot == doubt.candidates.first }?.step.shownResult == value

@@ -25,7 +25,9 @@ package struct StepFacts: Codable, Sendable {
     /// It has drawn a value that the earlier run did not have, such as a uuid or a model's answer.
     var isDrawn: Bool?
     /// An execution of it in an earlier run may have taken effect.
-    var earlierEffect: EffectMark?
+    var hadEffect: Bool?
+    /// What its earlier child has left for a new start.
+    var outline: ChildOutline?
 
     // MARK: On a copy
 
@@ -39,19 +41,8 @@ package struct StepFacts: Codable, Sendable {
     var isBorrowed: Bool?
 
     private enum CodingKeys: String, CodingKey {
-        case saw, sharesBranch, isHidden, item, claims, isGuess, isSettled, isDrawn, earlierEffect
+        case saw, sharesBranch, isHidden, item, claims, isGuess, isSettled, isDrawn, hadEffect, outline
         case scope, isProvisional, isApproved, isBorrowed
-    }
-}
-
-/// Says that a step has read its idempotency key, or that a child has had an effect. A stored format.
-package enum EffectMark: String, Codable, Sendable {
-    case direct
-    /// The child has also gone on after a failure, so a new start would give its steps each other's idempotency keys.
-    case afterDetour
-
-    static func strongest(_ marks: some Sequence<EffectMark?>) -> EffectMark? {
-        marks.contains(.afterDetour) ? .afterDetour : marks.contains(.direct) ? .direct : nil
     }
 }
 

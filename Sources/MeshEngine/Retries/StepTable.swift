@@ -135,6 +135,13 @@ struct StepTable: Sendable {
 
     func row(withSlot slot: String) -> Int? { self.bySlot[slot] }
 
+    /// Whether an unclaimed settlement is for the key and the name of this step.
+    func hasOtherSettlement(like start: StepStart) -> Bool {
+        (self.unclaimed[Self.name(of: start, in: Self.scope(of: start))] ?? []).contains {
+            self.rows[$0].has(.settled) && self.rows[$0].start.key == start.key && !self.claimed.contains($0)
+        }
+    }
+
     /// Whether an earlier run may have sent the idempotency key of this slot.
     func hasUsed(slot: String) -> Bool { self.slots.contains(slot) }
 

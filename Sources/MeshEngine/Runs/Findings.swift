@@ -6,12 +6,15 @@ package struct Findings: Codable, Sendable {
     package var sources: [RunSource]?
     /// With it, `attachments` name files of the workspace, and have no blob of their own.
     package var workspace: WorkspaceChange?
-    /// These three are set only on their way from a child to its parent's step.
+    /// These four are set only on their way from a child to its parent's step.
     var isTruncated: Bool?
     package var account: EffectAccount?
-    var effect: EffectMark?
+    var hasEffect: Bool?
+    var outline: ChildOutline?
 
-    private enum CodingKeys: String, CodingKey { case attachments, sources, workspace, isTruncated, account, effect }
+    private enum CodingKeys: String, CodingKey {
+        case attachments, sources, workspace, isTruncated, account, hasEffect, outline
+    }
 }
 
 extension StepEnd {
@@ -21,11 +24,13 @@ extension StepEnd {
         let isEmpty = findings?.sources == nil && findings?.attachments == nil && findings?.workspace == nil
         end.isTruncated = findings?.isTruncated
         end.account = findings?.account
-        end.effect = findings?.effect
+        end.hasEffect = findings?.hasEffect
+        end.outline = findings?.outline
         end.findings = isEmpty ? nil : findings
         end.findings?.isTruncated = nil
         end.findings?.account = nil
-        end.findings?.effect = nil
+        end.findings?.hasEffect = nil
+        end.findings?.outline = nil
         return end
     }
 }

@@ -70,7 +70,9 @@ package struct StepEnd: Codable, Sendable {
     /// The step has succeeded, and must be undone if the run is stopped.
     package var undo: Bool?
     /// It has read its idempotency key, or it is a child that has had an effect.
-    var effect: EffectMark?
+    var hasEffect: Bool?
+    /// Only of a child that has had an effect, and has not completed.
+    @Boxed var outline: ChildOutline? = nil
     /// Only of a child.
     @Boxed package var effects: ChildEffects? = nil
     /// Only of a child. One that has completed without an effect has none.
@@ -96,7 +98,7 @@ package struct StepEnd: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case key, result, error, text, firstItem, progressEnd, usage, model, isTruncated, warnings, token, files, blob,
             findings, at
-        case undo, effects, record, changes, isUnpriced, account, network, effect
+        case undo, effects, record, changes, isUnpriced, account, network, hasEffect, outline
     }
 }
 

@@ -43,6 +43,8 @@ package struct Lineage: Codable, Sendable {
     var hasTable: Bool?
     /// A person has said that a step with another input is another effect.
     var matchesByInput: Bool?
+    /// The first rows of the table of a child that replaces an expired one.
+    var outline: ChildOutline?
     package var steps: EarlierSteps?
     package var moved: MovedSteps?
     /// The seed of a child that starts again in a retry. It names new slots in place of the run's id, which a restore
@@ -62,7 +64,7 @@ package struct Lineage: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case origin, continuedFrom, forkedFrom, next, latest, isOpen, identity, undone, acceptsChanges
         case begun, children, earlier, steps, seed, hasLentWorkspace, position, earlierWrites, failedChildren, moved
-        case hasTable, matchesByInput
+        case hasTable, matchesByInput, outline
     }
 
     var successor: String? { self.latest ?? self.next }

@@ -39,6 +39,8 @@ public struct RunHistory: Sendable {
     private(set) var endedKeys: [String] = []
     /// The rows of a retry's table, whether or not a step has claimed them.
     private(set) var earlier: [EarlierStep] = []
+    /// The indexes of those that are in place, by their slots.
+    private var placedRows: [String: [Int]] = [:]
     private(set) var notes: [ReplayNote] = []
     private(set) var guess = CallGuess()
     /// Those that are open, and all that were ever asked.
@@ -55,6 +57,7 @@ public struct RunHistory: Sendable {
         self.id = id
         self.concealment = concealment
         self.record = concealment?.applied(to: record) ?? record
+        if concealment == nil { for row in record.lineage?.outline?.rows ?? [] { self.add(row) } }
     }
 
     mutating func update(_ record: RunRecord) { self.record = self.concealment?.applied(to: record) ?? record }
@@ -132,7 +135,7 @@ public struct RunHistory: Sendable {
         case .earlier(var row):
             row.position = self.count
             // Only a retry reads the rows, and it reads the whole journal.
-            if self.concealment == nil, !self.isForBrowser { self.earlier.append(row) }
+            if self.concealment == nil, !self.isForBrowser { self.add(row) }
         case .parted(let parting): self.part(parting)
         case .finished(let end):
             self.end = end
@@ -145,15 +148,19 @@ public struct RunHistory: Sendable {
     /// Returns the copies that have become rows. A repeat changes nothing.
     @discardableResult
     mutating func part(_ parting: JournalEntry.Parting) -> [EarlierStep] {
-        let slots = Set(parting.rows)
-        for index in self.earlier.indices where slots.contains(self.earlier[index].slot) {
+        for index in parting.rows.flatMap({ self.placedRows.removeValue(forKey: $0) ?? [] }) {
             self.earlier[index].set(.inPlace, false)
         }
         let copies = parting.copies.compactMap { self.steps[$0] }.filter(\.isCopied)
         let rows = EarlierStep.rows(ofMissed: copies, in: self)
         for step in copies { self.steps[step.start.key] = nil }
-        self.earlier += rows
+        for row in rows { self.add(row) }
         return rows
+    }
+
+    private mutating func add(_ row: EarlierStep) {
+        if row.has(.inPlace) { self.placedRows[row.slot, default: []].append(self.earlier.count) }
+        self.earlier.append(row)
     }
 
     /// The step will be executed anew.

@@ -325,13 +325,13 @@ extension RunMachine {
         // A replay must see what the function saw, also if the child completed before the cancel reached it.
         if let canceled = self.record.open?.waits.canceled, canceled.contains(step.key) {
             self.record.open?.waits.canceled = canceled.filter { $0 != step.key }
-            let (effects, effect) = (step.effects, step.effect)
+            let (effects, hasEffect, outline) = (step.effects, step.hasEffect, step.outline)
             let hasNoEffect = step.error == nil && self.engine.mesh.supports(.callRecords)
             let account = step.account ?? (hasNoEffect ? EffectAccount.empty : nil)
             self.turn.release(step.blob)
             self.turn.release(step.findings?.attachments?.blob)
             step = StepEnd(key: step.key, error: .canceled, usage: step.usage)
-            (step.effects, step.effect) = (effects, effect)
+            (step.effects, step.hasEffect, step.outline) = (effects, hasEffect, outline)
             step.account = account
         }
         if wait.child != nil { self.record.summary?.countChild(endingWith: step.error, hasRun: true) }

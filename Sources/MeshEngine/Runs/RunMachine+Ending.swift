@@ -166,7 +166,9 @@ extension RunMachine {
         if end.status != .completed {
             self.turn.release(findings?.attachments?.blob)
             findings = findings.map {
-                Findings(sources: $0.sources, isTruncated: $0.isTruncated, account: $0.account, effect: $0.effect)
+                Findings(
+                    sources: $0.sources, isTruncated: $0.isTruncated, account: $0.account, hasEffect: $0.hasEffect,
+                    outline: $0.outline)
             }
         }
         step = step.inheriting(findings)

@@ -48,7 +48,8 @@ extension RunRoutes {
 
     private func retry(_ request: RoutedRequest) async throws -> Response {
         let body = try request.fields(
-            ["from", "accept_changes", "settle", "match_by_input"], example: #"{"from": "pay#0"}"#)
+            ["from", "accept_changes", "settle", "match_by_input"],
+            example: #"{"settle": {"pay#0": {"execute": true}}}"#)
         let step = body["from"] ?? .null
         let accepts = body["accept_changes"] ?? .null
         guard step == .null || step.string != nil, [.null, true, false].contains(accepts) else {

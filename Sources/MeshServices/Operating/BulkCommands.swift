@@ -34,6 +34,8 @@ package struct BulkCommand: Sendable {
         package var discards: [String: [String]]?
         /// In the dry run of a retry: the steps that any of the runs would execute again.
         package var preview: RetryPreview?
+        /// Likewise, the first of the runs that have steps to settle.
+        package var unsettled: [String]?
     }
 
     package let action: Action
@@ -73,6 +75,7 @@ package struct BulkCommands: CallerService {
     private static let progressPause = Duration.milliseconds(250)
     private static let runsAtOnce = 64
     private static let retriesAtOnce = 8
+    private static let unsettledMax = 100
     /// A dry run begins to read no further journal after this time.
     private static let previewTimeMax = Duration.seconds(5)
 
@@ -105,8 +108,7 @@ package struct BulkCommands: CallerService {
         let total = rounds.reduce(0) { $0 + $1.count }
         guard !command.isDryRun else {
             guard command.action == .retry, total > 0 else { return BulkCommand.Outcome(count: total) }
-            return BulkCommand.Outcome(
-                count: total, preview: try await self.preview(command, of: rounds.flatMap(\.self)))
+            return try await self.preview(command, of: rounds.flatMap(\.self))
         }
         var outcome = BulkCommand.Outcome()
         var done = 0
@@ -156,16 +158,19 @@ package struct BulkCommands: CallerService {
         return outcome
     }
 
-    private func preview(_ command: BulkCommand, of ids: [String]) async throws -> RetryPreview {
+    private func preview(_ command: BulkCommand, of ids: [String]) async throws -> BulkCommand.Outcome {
         let deadline = ContinuousClock.now + Self.previewTimeMax
-        var all = RetryPreview()
-        try await forEach(ids, atOnce: Self.retriesAtOnce) { id -> RetryPreview? in
-            guard ContinuousClock.now < deadline else { return nil }
-            return try? await self.service.retries.preview(id, RetryRequest(acceptsChanges: command.acceptsChanges))
+        var (all, unsettled) = (RetryPreview(), [String]())
+        try await forEach(ids, atOnce: Self.retriesAtOnce) { id -> (id: String, preview: RetryPreview?) in
+            guard ContinuousClock.now < deadline else { return (id, nil) }
+            let request = RetryRequest(acceptsChanges: command.acceptsChanges)
+            return (id, try? await self.service.retries.preview(id, request))
         } then: {
-            all.merge($0)
+            all.merge($0.preview)
+            if $0.preview?.needsPerson == true, unsettled.count < Self.unsettledMax { unsettled.append($0.id) }
         }
-        return all
+        return BulkCommand.Outcome(
+            count: ids.count, preview: all, unsettled: unsettled.isEmpty ? nil : unsettled.sorted())
     }
 
     private func end(ofCanceled id: String, by deadline: ContinuousClock.Instant) async throws -> Effect {

@@ -46,6 +46,7 @@ struct RunSelection: ParsableArguments {
         var discarding: Int?
         var discards: [String: [String]]?
         var preview: RetryPreview?
+        var unsettled: [String]?
     }
 
     private static let dryRunTimeout = Duration.seconds(120)
@@ -88,6 +89,10 @@ struct RunSelection: ParsableArguments {
         try output.show(json) {
             printLine("\(counted(outcome.count, "run")) \(self.dryRun ? "would be " : "")\(action.participle)")
             if let preview = outcome.preview { warn(raw: preview.text(of: "Retrying them", atMost: .max)) }
+            if let runs = outcome.unsettled {
+                let advice = "These runs have steps to settle, which 'meshnode runs retry RUN --dry-run' lists: "
+                warn(raw: printable(advice + runs.joined(separator: ", ")))
+            }
             if outcome.count + failed == 0 {
                 warn(raw: "No \(action.subject) run matches; 'meshnode runs list' takes the same filter.")
                 if action == .retry {

@@ -132,18 +132,19 @@ struct RunsRetryCommand: DataDirectoryCommand {
         }
         var notes = ["kept \(counted(copied.count - children, "step")) of \(old.id)"]
         if children > 0 { notes.append("resumes \(counted(children, "child", "children")) if the code asks for it") }
-        if !others.isEmpty {
-            notes.append("executes again if the code asks for it: " + StepKey.list(others))
+        let settlements = (try? self.settlements()) ?? [:]
+        if case let keys = others.filter({ settlements[$0]?["result"] == nil }), !keys.isEmpty {
+            let exception = self.from == nil ? ", unless it is a 'once' step that has happened or is in doubt" : ""
+            notes.append("executes again if the code asks for it\(exception): " + StepKey.list(keys))
         }
         for step in old.steps where !keys.contains(step.key) {
             notes += (step.writes ?? []).map { "stays in effect: \($0.text)" }
         }
         notes += (new.warnings ?? []).map(\.message).filter { $0.hasPrefix(Retries.writesWarning) }
-        let settled = Set((try? self.settlements())?.keys.map(\.self) ?? [])
         let isInterrupted = old.steps.contains { step in
             let hasNoOutcome = step.error.map { $0 == .canceled || $0.has(.outcomeUnknown) } ?? (step.ended == nil)
             return hasNoOutcome && step.child == nil && others.contains(step.key)
-                && !settled.contains(step.key)
+                && settlements[step.key] == nil
         }
         if isInterrupted, self.from == nil {
             notes.append("if an interrupted step is marked 'once', it does not execute again without --execute")

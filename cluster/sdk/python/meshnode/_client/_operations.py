@@ -57,6 +57,8 @@ class BulkResult(BaseModel):
     """The keys of those steps for the first 20 retries, by the new run's id."""
     preview: dict[str, Any] | None = None
     """What the retries of a dry run would execute again: `repeats`, `repeats_if_changed` and `complete`."""
+    unsettled: list[str] = Field(default_factory=list)
+    """In a dry run of retries, up to 100 runs that have steps to settle."""
 
 
 class AgentVersion(BaseModel):

@@ -1,0 +1,68 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
+internal import Synchronization
+
+/// The effects of a child that has not completed, without their values. A stored format, like `JournalEntry`.
+///
+/// The parent's step keeps it. If the child has expired when a retry calls it again, the child starts from its beginning
+/// with these rows as its table. So no effect gets another's idempotency key, even if the code or the data have changed.
+package struct ChildOutline: Codable, Sendable {
+    /// The record of the new child has it, and every turn decodes that.
+    private static let bytesMax = 16 << 10
+
+    /// Empty if an older SDK has run the child, whose steps are then matched by position.
+    var rows: [EarlierStep] = []
+
+    private enum CodingKeys: String, CodingKey { case rows }
+}
+
+extension ChildOutline {
+    /// Nil if a new start could repeat or lose an effect in spite of the rows, or if they are too large.
+    init?(of run: RunHistory) {
+        // Such a run may have reacted to a failure that a new start would not meet.
+        let hasDetour = run.steps.values.contains {
+            $0.start.slot != nil || $0.start.facts?.saw != nil && !$0.start.isBookkeeping
+        }
+        var request = RetryRequest()
+        request.restarts = true
+        guard !hasDetour, run.record.lineage?.continuedFrom == nil, let table = try? RetryPlan(run, request).table,
+            !table.contains(where: { $0.has(.settled) })
+        else { return nil }
+        self.rows = table.filter { $0.has(.effect) || [.undone, .retired].contains($0.outcome) }.map(Self.withoutValues)
+        guard JSON.encode(self).count <= Self.bytesMax else { return nil }
+    }
+
+    private static func withoutValues(_ row: EarlierStep) -> EarlierStep {
+        var bare = EarlierStep(start: row.start, outcome: row.has(.effect) ? .unknown : row.outcome)
+        bare.traits = row.traits.intersection([.effect, .once, .inPlace, .answered])
+        (bare.start.arguments, bare.start.guardrails) = (nil, nil)
+        bare.start.work?.purpose?.arguments = nil
+        bare.start.facts?.isProvisional = true
+        return bare
+    }
+}
+
+extension Attempt {
+    /// Adds what the parent's step must know of this run's effects.
+    func addEffects(to end: inout RunEnd) async {
+        let account = await self.accountForParent(hasCompleted: end.status == .completed)
+        if let account {
+            end.findings = end.findings ?? Findings()
+            end.findings?.account = account
+        }
+        guard self.record.parent != nil, self.actors.mesh.supports(.stepTables) else { return }
+        let (isKnown, hasEffect) = self.state.withLock { (self.recordsFacts($0), $0.hasEffect || $0.history.hasEffect) }
+        guard hasEffect || !isKnown || account?.isEmpty == false else { return }
+        end.findings = end.findings ?? Findings()
+        end.findings?.hasEffect = hasEffect || !isKnown ? true : nil
+        guard end.status != .completed, await self.refresh() else { return }
+        end.findings?.outline = isKnown ? ChildOutline(of: self.history) : ChildOutline()
+    }
+}
+
+extension StepFacts {
+    /// Whether the earlier child of the step may start from its beginning if it has expired.
+    var allowsNewChild: Bool { self.hadEffect != true || self.outline != nil }
+}
