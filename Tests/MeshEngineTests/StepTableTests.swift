@@ -7,7 +7,7 @@ import Testing
 @Suite struct StepTableTests {
     /// Without an input, the step hides it.
     private func step(_ key: String, _ input: String?) -> StepStart {
-        let name = String(key.prefix { $0 != "#" })
+        let name = String(key.trimmingPrefix("1/").prefix { $0 != "#" })
         var start = StepStart(
             key: key, kind: .step, name: name, digest: input, action: .worker(StepStart.Work(node: "n")))
         var facts = StepFacts()
@@ -43,6 +43,10 @@ import Testing
             ("beside a claimed effect", [paidA], 1, "c", .new),
             ("beside unclaimed effects", [paidA, paidB], 0, "c", .unsettled([0, 1])),
             ("hidden, and the only one", [hidden], 0, nil, .again(0)),
+            (
+                "hidden, and the only one, in another task", [self.row("1/pay#0", nil, .completed, .effect)], 0, nil,
+                .unsettled([0])
+            ),
             ("hidden, and asked for twice", [hidden], 1, nil, .unsettled([0])),
             (
                 "hidden among several", [hidden, self.row("pay#1", nil, .completed, .effect)], 0, nil,

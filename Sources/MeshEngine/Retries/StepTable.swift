@@ -96,8 +96,11 @@ struct StepTable: Sendable {
         let name = Self.name(of: start, in: Self.scope(of: start))
         guard Self.sight(of: start) != .hidden else {
             // A model's answer without a digest depends on everything before it.
-            guard self.counts[name] == 1, start.kind != .model else { return nil }
-            return self.unclaimed[name]?.first
+            guard self.counts[name] == 1, start.kind != .model, let index = self.unclaimed[name]?.first else {
+                return nil
+            }
+            // Another task's step of this name has other data, and the earlier run may not have reached this one.
+            return Self.tasks(of: self.rows[index].start) == Self.tasks(of: start) ? index : nil
         }
         // A model that is asked again may make the same call in another place.
         let scopes = start.call == nil ? [name.scope] : [name.scope, Self.anyCall]
@@ -232,6 +235,11 @@ struct StepTable: Sendable {
     private static let anyCall = "*"
 
     private static func scope(of start: StepStart) -> String { start.facts?.scope ?? "" }
+
+    /// The numbers of its task and of those that have started it, without the steps around it, which may have moved.
+    private static func tasks(of start: StepStart) -> [Substring] {
+        start.key.split(separator: "/").dropLast().filter { $0.allSatisfy(\.isNumber) }
+    }
 
     private static func name(of start: StepStart, in scope: String? = nil) -> Name {
         Name(kind: start.kind, name: start.name, scope: scope)
