@@ -40,7 +40,7 @@ async def pay_and_time_out(tag: str, order: str) -> str:
         raise TimeoutError("the bank has not answered")
     return order
 
-receipts = {}
+receipts, orders_by_key = {}, {}
 async def pay_with_key(ctx: Context, tag: str, order: str) -> str:
     if ctx.idempotency_key not in receipts:
         receipts[ctx.idempotency_key] = await pay(tag, order)
@@ -100,6 +100,31 @@ def read_orders(tag: str) -> str:
 @mesh.agent
 async def bill_listed(tag: str, ctx: Context) -> list[str]:
     return [await bill_one(ctx, tag, "keyed", order) for order in await ctx.step("list", read_orders, tag)]
+
+async def check_and_pay_with_key(ctx: Context, tag: str, order: str) -> str:
+    if orders_by_key.setdefault(ctx.idempotency_key, order) != order:
+        raise ValueError(f"{order} has the key of {orders_by_key[ctx.idempotency_key]}")
+    await check(tag, order)
+    return await pay_with_key(ctx, tag, order)
+
+@mesh.agent
+async def bill_captured(tag: str, ctx: Context) -> list[str]:
+    orders = await ctx.step("list", read_orders, tag)
+    return [await ctx.step("pay", lambda: check_and_pay_with_key(ctx, tag, order)) for order in orders]
+
+@mesh.agent
+async def delegate_captured(tag: str, ctx: Context) -> list[str]:
+    return await ctx.call(bill_captured, tag)
+
+@mesh.agent
+async def bill_in_parts(job: list[str], ctx: Context) -> str:
+    tag, orders = job
+    await bill_one(ctx, tag, "keyed", orders[0])
+    return await ctx.continue_as_new([tag, orders[1:]]) if orders[1:] else ""
+
+@mesh.agent
+async def delegate_parts(tag: str, ctx: Context) -> str:
+    return await ctx.call(bill_in_parts, [tag, "AB"])
 
 @mesh.agent
 async def delegate_listed(tag: str, ctx: Context) -> list[str]:
@@ -339,6 +364,21 @@ class RetryTable(EngineCase):
 
     def test_an_expired_child_that_takes_another_path_keeps_the_key_of_each_payment(self):
         self.check_completes(self.retry(self.failed_with_expired_child("swap", "CADB")), "swap", output=list("CADB"))
+
+    def test_an_expired_child_gives_no_closure_the_key_of_a_paid_or_a_refused_order(self):
+        for tag, first, then in ("captured", "ACBD", "CADB"), ("single", "AB", "BA"):
+            with self.subTest(first):
+                self.list_orders(tag, first)
+                run = self.failed("delegate_captured", tag)
+                self.delete_child(run)
+                self.list_orders(tag, then)
+                self.check_completes(self.retry(run), tag, "".join(sorted(first)), list(then))
+
+    def test_an_expired_child_that_had_continued_is_unsettled_as_a_whole_also_after_a_retry(self):
+        run = self.wait_run(self.start("delegate_parts", "parts"), "failed")["id"]
+        run = self.wait_run(self.retry(run), "failed")["id"]
+        self.delete_child(run)
+        self.assertIn("its child has expired", self.doubt(self.retry(run))["reason"])
 
     def test_an_expired_child_stalls_at_a_payment_that_could_be_an_earlier_one(self):
         run = self.retry(self.failed_with_expired_child("front", "BDAC"))

@@ -276,8 +276,13 @@ extension Attempt {
         guard request.start.kind == .agent else { return }
         let found = self.state.withLock { state -> (child: String, doubt: Doubt)? in
             guard let table = state.retry?.table, case .again(let index) = table.verdict(for: request),
-                table.rows[index].start.facts?.allowsNewChild == false, let child = table.rows[index].start.earlierChild
+                let facts = table.rows[index].start.facts, facts.hadEffect == true, facts.outline?.identity == nil,
+                let child = table.rows[index].start.earlierChild
             else { return nil }
+            // The child of an older SDK gives its steps the idempotency keys of their positions.
+            let isChanged =
+                state.replay.check?.isChanged == true || state.history.record.lineage?.acceptsChanges == true
+            guard !facts.allowsNewChild || isChanged else { return nil }
             state.replay.held += 1
             return (child, Doubt(request.start, among: [index], of: table, cause: .expiredChild))
         }

@@ -12,10 +12,21 @@ package struct ChildOutline: Codable, Sendable {
     /// The record of the new child has it, and every turn decodes that.
     private static let bytesMax = 16 << 10
 
-    /// Empty if an older SDK has run the child, whose steps are then matched by position.
     var rows: [EarlierStep] = []
+    /// What its idempotency keys were made of. Nil if an older SDK has run the child, which leaves no rows.
+    var identity: String?
+    /// The ids that the inputs of its steps may contain, the first one first.
+    var runs: [String] = []
 
-    private enum CodingKeys: String, CodingKey { case rows }
+    private enum CodingKeys: String, CodingKey { case rows, identity, runs }
+
+    /// Gives the new child the table, and the idempotency keys that its rows stand for.
+    func apply(to lineage: inout Lineage) {
+        guard let identity = self.identity else { return }
+        (lineage.identity, lineage.earlier) = (identity, self.runs)
+        lineage.hasTable = true
+        lineage.outline = self
+    }
 }
 
 extension ChildOutline {
@@ -27,19 +38,27 @@ extension ChildOutline {
         }
         var request = RetryRequest()
         request.restarts = true
-        guard !hasDetour, run.record.lineage?.continuedFrom == nil, let table = try? RetryPlan(run, request).table,
+        let lineage = run.record.lineage
+        guard !hasDetour, lineage?.followsContinuation != true, let table = try? RetryPlan(run, request).table,
             !table.contains(where: { $0.has(.settled) })
         else { return nil }
-        self.rows = table.filter { $0.has(.effect) || [.undone, .retired].contains($0.outcome) }.map(Self.withoutValues)
+        self.rows = table.filter(Self.isNeeded).map(Self.withoutValues)
+        self.identity = run.record.identity(of: run.id)
+        self.runs = (lineage?.earlier ?? []).prefix(Lineage.earlierMax - 1) + [run.id]
         guard JSON.encode(self).count <= Self.bytesMax else { return nil }
     }
 
+    /// A step that has not completed may have sent its idempotency key, which no other step may get.
+    private static func isNeeded(_ row: EarlierStep) -> Bool {
+        row.has(.effect) || row.has(.draws) || row.start.mayTakeEffect && row.outcome != .completed
+    }
+
+    /// No row keeps its position, since the new child reads all of its data again.
     private static func withoutValues(_ row: EarlierStep) -> EarlierStep {
         var bare = EarlierStep(start: row.start, outcome: row.has(.effect) ? .unknown : row.outcome)
-        bare.traits = row.traits.intersection([.effect, .once, .inPlace, .answered])
+        bare.traits = row.traits.intersection([.effect, .once, .draws, .answered])
         (bare.start.arguments, bare.start.guardrails) = (nil, nil)
         bare.start.work?.purpose?.arguments = nil
-        bare.start.facts?.isProvisional = true
         return bare
     }
 }
@@ -54,9 +73,11 @@ extension Attempt {
         }
         guard self.record.parent != nil, self.actors.mesh.supports(.stepTables) else { return }
         let (isKnown, hasEffect) = self.state.withLock { (self.recordsFacts($0), $0.hasEffect || $0.history.hasEffect) }
-        guard hasEffect || !isKnown || account?.isEmpty == false else { return }
+        // Nothing is known of the steps before a continuation.
+        let isPartial = !isKnown || end.status != .completed && self.record.lineage?.followsContinuation == true
+        guard hasEffect || isPartial || account?.isEmpty == false else { return }
         end.findings = end.findings ?? Findings()
-        end.findings?.hasEffect = hasEffect || !isKnown ? true : nil
+        end.findings?.hasEffect = hasEffect || isPartial ? true : nil
         guard end.status != .completed, await self.refresh() else { return }
         end.findings?.outline = isKnown ? ChildOutline(of: self.history) : ChildOutline()
     }

@@ -38,12 +38,11 @@ enum ChildRetry: Sendable {
             try await attempt.record(start, end)
             attempt.inbox.invalidate()
         case .expired:
-            request.lineage?.begun = [Lineage.everyStep]
-            if let outline = start.facts?.outline, !outline.rows.isEmpty {
-                request.lineage?.hasTable = true
-                request.lineage?.outline = outline
-                request.lineage?.matchesByInput = attempt.record.lineage?.matchesByInput
-            }
+            guard var lineage = request.lineage else { return false }
+            lineage.begun = [Lineage.everyStep]
+            lineage.matchesByInput = attempt.record.lineage?.matchesByInput
+            start.facts?.outline?.apply(to: &lineage)
+            request.lineage = lineage
             return false
         }
         return true

@@ -49,6 +49,7 @@ struct RetryPlan {
         let inherited = self.isFork ? nil : old
         var lineage = Lineage(identity: self.isFork ? seed : self.run.record.identity(of: self.run.id))
         lineage.hasTable = true
+        lineage.wasContinued = old?.followsContinuation == true ? true : nil
         lineage.matchesByInput = self.request.matchesByInput ? true : inherited?.matchesByInput
         let keepsChanges = old?.acceptsChanges == true && self.run.record.stall?.doubts != nil
         lineage.acceptsChanges = self.request.acceptsChanges || keepsChanges ? true : nil

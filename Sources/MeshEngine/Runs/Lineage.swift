@@ -43,6 +43,8 @@ package struct Lineage: Codable, Sendable {
     var hasTable: Bool?
     /// A person has said that a step with another input is another effect.
     var matchesByInput: Bool?
+    /// It retries a run that continues another.
+    var wasContinued: Bool?
     /// The first rows of the table of a child that replaces an expired one.
     var outline: ChildOutline?
     package var steps: EarlierSteps?
@@ -64,10 +66,13 @@ package struct Lineage: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case origin, continuedFrom, forkedFrom, next, latest, isOpen, identity, undone, acceptsChanges
         case begun, children, earlier, steps, seed, hasLentWorkspace, position, earlierWrites, failedChildren, moved
-        case hasTable, matchesByInput, outline
+        case hasTable, matchesByInput, wasContinued, outline
     }
 
     var successor: String? { self.latest ?? self.next }
+
+    /// Its journal and its table lack the steps of a run that has continued.
+    var followsContinuation: Bool { self.continuedFrom != nil || self.wasContinued == true }
 
     fileprivate var withoutIdentities: Lineage {
         var copy = self

@@ -100,6 +100,7 @@ struct ChildUndo {
         var fork = RunFork(code: record.writer)
         lineage.origin = nil
         lineage.continuedFrom = nil
+        lineage.outline = nil
         lineage.forkedFrom = child
         lineage.identity = record.identity(of: child)
         if record.hasLentWorkspace, actors.mesh.supports(.lentWorkspaces) { lineage.hasLentWorkspace = true }
