@@ -29,9 +29,19 @@ public enum ActorOperation: Sendable, CustomStringConvertible {
 public protocol ActorInterpreter: Sendable {
     /// Performs one operation and returns its result.
     func perform(_ operation: ActorOperation) async throws -> any Sendable
+
+    /// Stops an actor after it has handled its queued messages.
+    ///
+    /// This is no ``ActorOperation``, because a new case would break the `switch` of each existing interpreter.
+    func drain(path: String) async throws
 }
 
 extension ActorInterpreter {
+    /// Fails, because a plain stop in its place would lose the queued messages.
+    public func drain(path: String) async throws {
+        throw ActorError(.invalidArgument, path: path, "\(Self.self) needs a method drain(path:) for stop(draining:)")
+    }
+
     /// Runs a program to its end or its first error. The stack does not grow with the program's length.
     public func run<Value>(_ program: ActorProgram<Value>) async throws -> Value {
         var pending = sequence(first: program.last, next: \.previous).map(\.action)
@@ -40,6 +50,9 @@ extension ActorInterpreter {
             try Task.checkCancellation()
             switch action {
             case .perform(let operation): value = try await self.perform(operation)
+            case .drain(let path):
+                try await self.drain(path: path)
+                value = ()
             case .transform(let transform): value = try transform(value)
             case .bind(let next): pending += sequence(first: try next(value), next: \.previous).map(\.action)
             }
@@ -69,6 +82,9 @@ extension ActorSystem: ActorInterpreter {
         }
         return ()
     }
+
+    /// Stops an actor after it has handled its queued messages. It is no error if the actor does not exist.
+    public func drain(path: String) async throws { await self.cell(at: path)?.stop(draining: true) }
 }
 
 /// Runs programs without actors, for tests. It records the operations, and answers asks with a closure.
@@ -76,6 +92,7 @@ extension ActorSystem: ActorInterpreter {
 /// An actor that a program spawns gets the path `/mock/NAME`. Every lookup succeeds.
 public final class MockInterpreter: ActorInterpreter {
     private let log = Mutex<[ActorOperation]>([])
+    private let drained = Mutex<[String]>([])
     private let reply: @Sendable (String, any Sendable) throws -> any Sendable
 
     /// Creates an interpreter whose `reply` gets the path and the message of each ask.
@@ -87,6 +104,15 @@ public final class MockInterpreter: ActorInterpreter {
 
     /// The operations so far, in order.
     public var operations: [ActorOperation] { self.log.withLock { $0 } }
+
+    /// The paths of the stops among ``operations`` that drain, in order.
+    public var drainedPaths: [String] { self.drained.withLock { $0 } }
+
+    /// Records a stop that drains.
+    public func drain(path: String) async throws {
+        self.log.withLock { $0.append(.stop(path: path)) }
+        self.drained.withLock { $0.append(path) }
+    }
 
     /// Records one operation and returns its result.
     public func perform(_ operation: ActorOperation) throws -> any Sendable {

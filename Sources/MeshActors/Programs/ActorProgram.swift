@@ -63,8 +63,13 @@ public struct ActorAddress<Behavior: ActorBehavior>: Hashable, Sendable {
         ActorProgram(.ask(path: self.path, message: message, timeout: timeout))
     }
 
-    /// A program that stops the actor.
+    /// A program that stops the actor. Its queued asks fail, and its queued tells become dead letters.
     public func stop() -> ActorProgram<Void> { ActorProgram(.stop(path: self.path)) }
+
+    /// A program that stops the actor. With `draining`, the actor handles its queued messages first.
+    public func stop(draining: Bool) -> ActorProgram<Void> {
+        draining ? ActorProgram(last: ProgramStep(.drain(path: self.path))) : self.stop()
+    }
 }
 
 extension ActorRef {
@@ -78,6 +83,7 @@ extension ActorRef {
 final class ProgramStep: @unchecked Sendable {
     enum Action {
         case perform(ActorOperation)
+        case drain(path: String)
         case transform(@Sendable (any Sendable) throws -> any Sendable)
         case bind(@Sendable (any Sendable) throws -> ProgramStep)
     }
