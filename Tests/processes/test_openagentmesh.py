@@ -16,8 +16,9 @@ from support import PATIENCE
 # isort: split
 from mcp import Client, StdioServerParameters
 from mcp.types import ElicitResult
+from pydantic import BaseModel
 
-from meshnode import AgentMesh, AgentSpec, HandlerError, Usage, report_usage
+from meshnode import AgentMesh, AgentSpec, HandlerError, InvalidInput, MeshTimeout, Usage, report_usage
 
 SERVER = """
 import os, sys
@@ -45,6 +46,33 @@ async def hidden(text: str) -> str:
 
 mesh.run_mcp(default_mcp=sys.argv[2] == "all")
 """
+
+
+class Differences(AgentCase):
+    @with_mesh
+    async def test_an_input_that_the_node_refuses_has_its_errors(self, mesh):
+        class Order(BaseModel):
+            counts: list[int]
+            name: str
+
+        @mesh.agent("order.take")
+        async def take(order: Order) -> int:
+            return len(order.counts)
+
+        with self.assertRaises(InvalidInput) as refused:
+            await mesh.call("order.take", {"counts": [1, "many"]})
+        problems = {tuple(each["loc"]): each["msg"] for each in refused.exception.details["errors"]}
+        self.assertEqual(problems, {("counts", 1): "must be integer, not string", ("name",): "is missing"})
+
+    @with_mesh
+    async def test_subjects_and_options_without_effect_are_named(self, mesh):
+        with self.assertLogs("meshnode", "WARNING") as logs:
+            await mesh.publish("mesh.agent.echo", "hello")
+            with self.assertRaises(MeshTimeout) as silent:
+                await anext(mesh.subscribe(subject="mesh.stream.1", channel="nlp", timeout=0.05))
+        self.assertEqual((silent.exception.subject, silent.exception.timeout), ("mesh.stream.1", 0.05))
+        for warning in "does not call the agent", "`channel` of subscribe()", "nothing on mesh.stream.*":
+            self.assertIn(warning, " ".join(logs.output))
 
 
 class Observing(AgentCase):

@@ -1,5 +1,8 @@
 """Durable agents and virtual actors on a meshnode mesh. Start with `Mesh`."""
 
+import functools as _functools
+
+from . import _counterparts
 from ._client._artifacts import ArtifactInfo, Artifacts
 from ._client._bases import Base, BaseInfo
 from ._client._documents import Ingested
@@ -11,7 +14,7 @@ from ._client._retries import EarlierStep, ReplayedFailure, RetryPreview, Unsett
 from ._client._runs import ChildCounts, Question, Run, RunEvent, RunInfo, RunWarning, Stall
 from ._client._schedules import ScheduleInfo
 from ._client._sessions import BrowserToken, Rewind, SessionEntry, SessionInfo, SessionMessage
-from ._client._subjects import MeshMessage
+from ._client._subjects import DeathNotice, MeshMessage
 from ._client._workspaces import Diff, FileChange, IgnoredChanges, Workspace, WorkspaceEntry
 from ._errors import (
     AgentDied,
@@ -38,6 +41,7 @@ from ._errors import (
 )
 from ._former import keep_former_names as _keep_former_names
 from ._mesh._mesh import AgentMesh, Mesh
+from ._mesh._sources import KVCondition, KVSource, SubjectCondition, SubjectSource
 from ._mesh._sync import SyncClient, SyncRun
 from ._run._context import BlockingContext, Context
 from ._run._methods import Answer, RunFile
@@ -52,6 +56,10 @@ from ._worker._handler import Condition, Handler, Source
 from ._worker._reports import report_usage
 
 _keep_former_names()
+# Assigned like this, it does not make type checkers accept every name.
+globals()["__getattr__"] = _functools.partial(
+    _counterparts.missing, __name__, _counterparts.ACTOR_NAMES | _counterparts.FLOW_NAMES
+)
 
 __version__ = "0.5.0"
 
@@ -84,6 +92,7 @@ __all__ = [
     "ConnectionDenied",
     "ConnectionFailed",
     "Context",
+    "DeathNotice",
     "Diff",
     "EarlierStep",
     "FileChange",
@@ -96,8 +105,10 @@ __all__ = [
     "InvalidInput",
     "InvalidOutput",
     "InvocationMismatch",
+    "KVCondition",
     "KVEntry",
     "KVKeyExists",
+    "KVSource",
     "KVStore",
     "LogEvent",
     "Mesh",
@@ -134,6 +145,8 @@ __all__ = [
     "Stall",
     "StepTimeout",
     "Steps",
+    "SubjectCondition",
+    "SubjectSource",
     "SyncClient",
     "SyncRun",
     "TooLarge",

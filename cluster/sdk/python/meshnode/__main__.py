@@ -21,6 +21,7 @@ from ._mesh._mesh import AgentMesh
 from ._state._system import STATE_MODES
 from ._worker._loading import UsageError, import_module, load_file, split_target
 from .asya._markers import markers_provided
+from .asya._serving import Service
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -90,6 +91,7 @@ def _combine(targets: list[str], **asya_options: Any) -> AgentMesh:
     sys.path.insert(0, os.getcwd())
     meshes: list[AgentMesh] = []
     others = []
+    service = Service(targets, **asya_options)
     # A file may end with `mesh.run()`, which must not keep the other targets from loading.
     run, run_mcp = AgentMesh.run, AgentMesh.run_mcp
     AgentMesh.run = AgentMesh.run_mcp = lambda self, **_: None  # type: ignore[method-assign]
@@ -111,8 +113,7 @@ def _combine(targets: list[str], **asya_options: Any) -> AgentMesh:
                 if name in own:
                     raise UsageError(f"two targets define '{name}'; rename one of them")
                 first._register(own, name, definition)
-    for target in others:
-        asya.serve(first, target, **asya_options)
+    service.register(first, others)
     if not meshes:
         # A run that would only wait for its handler's turn is better left to another worker.
         first.slots = asya_options["concurrency"] * len(first._agents)

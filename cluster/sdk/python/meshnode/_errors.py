@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any, ClassVar
 
@@ -17,18 +18,22 @@ class MeshError(Exception):
         print(error.code, error.message, error.hint)
     """
 
+    code: str = "mesh_error"
+    """A subclass may set its own."""
     _ending = ""
     """Follows the message if the error fails a run."""
 
     def __init__(
         self,
-        code: str = "mesh_error",
+        code: str | None = None,
         message: str = "",
         agent: str = "",
         request_id: str = "",
         details: dict[str, Any] | None = None,
         hint: str | None = None,
     ) -> None:
+        if code is None:
+            code = type(self).code if isinstance(type(self).code, str) else MeshError.code
         super().__init__(message or code)
         self.code = code
         self.message = message or code
@@ -54,11 +59,10 @@ class CodedError(MeshError):
     """Base of the errors that stand for one code: `class NotFound(CodedError, code="not_found")`."""
 
     classes: ClassVar[dict[str, type[CodedError]]] = {}
-    default_code: ClassVar[str]
 
     def __init_subclass__(cls, code: str | None = None) -> None:
         if code is not None:
-            cls.default_code = code
+            cls.code = code
             cls.classes[code] = cls
 
     def __init__(
@@ -69,8 +73,9 @@ class CodedError(MeshError):
         request_id: str = "",
         details: dict[str, Any] | None = None,
         hint: str | None = None,
+        code: str | None = None,
     ) -> None:
-        super().__init__(self.default_code, message, agent, request_id, details, hint)
+        super().__init__(code, message, agent, request_id, details, hint)
 
 
 class InvalidInput(CodedError, code="invalid_input"):
@@ -112,6 +117,20 @@ class ChunkSequenceError(CodedError, code="chunk_sequence_error"):
 
 class MeshTimeout(CodedError, code="timeout"):
     """The run exceeded its timeout, or the client stopped waiting."""
+
+    subject: str = ""
+    """The subject that the client waited on, or `mesh.agent.NAME` for a call."""
+    timeout: float = 0.0
+    """The seconds after which the client stopped waiting, or 0 if the run's own timeout has ended it."""
+
+    def __init__(self, message: str = "", timeout: float | None = None, *, subject: str = "", **fields: Any) -> None:
+        """It also takes OpenAgentMesh's arguments, `MeshTimeout(subject, timeout)`."""
+        if timeout is not None:
+            self.subject, self.timeout = subject or message, timeout
+            message = (subject and message) or f"no message on {self.subject} within {timeout:g} s"
+        elif subject:
+            self.subject = subject
+        super().__init__(message, **fields)
 
 
 class NotFound(CodedError, code="not_found"):
@@ -174,6 +193,7 @@ def node_too_old(feature: str) -> MeshError:
     return MeshError("unsupported", f"the node is too old for {feature}", hint="upgrade the mesh")
 
 
+_VIOLATION = re.compile(r"(?:^|; )(/.*?): (.*?) \(\w+\)(?=; /|$)")
 _HTTP_CODES = {
     "invalid_argument": "invalid_input",
     "unauthenticated": "connection_denied",
@@ -189,4 +209,18 @@ def from_wire(error: Mapping[str, Any], agent: str = "", run: str = "") -> MeshE
     known = CodedError.classes.get(_HTTP_CODES.get(code, code))
     if known is None:
         return MeshError(code, message, agent, run, details, hint)
+    if known is InvalidInput and not details and (violations := _VIOLATION.findall(message.partition(": ")[2])):
+        # The node checks an input before a worker does, and has the violations only in its message.
+        details = {"errors": [{"pointer": pointer.removesuffix("/"), "message": text} for pointer, text in violations]}
+    if known is InvalidInput and isinstance(details, dict) and isinstance(details.get("errors"), list):
+        details = {**details, "errors": [_with_pydantic_names(each) for each in details["errors"]]}
     return known(message, agent=agent, request_id=run, details=details, hint=hint)
+
+
+def _with_pydantic_names(problem: Any) -> Any:
+    """Programs for OpenAgentMesh read `loc` and `msg`."""
+    match problem:
+        case {"pointer": str(pointer), "message": message}:
+            parts = (part.replace("~1", "/").replace("~0", "~") for part in pointer.split("/")[1:])
+            return {"loc": [int(part) if part.isdecimal() else part for part in parts], "msg": message, **problem}
+    return problem

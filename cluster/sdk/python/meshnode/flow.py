@@ -12,6 +12,7 @@ expression of the template language, or such a function.
 
 from __future__ import annotations
 
+import functools
 import importlib
 import json
 from collections.abc import Callable, Iterable, Mapping
@@ -20,6 +21,7 @@ from datetime import timedelta
 from typing import Any
 
 from ._client._client import Client
+from ._counterparts import ACTOR_NAMES, FLOW_NAMES, missing
 from ._values._durations import Seconds
 from ._values._targets import Target, agent_name
 
@@ -46,6 +48,8 @@ __all__ = [
     "tool",
     "zip_all",
 ]
+# Assigned like this, it does not make type checkers accept every name.
+globals()["__getattr__"] = functools.partial(missing, __name__, ACTOR_NAMES | FLOW_NAMES)
 
 
 @dataclass(frozen=True)

@@ -11,7 +11,7 @@ from typing import Any, Literal
 from urllib.parse import quote
 
 from .. import _tracing
-from .._errors import InvalidOutput, InvocationMismatch, MeshError
+from .._errors import InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
 from .._network._address import find_nodes
 from .._network._http import GaveUp, Response, Transport, segment
 from .._values import _json
@@ -339,6 +339,8 @@ def _headers(delivery: Delivery, idempotency_key: str | None, prefix: str = "") 
 
 def _attribute(error: MeshError, agent: str, headers: dict[str, str], *, goes_on: bool = True) -> None:
     error.agent = agent
+    if isinstance(error, MeshTimeout):
+        error.subject = f"mesh.agent.{agent}"
     if isinstance(error, GaveUp) and (key := headers.get("Idempotency-Key")):
         error.details["idempotency_key"] = key
         repeat = f"repeat the request with idempotency_key='{key}'"

@@ -29,6 +29,12 @@ _jitter = random.Random()
 class KVKeyExists(CodedError, code="kv_key_exists"):
     """`create` found the key."""
 
+    def __init__(self, message: str = "", *, key: str | None = None, **fields: Any) -> None:
+        if key is not None:
+            message = message or f"the key {key!r} already exists"
+            fields["details"] = {**(fields.get("details") or {}), "key": key}
+        super().__init__(message, **fields)
+
     @property
     def key(self) -> str:
         return str(self.details.get("key", ""))
@@ -72,7 +78,7 @@ class KVStore:
         try:
             return await self.put(key, value, revision=0)
         except Conflict:
-            raise KVKeyExists(f"the key {key!r} already exists", details={"key": key}) from None
+            raise KVKeyExists(key=key) from None
 
     async def get(self, key: str) -> str:
         return (await self.entry(key)).value.decode()

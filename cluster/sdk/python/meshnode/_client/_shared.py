@@ -14,6 +14,7 @@ from pydantic import BaseModel
 
 from .._errors import TooLarge
 from .._network._http import segment
+from .._notices import warn_once
 from .._values import _json
 from . import _subjects
 from ._artifacts import Artifacts
@@ -53,6 +54,8 @@ class SharedState(Listening):
         """
         if not subject or has_wildcard(subject):
             raise ValueError(f"cannot publish to {subject!r}: a subject is not empty and has no wildcard")
+        if subject.startswith("mesh.agent.") and not subject.endswith(".events"):
+            warn_once("a message on mesh.agent.NAME reaches subscribers, and does not call the agent; use send()")
         is_raw = isinstance(payload, bytes | bytearray | memoryview)
         kind = (
             "application/octet-stream" if is_raw else "text/plain" if isinstance(payload, str) else "application/json"
@@ -91,6 +94,8 @@ class SharedState(Listening):
             raise ValueError("'agent' and 'subject' are mutually exclusive")
         if agent is None and subject is None and channel is None:
             raise ValueError("subscribe needs 'agent', 'channel' or 'subject'")
+        if channel is not None and (agent is not None or subject is not None):
+            warn_once("the `channel` of subscribe() has no effect together with `agent` or `subject`")
         if subject is None:
             subject = f"mesh.agent.{channel}.>" if agent is None else _subjects.events_subject(agent)
 

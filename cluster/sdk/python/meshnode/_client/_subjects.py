@@ -9,8 +9,11 @@ from collections.abc import AsyncGenerator
 from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
+from pydantic import BaseModel
+
 from .._errors import ConnectionDenied, MeshError, MeshTimeout, from_wire
 from .._network._http import segment
+from .._notices import warn_once
 from .._values import _json
 from .._waiting import wait_for
 from ._entries import content_of
@@ -33,6 +36,16 @@ class MeshMessage(Generic[T]):
     payload: T | None = None
 
 
+class DeathNotice(BaseModel):
+    """The message on `mesh.death.NAME`: an agent's last worker has gone."""
+
+    agent: str
+    reason: str
+    """`disconnect` or `graceful_shutdown`."""
+    detected_at: str
+    instance_id: str
+
+
 def events_subject(agent: str) -> str:
     return f"mesh.agent.{agent}.events"
 
@@ -40,6 +53,8 @@ def events_subject(agent: str) -> str:
 async def receive(mesh: Listening, subject: str, group: str | None) -> AsyncGenerator[MeshMessage[bytes]]:
     if not subject:
         raise ValueError("the subject is empty")
+    if subject.startswith(("mesh.stream.", "mesh.health.")):
+        warn_once("the mesh publishes nothing on mesh.stream.* and mesh.health.*; use stream() and workers()")
 
     async def ask_for_logs() -> None:
         with contextlib.suppress(ConnectionDenied):  # A key that may only read gets the events that others asked for.
@@ -63,7 +78,7 @@ async def values_of(
             try:
                 message = await wait_for(anext(messages), timeout)
             except asyncio.TimeoutError:
-                raise MeshTimeout(f"no message on {subject} within {timeout:g} s") from None
+                raise MeshTimeout(subject, timeout) from None
             value = _decoded(message.payload or b"")
             if FAILED.items() <= message.headers.items():
                 if not isinstance(value, dict):

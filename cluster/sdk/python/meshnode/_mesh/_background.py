@@ -16,7 +16,7 @@ from .._values import _exceptions, _json
 from .._waiting import wait_for
 from .._worker._handler import Handler
 from .._worker._worker import Worker
-from ._sources import Host
+from ._sources import GATE_CLOSED, Host
 
 log = logging.getLogger("meshnode")
 
@@ -33,16 +33,16 @@ async def run_in_background(mesh: Host, handler: Handler, worker: Worker, on_cha
     is_active = condition is None or condition.initial
     turn, standby_changed = asyncio.Lock(), asyncio.Event()
 
-    async def stop() -> None:
+    async def stop(reason: str | None = None) -> None:
         for task in tasks:
-            task.cancel()
+            task.cancel(reason)
         await asyncio.gather(*tasks, return_exceptions=True)
         tasks.clear()
 
     async def adjust() -> None:
         async with turn:
             if not is_active or worker.is_on_standby:
-                await stop()
+                await stop(None if is_active else GATE_CLOSED)
             elif not tasks:
                 tasks.extend(asyncio.create_task(_keep_running(mesh, handler, job)) for job in jobs)
 

@@ -18,12 +18,14 @@ from .. import _processes, _threads
 from .._client._observe import LogLevel
 from .._client._runs import Run
 from .._client._subjects import FAILED
+from .._counterparts import explaining_nats_options, warn_of_nats_settings
 from .._errors import ConnectionFailed, MeshError
 from .._state._system import StateMode, state_mode
 from .._values._contract import AgentSpec
 from .._values._targets import Target, agent_name
 from .._waiting import wait_for
 from .._worker._actor import ActorDefinition, Middleware, RestartBudget, StopPolicy
+from .._worker._foreign_hooks import check_agent
 from .._worker._handler import Condition, Handler, Source
 from .._worker._worker import Worker
 from ._background import run_in_background
@@ -68,6 +70,7 @@ class AgentMesh(Host):
     _types_outputs = False
     _is_strict = False
 
+    @explaining_nats_options
     def __init__(
         self,
         url: str | Sequence[str] | None = None,
@@ -82,6 +85,8 @@ class AgentMesh(Host):
         state: StateMode | None = None,
     ) -> None:
         super().__init__(url, data=data, token=token, ca_file=ca_file, namespace=namespace)
+        if url is None and data is None and not os.environ.get("MESHNODE_NODE"):
+            warn_of_nats_settings()
         if slots < 1:
             raise ValueError(f"slots must be at least 1, not {slots}")
         self.slots, self.drain_timeout = slots, drain_timeout
@@ -131,6 +136,7 @@ class AgentMesh(Host):
         names, file = dict(sys._getframe(1).f_locals), sys._getframe(1).f_globals.get("__file__")
 
         def register(function: F) -> F:
+            check_agent(function)
             if isinstance(spec, AgentSpec):
                 given = spec.model_dump(exclude={"version", "mcp"} - spec.model_fields_set)
             else:
@@ -195,6 +201,8 @@ class AgentMesh(Host):
         **options: Any,
     ) -> Run:
         """Like `start`. While this process lives, `on_reply` gets the output, or each chunk of a streamer."""
+        if options.pop("reply_to", None) is not None:
+            raise TypeError("send() has no reply_to; use on_reply, or the run that it returns")
         run = await self.start(name, payload, **options)
         contract = self._contracts[agent_name(name)][1]
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import dataclasses
 import logging
 import typing
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, Literal
 
@@ -18,10 +19,14 @@ from .._values import _exceptions, _json
 from .._worker._handler import Handler, envelope_of
 
 log = logging.getLogger("meshnode")
+GATE_CLOSED = "the agent's condition has become false"
+"""The message of the cancellation that lets a handler finish its event."""
 
 
 @dataclass(frozen=True)
 class SubjectSource:
+    """What `mesh.subject_source` returns."""
+
     subject: str
     queue_group: str | None = None
 
@@ -34,8 +39,17 @@ class SubjectSource:
 
 @dataclass(frozen=True)
 class KVSource:
+    """What `mesh.kv_source` returns."""
+
     pattern: str
+    queue_group: str | None = None
     on_init: Literal["replay", "skip"] = "replay"
+
+    def __post_init__(self) -> None:
+        if self.queue_group is not None:
+            raise NotImplementedError("a kv_source has no queue groups; let the workers compete with kv.try_cas()")
+        if self.on_init not in ("replay", "skip"):
+            raise ValueError(f"on_init is 'replay' or 'skip', not {self.on_init!r}")
 
     async def serve(self, mesh: Host, handler: Handler) -> None:
         async with contextlib.aclosing(mesh.kv.changes(self.pattern, replay=self.on_init == "replay")) as entries:
@@ -46,6 +60,8 @@ class KVSource:
 
 @dataclass(frozen=True)
 class KVCondition:
+    """What `mesh.kv_condition` returns."""
+
     key: str
     predicate: Callable[[bytes | None], bool]
     initial: bool = False
@@ -65,6 +81,8 @@ class KVCondition:
 
 @dataclass(frozen=True)
 class SubjectCondition:
+    """What `mesh.subject_condition` returns."""
+
     subject: str
     predicate: Callable[[bytes], bool]
     initial: bool = False
@@ -92,11 +110,7 @@ class Host(SharedState):
         self, pattern: str, *, queue_group: str | None = None, on_init: Literal["replay", "skip"] = "replay"
     ) -> KVSource:
         """Calls a handler for each new value, in every worker, and with `replay` first for the current ones."""
-        if queue_group is not None:
-            raise NotImplementedError("a kv_source has no queue groups; let the workers compete with kv.try_cas()")
-        if on_init not in ("replay", "skip"):
-            raise ValueError(f"on_init is 'replay' or 'skip', not {on_init!r}")
-        return KVSource(pattern, on_init)
+        return KVSource(pattern, queue_group, on_init)
 
     def kv_condition(
         self, key: str, predicate: Callable[[bytes | None], bool], *, initial: bool = False, drain_timeout: float = 30.0
@@ -138,10 +152,30 @@ async def _deliver(mesh: Host, handler: Handler, message: MeshMessage[bytes], en
         if handler.needs_run:
             await mesh.start(handler.name, value)
         else:
-            await handler(value)
+            await _draining(handler(value), getattr(handler.active_when, "drain_timeout", 0))
     except Exception as error:
         log.warning("%s failed on %s", handler.name, entry.key, exc_info=error)
         mesh._report_error(handler, from_wire(_exceptions.describe(error), handler.name))
+
+
+async def _draining(call: Awaitable[Any], seconds: float) -> None:
+    """Awaits a call. If the agent's condition stops the source meanwhile, the call has `seconds` to end."""
+    if not seconds:
+        await call
+        return
+    task = asyncio.ensure_future(call)
+    try:
+        await asyncio.wait([task])
+    except asyncio.CancelledError as cancellation:
+        try:
+            await asyncio.wait([task], timeout=seconds if cancellation.args == (GATE_CLOSED,) else 0)
+        finally:
+            task.cancel()
+            [outcome] = await asyncio.gather(task, return_exceptions=True)
+            if isinstance(outcome, Exception):
+                log.warning("a handler failed while its source was stopping", exc_info=outcome)
+        raise
+    task.result()
 
 
 def _parse(entry: KVEntry[bytes], annotation: Any, what: str) -> Any:

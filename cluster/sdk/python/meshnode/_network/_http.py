@@ -69,7 +69,7 @@ class Deadline:
             return left
         cause = f"; last error: {self.cause}" if self.cause else ""
         error = GaveUp(f"{self._what} did not finish within {self._seconds:g} s{cause}")
-        error._had_errors = bool(self.cause)
+        error._had_errors, error.timeout = bool(self.cause), self._seconds or 0.0
         if self.was_refused:
             error.details["accepted"] = "no"
         raise error from None

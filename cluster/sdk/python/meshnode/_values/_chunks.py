@@ -61,10 +61,12 @@ class ChunkFilter:
                 raise self._error(step)
 
     def _error(self, step: str | None) -> ChunkSequenceError:
+        # OpenAgentMesh's fields: the number of the chunk that was due, and of the last one that the replay sent.
+        due, sent = len(self._delivered[step]), sum(each == step for each, _ in self._valid)
         return ChunkSequenceError(
             f"'{self._agent}' was interrupted, and then streamed something other than it had before",
             agent=self._agent,
-            details={"step": step},
+            details={"step": step, "expected_seq": due, "got_seq": sent - 1},
             hint="give stream() an `on_reset` that clears what it has shown, or wait for the run's result",
         )
 

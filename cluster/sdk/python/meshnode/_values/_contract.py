@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import json
 import re
 from typing import Any, Literal
 
@@ -134,6 +135,12 @@ class AgentContract(CatalogEntry):
     def to_agent_card(self, url: str | None = None) -> dict[str, Any]:
         card = {name: getattr(self, name) for name in ("name", "description", "version", "capabilities", "skills")}
         return card if url is None else {**card, "url": url}
+
+    def to_registry_json(self) -> str:
+        """OpenAgentMesh's form of a contract, without `registered_at`, which the mesh does not record."""
+        own = {name: getattr(self, name) for name in ("subject", "tags", "chunk_schema", "mcp")}
+        own = {name: value for name, value in own.items() if value is not None}
+        return json.dumps({**self.to_agent_card(), "x-agentmesh": own})
 
     def to_tool_schema(self) -> dict[str, Any]:
         """Providers take only objects, so any other input is wrapped as `{"input": ...}`; see `tool_input`."""

@@ -14,6 +14,7 @@ from typing import Any
 from .. import _threads
 from .._errors import InvalidInput, InvalidOutput, MeshError
 from .._network._connection import Connection, Frame
+from .._notices import warn_once
 from .._values import _exceptions, _json
 from .._waiting import wait_for
 from ._actor import ActorContext, ActorDefinition, AfterIdle, AfterMessage, OneTime
@@ -149,6 +150,11 @@ class Activation:
     async def _supervise(self, error: Exception) -> None:
         budget, now = self._definition.restarts, time.monotonic()
         directive = budget.decide(error) if budget.decide else "restart"
+        directive = getattr(directive, "value", directive)  # everything-is-an-actor's directives are an enum.
+        if directive not in ("resume", "restart", "stop"):
+            given, directive = directive, "stop" if directive == "escalate" else "resume"
+            name = self._definition.cls.__name__
+            warn_once(f"`decide` of {name} returned {given!r}, which a Python actor takes as '{directive}'")
         if directive == "stop":
             self._context.stop()
         elif directive == "restart":

@@ -12,8 +12,10 @@ from urllib.parse import unquote
 
 from pydantic import PydanticUserError
 
+from .._notices import log
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
+from ._foreign_hooks import check_actor
 
 Directive = Literal["resume", "restart", "stop"]
 Middleware = Callable[["ActorContext", Any, Callable[[Any], Awaitable[Any]]], Awaitable[Any]]
@@ -213,6 +215,10 @@ class ActorDefinition:
         self.contract = _given(name=self.name, path=path, mailbox_limit=mailbox_limit)
         if not callable(receive := getattr(cls, "on_receive", None)):
             raise TypeError(f"the actor {cls.__name__} needs a method on_receive(self, message, ctx)")
+        check_actor(cls, restarts, self.middleware)
+        if not isinstance(stop, StopPolicy | None):
+            policies = "meshnode's OneTime(), AfterMessage(...) or AfterIdle(...)"
+            log.warning("stop=%r of %s has no effect; give %s", stop, cls.__name__, policies)
         hooks = ("on_receive", "on_timer", "on_reply", "on_failure", "on_started", "on_stopped", "on_restart")
         self.arities = {
             hook: len(inspect.signature(getattr(cls, hook)).parameters) - 1 for hook in hooks if hasattr(cls, hook)

@@ -17,10 +17,12 @@ from ._envelope import Envelope, Route
 from ._failures import failed, handler_error, raise_first_failure
 from ._graph import Branch, Call, Code, Graph, Node, Reraise
 from ._markers import FUNCTIONS
+from ._names import callee
 from ._resiliency import matches
 from ._router import BACK_TO_FLOW, CallOptions, Router
 
 _RESULT = "__result__"
+_CALLEE = "__callee__"
 
 
 class Flow:
@@ -132,9 +134,13 @@ class Flow:
     ) -> tuple[Any, Envelope]:
         """Executes statements or an expression in a step. Returns the value, and the message as the code left it."""
         tree = ast.Module(code, []) if isinstance(code, list) else ast.Expression(code)
+        tree = copy.deepcopy(tree)
+        for call in [each for each in ast.walk(tree) if isinstance(each, ast.Call)]:
+            call.func = ast.Call(ast.Name(_CALLEE, ast.Load()), [call.func], [])
 
         async def evaluate() -> Any:
             names = {**FUNCTIONS, **self._names, node.variable: copy.deepcopy(envelope.payload), _RESULT: result}
+            names[_CALLEE] = callee
             mode = "exec" if isinstance(code, list) else "eval"
             compiled = compile(ast.fix_missing_locations(tree), self._filename, mode, ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
             try:

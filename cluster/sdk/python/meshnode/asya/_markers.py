@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import builtins
 import contextlib
+import functools
 import importlib.util
 import sys
 from collections.abc import Callable, Iterator
 from types import ModuleType
 from typing import Any, TypeVar
+
+from .._counterparts import COMPILER_NAMES, missing
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -42,6 +45,8 @@ def unfold(function: F) -> F:
 
 
 FUNCTIONS = {"flow": flow, "actor": actor, "inline": inline, "unfold": unfold}
+# This module stands in for an absent `asya_lab.flow`.
+globals()["__getattr__"] = functools.partial(missing, "asya_lab.flow", COMPILER_NAMES)
 
 
 @contextlib.contextmanager

@@ -74,20 +74,31 @@ class Source:
         first, dot, rest = name.partition(".")
         return self._imports.get(first, first) + dot + rest
 
+    def binds(self, name: str) -> bool:
+        """Whether the file defines or imports a function. A method is taken to be its own."""
+        return "." in name or name in self.functions or name in self._imports
+
     def marker_of(self, name: str, depth: int = _IMPORT_DEPTH) -> str | None:
         """The marker at the definition of a function, which may be imported from another file."""
         if name in self.functions:
             return self.marker(self.functions[name])
-        module, dot, function = self.qualified(name).rpartition(".")
-        path = self._find(module + dot) if dot and depth else None
-        return Source(path).marker_of(function, depth - 1) if path else None
-
-    def _find(self, module: str) -> Path | None:
-        level = len(module) - len(module.lstrip("."))
-        here = self.path.resolve()
-        for root in here.parents[level - 1 : level] if level else [here.parent, Path.cwd(), *map(Path, sys.path)]:
-            base = root.joinpath(*module.split("."))
-            for path in (base / "__init__.py", Path(f"{base}.py")):
-                if path.is_file():
-                    return path
+        module, dot, function = (qualified := self.qualified(name)).rpartition(".")
+        # The name may also be a module that has a function of the same name: `from stages import tidy`.
+        places = [module + dot] if dot else []
+        places += [qualified] if name.partition(".")[0] in self._imports else []
+        for place in places if depth else ():
+            path = find_module(place, self.path)
+            if path and (marker := Source(path).marker_of(function, depth - 1)):
+                return marker
         return None
+
+
+def find_module(module: str, importer: Path | None = None) -> Path | None:
+    level = len(module) - len(module.lstrip("."))
+    parents = list(importer.resolve().parents) if importer else []
+    for root in parents[level - 1 : level] if level else [*parents[:1], Path.cwd(), *map(Path, sys.path)]:
+        base = root.joinpath(*module.split("."))
+        for path in (base / "__init__.py", Path(f"{base}.py")):
+            if path.is_file():
+                return path
+    return None
