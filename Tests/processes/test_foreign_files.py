@@ -68,6 +68,16 @@ class ActorFlows(AgentCase):
         self.assertEqual(self.output({"each": ["Twice", "Next"]}, [3, 10], warning="{zip: [...]}"), [7, 21])
         self.assertEqual(self.output({"each": {"steps": ["Twice", "Next"]}}, [3, 10]), [7, 21])
 
+    def test_a_field_without_effect_is_named(self):
+        for flow in [
+            {**DOUBLE, "notify": "Text"},
+            {"agent": {"name": "Twice"}, "notify": "Text"},
+            {"flow": "Name", "steps": ["Twice"], "notify": "Text"},
+            {"flow": "Name", "steps": [{"agent": "Twice", "notify": "Text"}]},
+        ]:
+            with self.subTest(flow):
+                self.assertEqual(self.output(flow, 3, warning="notify is not supported"), 6)
+
     def test_mistakes_are_named(self):
         for body, message in [
             (document("Flow", "f", flow=typed("Flatmap")), "did you mean 'FlatMap'"),

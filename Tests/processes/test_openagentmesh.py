@@ -50,7 +50,9 @@ mesh.run_mcp(default_mcp=sys.argv[2] == "all")
 
 class Differences(AgentCase):
     @with_mesh
-    async def test_an_input_that_the_node_refuses_has_its_errors(self, mesh):
+    async def test_an_input_that_the_node_refuses_has_its_errors(self, client):
+        mesh = AgentMesh(client.url)
+
         class Order(BaseModel):
             counts: list[int]
             name: str
@@ -59,8 +61,9 @@ class Differences(AgentCase):
         async def take(order: Order) -> int:
             return len(order.counts)
 
-        with self.assertRaises(InvalidInput) as refused:
-            await mesh.call("order.take", {"counts": [1, "many"]})
+        async with mesh:
+            with self.assertRaises(InvalidInput) as refused:
+                await mesh.call("order.take", {"counts": [1, "many"]})
         problems = {tuple(each["loc"]): each["msg"] for each in refused.exception.details["errors"]}
         self.assertEqual(problems, {("counts", 1): "must be integer, not string", ("name",): "is missing"})
 

@@ -548,6 +548,7 @@ class Agents(AgentCase):
                 wait_until("both steps begin", lambda: holders("killed") and holders("brief"))
                 second.process.kill()
                 self.assertIsInstance(ephemeral.exception(), meshnode.AgentDied)
+                self.assertEqual(set(ephemeral.exception().details), {"reason", "instance_id", "detected_at"})
             (folder / "killed.open").touch()
             third = start_worker(self.mesh, self.nodes, "held")
             self.assertEqual(run.result(PATIENCE), [third.process.pid] * 2)

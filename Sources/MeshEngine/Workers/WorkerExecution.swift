@@ -90,7 +90,12 @@ package final class WorkerExecution: Sendable {
         for task in self.cancelSteps() { await task.value }
         guard let finish else {
             try Task.checkCancellation()
-            throw AgentError(.agentDied, "the worker \(self.channel.instance) disconnected during the call")
+            var error = AgentError(.agentDied, "the worker \(self.channel.instance) disconnected during the call")
+            error.details = [
+                "reason": "disconnect", "instance_id": .string(self.channel.instance),
+                "detected_at": .string(wallTime(wallClock())),
+            ]
+            throw error
         }
         if let failure = finish.error {
             throw self.error(failure).thrown(by: finish.step?.clipped(to: WorkerFrame.keyBytesMax))

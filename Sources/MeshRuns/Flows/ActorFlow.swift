@@ -43,17 +43,42 @@ package struct ActorFlow: Decodable {
 
     package init(from decoder: any Decoder) throws {
         let json = try JSONValue(from: decoder)
+        // Reading the whole value has marked all its fields as known. Stored flows may have others, so these only warn.
+        func warnOfFields(except known: [String]) {
+            for key in (json.object.map { Array($0.keys) } ?? []).sorted() where !known.contains(key) {
+                decoder.warn("is not supported, and is ignored", at: [key])
+            }
+        }
         if json.array != nil {
             self.node = .steps(try [ActorFlow](from: decoder).map(\.node))
         } else if json["type"] != nil {
             let fields = try FieldReader(decoder)
-            self.node = try Self.node(fields.requiredChoice("type", among: Self.types), fields)
+            let type = try fields.requiredChoice("type", among: Self.types)
+            self.node = try Self.node(type, fields)
+            let known =
+                switch type {
+                case "Agent": ["name", "cls", "timeout"]
+                case "FlatMap": ["first", "next"]
+                case "Zip": ["left", "right"]
+                case "AtLeast": ["n", "flows"]
+                case "Branch": ["source", "mapping"]
+                case "FallbackTo": ["source", "fallback"]
+                case "RecoverWith": ["source", "handler"]
+                case "Loop": ["body", "max_iter"]
+                case "LoopWithState": ["body", "max_iter", "init_state"]
+                case "Notify", "Tap": ["source", "side"]
+                case "Guard": ["source", "check"]
+                default: ["flows"]
+                }
+            warnOfFields(except: known + ["type"])
         } else if let (key, type) = Self.mapping(in: json) {
             self.node = try Self.node(type, FieldReader(decoder).requiredSection(key))
+            warnOfFields(except: [key])
         } else if let key = Self.lists.first(where: { json[$0]?.array != nil }), json["concurrency"] == nil {
             let fields = try FieldReader(decoder)
             // A whole file begins with the flow's name.
             if key == "steps" { _ = try fields.optional("flow", as: String.self) }
+            warnOfFields(except: key == "steps" ? [key, "flow"] : [key])
             self.node =
                 switch key {
                 case "steps": try fields.required(key, as: ActorFlow.self).node
@@ -63,6 +88,8 @@ package struct ActorFlow: Decodable {
                 }
         } else {
             self.node = try FlowNode(from: decoder)
+            if json["agent"] != nil { warnOfFields(except: ["agent", "timeout"]) }
+            if json["flow"] != nil { warnOfFields(except: ["flow"]) }
         }
     }
 

@@ -209,8 +209,9 @@ def from_wire(error: Mapping[str, Any], agent: str = "", run: str = "") -> MeshE
     known = CodedError.classes.get(_HTTP_CODES.get(code, code))
     if known is None:
         return MeshError(code, message, agent, run, details, hint)
-    if known is InvalidInput and not details and (violations := _VIOLATION.findall(message.partition(": ")[2])):
+    if known is InvalidInput and not details and message.startswith("the input breaks the contract"):
         # The node checks an input before a worker does, and has the violations only in its message.
+        violations = _VIOLATION.findall(message.partition(": ")[2])
         details = {"errors": [{"pointer": pointer.removesuffix("/"), "message": text} for pointer, text in violations]}
     if known is InvalidInput and isinstance(details, dict) and isinstance(details.get("errors"), list):
         details = {**details, "errors": [_with_pydantic_names(each) for each in details["errors"]]}

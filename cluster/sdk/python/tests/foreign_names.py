@@ -2,7 +2,7 @@
 
 from typing import Any
 
-# Asya, docs/reference/specs/asyncactor-crd.md at 1e462538: every field of `spec`, each with a valid value.
+# Asya, its reference page "AsyncActor CRD" at 1e462538: every field of `spec`, each with a valid value.
 ASYA_SPEC: dict[str, Any] = {
     "image": "python:3.13-slim",
     "imagePullPolicy": "Always",
@@ -49,7 +49,7 @@ ASYA_RESILIENCY = {
     },
     "rules": [{"errors": ["TimeoutError"], "policy": "default"}],
 }
-# Asya, docs/reference/env-vars.md at 34d9fed8: the variables of the runtime and the crew, and the sidecar's for routing
+# Asya, "Environment Variables" at 34d9fed8: the variables of the runtime and the crew, and the sidecar's for routing
 # and resiliency, without those that meshnode reads.
 ASYA_VARIABLES = """
     ASYA_HANDLER ASYA_SOCKET_DIR ASYA_SOCKET_NAME ASYA_SOCKET_CHMOD ASYA_ENABLE_VALIDATION ASYA_LOG_LEVEL

@@ -174,10 +174,11 @@ def test_the_hooks_that_nothing_calls_are_named(mesh: AgentMesh, caplog: pytest.
     mesh.actor("/plain")(kind("Plain", "on_receive", *lifecycle))
     assert caplog.text == ""
     options: dict[str, Any] = {
+        "stop": "ONE_TIME",
         "middleware": [kind("Timed", "__call__", *lifecycle)()],
         "restarts": kind("AllForOneStrategy")(),
     }
-    mesh.actor("/carts", **options | {"stop": "ONE_TIME"})(kind("Cart", "on_receive", *own))
+    mesh.actor("/carts", **options)(kind("Cart", "on_receive", *own))
     mesh.agent("search")(kind("Search", "execute", *lifecycle, *own)().execute)
     mesh.agent(kind("Whole", "execute"))
     hooks = {"Cart": own, "Timed": lifecycle, "Search": lifecycle + own, "Whole": ["execute"]}
