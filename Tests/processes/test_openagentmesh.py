@@ -66,6 +66,7 @@ class Differences(AgentCase):
                 await mesh.call("order.take", {"counts": [1, "many"]})
         problems = {tuple(each["loc"]): each["msg"] for each in refused.exception.details["errors"]}
         self.assertEqual(problems, {("counts", 1): "must be integer, not string", ("name",): "is missing"})
+        self.assertEqual({each["type"] for each in refused.exception.details["errors"]}, {"type", "missing"})
 
     @with_mesh
     async def test_subjects_and_options_without_effect_are_named(self, mesh):

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from typing import Any, ClassVar
 
 from pydantic_core import to_json
+
+from ._notices import log
 
 
 class MeshError(Exception):
@@ -59,11 +60,16 @@ class CodedError(MeshError):
     """Base of the errors that stand for one code: `class NotFound(CodedError, code="not_found")`."""
 
     classes: ClassVar[dict[str, type[CodedError]]] = {}
+    default_code: ClassVar[str]
 
     def __init_subclass__(cls, code: str | None = None) -> None:
         if code is not None:
-            cls.code = code
+            cls.code = cls.default_code = code
             cls.classes[code] = cls
+        elif isinstance(own := vars(cls).get("code"), str) and own != cls.default_code:
+            # Callers catch the base class, which they find by its code.
+            advice = f"write `class {cls.__name__}({cls.__bases__[0].__name__}, code={own!r})`"
+            log.warning("%s.code has no effect, and its errors have '%s'; %s", cls.__name__, cls.default_code, advice)
 
     def __init__(
         self,
@@ -75,7 +81,7 @@ class CodedError(MeshError):
         hint: str | None = None,
         code: str | None = None,
     ) -> None:
-        super().__init__(code, message, agent, request_id, details, hint)
+        super().__init__(code or self.default_code, message, agent, request_id, details, hint)
 
 
 class InvalidInput(CodedError, code="invalid_input"):
@@ -193,7 +199,6 @@ def node_too_old(feature: str) -> MeshError:
     return MeshError("unsupported", f"the node is too old for {feature}", hint="upgrade the mesh")
 
 
-_VIOLATION = re.compile(r"(?:^|; )(/.*?): (.*?) \(\w+\)(?=; /|$)")
 _HTTP_CODES = {
     "invalid_argument": "invalid_input",
     "unauthenticated": "connection_denied",
@@ -209,19 +214,4 @@ def from_wire(error: Mapping[str, Any], agent: str = "", run: str = "") -> MeshE
     known = CodedError.classes.get(_HTTP_CODES.get(code, code))
     if known is None:
         return MeshError(code, message, agent, run, details, hint)
-    if known is InvalidInput and not details and message.startswith("the input breaks the contract"):
-        # The node checks an input before a worker does, and has the violations only in its message.
-        violations = _VIOLATION.findall(message.partition(": ")[2])
-        details = {"errors": [{"pointer": pointer.removesuffix("/"), "message": text} for pointer, text in violations]}
-    if known is InvalidInput and isinstance(details, dict) and isinstance(details.get("errors"), list):
-        details = {**details, "errors": [_with_pydantic_names(each) for each in details["errors"]]}
     return known(message, agent=agent, request_id=run, details=details, hint=hint)
-
-
-def _with_pydantic_names(problem: Any) -> Any:
-    """Programs for OpenAgentMesh read `loc` and `msg`."""
-    match problem:
-        case {"pointer": str(pointer), "message": message}:
-            parts = (part.replace("~1", "/").replace("~0", "~") for part in pointer.split("/")[1:])
-            return {"loc": [int(part) if part.isdecimal() else part for part in parts], "msg": message, **problem}
-    return problem

@@ -15,6 +15,7 @@ import foreign_names
 from meshnode import AgentMesh, asya
 from meshnode.__main__ import _combine
 from meshnode._notices import warn_once
+from meshnode._worker._loading import UsageError
 from meshnode.asya import _markers, serve
 from meshnode.testing import FakeNode
 
@@ -99,6 +100,8 @@ def test_the_variables_of_an_earlier_manifest_and_references_to_them_are_set() -
         ([{"name": "DRY_RUN", "valueFrom": {"secretKeyRef": {}}}], "DRY_RUN is not set, since its valueFrom"),
         ([{"name": "DRY_RUN", "value": True}], "DRY_RUN is not set, since its value is not a string"),
         ([{"name": "PYTHONOPTIMIZE", "value": "hidden"}], "PYTHONOPTIMIZE is not set"),
+        ([{"name": "TZ", "value": "hidden"}], "env TZ "),
+        ([{"name": "ASYA_HANDLER", "value": "hidden"}], "the worker's target names the handler"),
         ([{"name": "A=B", "value": "hidden"}, 5], "entry 2 of env has no effect"),
         ({"DRY_RUN": "hidden"}, "env has no effect"),
         ([{"name": "OWN", "value": "hidden"}], "OWN of mail keeps the value"),
@@ -111,6 +114,33 @@ def test_a_variable_that_is_not_set_is_named(env: Any, warning: str, caplog: pyt
     assert warning in caplog.text
     assert "hidden" not in caplog.text
     assert dict(os.environ) == before
+
+
+def test_a_syntax_error_does_not_quote_the_manifest() -> None:
+    Path("actors.yaml").write_text('kind: AsyncActor\nspec:\n  env: [{name: KEY, value: "hidden}]\n')
+    with pytest.raises(UsageError, match="line 3") as refusal:
+        serve(AgentMesh(), f"{module(MAIL)}:mail", manifests=["actors.yaml"])
+    assert "hidden" not in str(refusal.value)
+
+
+@pytest.mark.parametrize(("path", "warns"), [(".status.error.message", 1), (".status", 1), (".status.error.type", 0)])
+async def test_reading_the_message_of_an_error_warns_of_its_form(
+    path: str, warns: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    text = f"""
+def fail(p): raise ValueError("bad")
+def report(p): yield {{"read": (yield "GET", "{path}")}}
+def guarded(p):  # asya: flow
+    try:
+        p = fail(p)
+    except ValueError:
+        p = report(p)
+    return p
+"""
+    serve(mesh := AgentMesh(), module(text))
+    async with FakeNode(mesh):
+        assert str(await mesh.call("guarded", {})).count("'ValueError: bad'") == warns
+    assert caplog.text.count("begins with the exception's class") == warns
 
 
 def test_handlers_that_share_a_worker_are_told_of_each_other(caplog: pytest.LogCaptureFixture) -> None:

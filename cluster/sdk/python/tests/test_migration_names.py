@@ -17,9 +17,21 @@ from pydantic import BaseModel
 import foreign_names
 import meshnode
 import meshnode.flow
-from meshnode import AgentContract, AgentMesh, ChunkSequenceError, HandlerError, InvalidInput, MeshError, MeshTimeout
+from meshnode import (
+    AgentContract,
+    AgentMesh,
+    ChunkSequenceError,
+    HandlerError,
+    InvalidInput,
+    MeshError,
+    MeshTimeout,
+    Usage,
+)
+from meshnode._client._input_errors import with_input_errors
+from meshnode._errors import from_wire
 from meshnode._notices import warn_once
 from meshnode._values._chunks import ChunkFilter
+from meshnode._values._exceptions import describe, rebuild, record
 from meshnode.testing import FakeNode
 
 
@@ -77,6 +89,8 @@ async def test_errors_have_the_fields_of_openagentmesh(mesh: AgentMesh) -> None:
         release.set()
     [problem] = invalid.value.details["errors"]
     assert (problem["loc"], problem["msg"]) == (["counts", 1], problem["message"])
+    # A real node refuses the input before the worker sees it.
+    assert (problem["type"], problem["input"]) == ("type" if "keyword" in problem else "int_parsing", None)
     assert (late.value.subject, late.value.timeout) == ("mesh.agent.wait", 0.05)
     for error in (MeshTimeout("a.b", 2), pickle.loads(pickle.dumps(MeshTimeout(subject="a.b", timeout=2)))):
         assert (error.subject, error.timeout, error.message) == ("a.b", 2, "no message on a.b within 2 s")
@@ -90,6 +104,46 @@ async def test_errors_have_the_fields_of_openagentmesh(mesh: AgentMesh) -> None:
     with pytest.raises(ChunkSequenceError) as differs:
         chunks.accept(None, 9)
     assert differs.value.details == {"step": None, "expected_seq": 3, "got_seq": 1}
+
+
+def test_a_subclass_of_a_coded_error_keeps_that_code(caplog: pytest.LogCaptureFixture) -> None:
+    class Gone(meshnode.NotFound):
+        code = "gone"
+
+    assert isinstance(from_wire(describe(Gone("m"))), meshnode.NotFound)
+    assert "write `class Gone(NotFound, code='gone')`" in caplog.text
+
+
+def test_a_refused_input_has_its_errors_only_for_a_client(caplog: pytest.LogCaptureFixture) -> None:
+    text = "the input breaks the contract of a: /n: is missing (required); /k/0: must be integer, not string (type)"
+    refusal = {"code": "invalid_input", "message": text}
+    assert from_wire(refusal).details == {}
+    error = with_input_errors(from_wire(refusal))
+    assert rebuild(json.loads(json.dumps(record(error)))).details == error.details  # type: ignore[attr-defined]
+    missing, wrong = error.details["errors"]
+    assert (missing["type"], missing["loc"], missing.get("ctx", 1), caplog.text) == ("missing", ["n"], 1, "")
+    assert (wrong["type"], wrong["loc"], wrong.get("input")) == ("type", ["k", 0], None)
+    assert ("the `type` of" in caplog.text, "the `input` of" in caplog.text) == (True, True)
+
+
+def test_the_time_of_registration_is_named(caplog: pytest.LogCaptureFixture) -> None:
+    contract = AgentContract.model_validate({"name": "a", "registered_at": "2026-01-01"})
+    assert "registered_at= of AgentContract has no effect" in caplog.text
+    assert contract.registered_at is None
+    assert "does not record a contract's registered_at" in caplog.text
+
+
+def test_usage_is_read_and_written_as_the_model_of_openagentmesh() -> None:
+    class Reply(BaseModel):
+        usage: Usage
+
+    fields = {"input_tokens": 3, "output_tokens": 4, "total_tokens": 7, "estimated_cost_usd": 0.5}
+    usage = Reply.model_validate({"usage": fields}).usage
+    assert (usage, usage.model_dump(exclude_none=True)) == (Usage(3, 4, 0.5), fields)
+    assert Usage.model_validate_json(usage.model_dump_json()) == usage
+    assert Usage.model_validate({"total_tokens": "9"}) == Usage(9)
+    stored = '{"usage":{"tokens_in":3,"tokens_out":4,"cost":0.5,"model":null}}'
+    assert Reply.model_validate_json(stored, strict=True).model_dump_json() == stored
 
 
 async def test_the_options_for_nats_are_refused_or_named(
@@ -127,10 +181,14 @@ async def test_a_closing_gate_lets_a_handler_finish_its_event(
     mesh: AgentMesh, monkeypatch: pytest.MonkeyPatch, seconds: float, end: str
 ) -> None:
     gate, release, log = Gate(seconds), asyncio.Event(), asyncio.Queue[str]()
+    unsubscribed = asyncio.Event()
 
     async def messages(*_: Any, **__: Any) -> AsyncGenerator[meshnode.MeshMessage[bytes]]:
-        while True:
-            yield meshnode.MeshMessage("orders", payload=b"1")
+        try:
+            while True:
+                yield meshnode.MeshMessage("orders", payload=b"1")
+        finally:
+            unsubscribed.set()
 
     @mesh.agent(active_when=gate, sources=[mesh.subject_source("orders")])
     async def bill(order: int) -> None:
@@ -148,6 +206,7 @@ async def test_a_closing_gate_lets_a_handler_finish_its_event(
         gate.values.put_nowait(False)
         while not node.peers[0].inactive:
             await asyncio.sleep(0.002)
+        await unsubscribed.wait()
         if end == "finished":
             release.set()
         if end != "closed":
@@ -184,8 +243,8 @@ def test_the_hooks_that_nothing_calls_are_named(mesh: AgentMesh, caplog: pytest.
     hooks = {"Cart": own, "Timed": lifecycle, "Search": lifecycle + own, "Whole": ["execute"]}
     expected = [f"{name}.{hook} " for name in hooks for hook in hooks[name]] + ["stop='ONE_TIME'", "AllForOneStrategy"]
     assert [each for each in expected if each not in caplog.text] == []
-    with pytest.raises(TypeError, match="the middleware Logged of Other must be a function"):
-        mesh.actor("/other", middleware=[kind("Logged", "on_receive")()])(kind("Other", "on_receive"))
+    mesh.actor("/other", middleware=[kind("Logged", "on_receive")()])(kind("Other", "on_receive"))
+    assert "each turn of Other fails, since its middleware Logged is not a function" in caplog.text
 
 
 @pytest.mark.parametrize(

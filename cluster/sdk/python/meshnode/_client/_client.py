@@ -22,6 +22,7 @@ from .._values._targets import Target, agent_name, output_type
 from .._values._usage import Budget, OnBusy, run_options, start_options
 from .._waiting import wait_for
 from ._documents import Documents
+from ._input_errors import with_input_errors
 from ._key_prefixes import KeyPrefixes
 from ._runs import Question, Run, chunks_of, outcome
 from ._schedules import Schedules
@@ -339,6 +340,7 @@ def _headers(delivery: Delivery, idempotency_key: str | None, prefix: str = "") 
 
 def _attribute(error: MeshError, agent: str, headers: dict[str, str], *, goes_on: bool = True) -> None:
     error.agent = agent
+    with_input_errors(error)
     if isinstance(error, MeshTimeout):
         error.subject = f"mesh.agent.{agent}"
     if isinstance(error, GaveUp) and (key := headers.get("Idempotency-Key")):

@@ -17,6 +17,7 @@ from .._threads import invoke
 from .._values import _json
 from .._values._chunks import ChunkFilter
 from .._values._usage import Usage
+from ._input_errors import with_input_errors
 from ._retries import RetryPreview, settlements
 from ._workspaces import Workspace
 
@@ -330,7 +331,7 @@ def outcome(run: Mapping[str, Any], returns: Any = None) -> Any:
         )
     if status == "canceled":
         raise RunCanceled(f"the run {id} of '{agent}' was canceled", agent=agent, request_id=id)
-    raise from_wire(run.get("error") or {}, agent, id)
+    raise with_input_errors(from_wire(run.get("error") or {}, agent, id))
 
 
 async def chunks_of(

@@ -15,6 +15,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar, overload
 
 from .. import _processes, _threads
+from .._client._input_errors import with_input_errors
 from .._client._observe import LogLevel
 from .._client._runs import Run
 from .._client._subjects import FAILED
@@ -415,6 +416,7 @@ class AgentMesh(Host):
             with contextlib.suppress(MeshError):
                 await self.publish(f"mesh.errors.{handler.name}", error.to_json(), headers=FAILED)
 
+        with_input_errors(error)
         event = "validation_error" if error.code == "invalid_input" else "request_failed"
         self._note(handler.name, "warn", event, error.request_id, error.message, {"code": error.code})
         if self._loop is not None and len(self._tasks) < _TASKS_MAX:

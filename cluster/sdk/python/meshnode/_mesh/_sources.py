@@ -7,7 +7,7 @@ import contextlib
 import dataclasses
 import logging
 import typing
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, Literal
 
@@ -34,7 +34,8 @@ class SubjectSource:
         async with contextlib.aclosing(mesh.messages(self.subject, queue_group=self.queue_group)) as messages:
             async for message in messages:
                 if message.payload or "X-Mesh-Stream-End" not in message.headers:
-                    await _deliver(mesh, handler, message, KVEntry(message.subject, message.payload or b"", 0))
+                    entry = KVEntry(message.subject, message.payload or b"", 0)
+                    await _deliver(mesh, handler, message, entry, messages)
 
 
 @dataclass(frozen=True)
@@ -55,7 +56,7 @@ class KVSource:
         async with contextlib.aclosing(mesh.kv.changes(self.pattern, replay=self.on_init == "replay")) as entries:
             async for entry in entries:
                 if entry.operation == "PUT" or envelope_of(handler.input_type) is KVEntry:
-                    await _deliver(mesh, handler, MeshMessage(entry.key, {}, entry.value), entry)
+                    await _deliver(mesh, handler, MeshMessage(entry.key, {}, entry.value), entry, entries)
 
 
 @dataclass(frozen=True)
@@ -139,7 +140,9 @@ def _evaluate(predicate: Callable[[Any], bool], value: bytes | None, name: str) 
         return None
 
 
-async def _deliver(mesh: Host, handler: Handler, message: MeshMessage[bytes], entry: KVEntry[bytes]) -> None:
+async def _deliver(
+    mesh: Host, handler: Handler, message: MeshMessage[bytes], entry: KVEntry[bytes], events: AsyncGenerator[Any]
+) -> None:
     """The handler's annotation chooses between the two forms of one event. A failure does not end the source."""
     try:
         envelope = envelope_of(handler.input_type)
@@ -152,13 +155,13 @@ async def _deliver(mesh: Host, handler: Handler, message: MeshMessage[bytes], en
         if handler.needs_run:
             await mesh.start(handler.name, value)
         else:
-            await _draining(handler(value), getattr(handler.active_when, "drain_timeout", 0))
+            await _draining(handler(value), getattr(handler.active_when, "drain_timeout", 0), events)
     except Exception as error:
         log.warning("%s failed on %s", handler.name, entry.key, exc_info=error)
         mesh._report_error(handler, from_wire(_exceptions.describe(error), handler.name))
 
 
-async def _draining(call: Awaitable[Any], seconds: float) -> None:
+async def _draining(call: Awaitable[Any], seconds: float, events: AsyncGenerator[Any]) -> None:
     """Awaits a call. If the agent's condition stops the source meanwhile, the call has `seconds` to end."""
     if not seconds:
         await call
@@ -168,6 +171,7 @@ async def _draining(call: Awaitable[Any], seconds: float) -> None:
         await asyncio.wait([task])
     except asyncio.CancelledError as cancellation:
         try:
+            await events.aclose()  # The other members of a queue group get its messages from now on.
             await asyncio.wait([task], timeout=seconds if cancellation.args == (GATE_CLOSED,) else 0)
         finally:
             task.cancel()

@@ -10,9 +10,11 @@ from typing import Any, Literal
 from pydantic import BaseModel, ConfigDict, Field, field_validator, model_validator
 
 from .._errors import InvocationMismatch
+from .._notices import warn_once
 from ._coercions import DECLARED
 
 _YEAR_SECONDS = 365 * 86_400
+_NOT_RECORDED = "the mesh does not record a contract's registered_at, so it is None"
 
 
 class AgentSpec(BaseModel):
@@ -115,6 +117,19 @@ class AgentContract(CatalogEntry):
     def _as_declared(cls, schema: dict[str, Any] | None) -> Any:
         return schema and schema.get(DECLARED, schema)
 
+    @model_validator(mode="before")
+    @classmethod
+    def _warn_of_derived_fields(cls, fields: Any) -> Any:
+        for name in ("subject", "capabilities", "skills", "registered_at"):
+            if isinstance(fields, dict) and name in fields and name not in cls.model_fields:
+                warn_once(f"the argument {name}= of AgentContract has no effect")
+        return fields
+
+    @property
+    def registered_at(self) -> None:
+        """None, with a warning, since the mesh does not record it."""
+        warn_once(_NOT_RECORDED)
+
     @property
     def subject(self) -> str:
         return f"mesh.agent.{self.name}"
@@ -138,6 +153,7 @@ class AgentContract(CatalogEntry):
 
     def to_registry_json(self) -> str:
         """OpenAgentMesh's form of a contract, without `registered_at`, which the mesh does not record."""
+        warn_once(_NOT_RECORDED)
         own = {name: getattr(self, name) for name in ("subject", "tags", "chunk_schema", "mcp")}
         own = {name: value for name, value in own.items() if value is not None}
         return json.dumps({**self.to_agent_card(), "x-agentmesh": own})

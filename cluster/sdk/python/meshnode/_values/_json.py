@@ -95,6 +95,16 @@ def convert(value: Any, adapter: TypeAdapter[Any] | None, what: str, failure: Fa
     return value if adapter is None else parse(encode(value), adapter, what, failure)
 
 
+def convert_input(value: Any, adapter: TypeAdapter[Any] | None, what: str) -> Any:
+    """Like `convert`, for the input of an agent. Each of its errors also has pydantic's `type`."""
+    try:
+        return value if adapter is None else adapter.validate_json(encode(value))
+    except ValidationError as error:
+        pairs = zip(_problems(error), error.errors(), strict=False)
+        problems = [{**problem, "type": original["type"]} for problem, original in pairs]
+        raise InvalidInput(f"{what} is invalid: {_summary(error)}", details={"errors": problems}) from None
+
+
 def parse(data: bytes | str, adapter: TypeAdapter[Any] | None, what: str, failure: Failure) -> Any:
     try:
         return from_json(data) if adapter is None else adapter.validate_json(data)

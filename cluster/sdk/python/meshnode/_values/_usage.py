@@ -6,7 +6,19 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from pydantic import GetCoreSchemaHandler, TypeAdapter
+from pydantic_core import core_schema, to_json
+
 OnBusy = Literal["queue", "interrupt", "reject", "steer"]
+_OPENAGENTMESH = ("input_tokens", "output_tokens", "total_tokens", "estimated_cost_usd")
+_AMOUNTS: TypeAdapter[dict[str, Any]] = TypeAdapter(dict[str, int | float | None])
+
+
+def _renamed(fields: Any) -> Any:
+    if not isinstance(fields, dict) or fields.keys().isdisjoint(_OPENAGENTMESH):
+        return fields
+    given = _AMOUNTS.validate_python({name: fields[name] for name in _OPENAGENTMESH if name in fields})
+    return {**vars(Usage(**given)), **fields}
 
 
 @dataclass(init=False)
@@ -50,6 +62,31 @@ class Usage:
     @property
     def estimated_cost_usd(self) -> float:
         return self.cost
+
+    def model_dump(self, *, exclude_none: bool = False) -> dict[str, Any]:
+        """The fields under OpenAgentMesh's names."""
+        fields = {name: getattr(self, name) for name in (*_OPENAGENTMESH, "model")}
+        return {name: value for name, value in fields.items() if value is not None or not exclude_none}
+
+    def model_dump_json(self, *, exclude_none: bool = False) -> str:
+        return to_json(self.model_dump(exclude_none=exclude_none)).decode()
+
+    @classmethod
+    def model_validate(cls, fields: Any) -> Usage:
+        """Takes either set of names, as a field of a pydantic model does."""
+        return TypeAdapter(cls).validate_python(fields)
+
+    @classmethod
+    def model_validate_json(cls, text: str | bytes) -> Usage:
+        return TypeAdapter(cls).validate_json(text)
+
+    @classmethod
+    def __get_pydantic_core_schema__(cls, source: Any, handler: GetCoreSchemaHandler) -> core_schema.CoreSchema:
+        """Pydantic does not call `__init__`, and would drop OpenAgentMesh's names."""
+        schema = handler(source)
+        dataclass_schema: Any = handler.resolve_ref_schema(schema)
+        dataclass_schema["schema"] = core_schema.no_info_before_validator_function(_renamed, dataclass_schema["schema"])
+        return schema
 
     def fields(self) -> dict[str, Any]:
         """The `usage` of a frame, if there is any."""

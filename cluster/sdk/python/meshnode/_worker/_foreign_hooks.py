@@ -25,7 +25,9 @@ def check_actor(cls: type, restarts: object, middleware: Iterable[object]) -> No
     for each in middleware:
         if not callable(each):
             form = "a function `async (ctx, message, next)`, which calls `await next(message)`"
-            raise TypeError(f"the middleware {type(each).__name__} of {cls.__name__} must be {form}")
+            log.warning(
+                "each turn of %s fails, since its middleware %s is not %s", cls.__name__, type(each).__name__, form
+            )
         _warn_of(type(each), _MIDDLEWARE)
 
 

@@ -15,7 +15,6 @@ from pydantic import PydanticUserError, TypeAdapter
 from .. import _threads
 from .._client._entries import KVEntry
 from .._client._subjects import MeshMessage
-from .._errors import InvalidInput
 from .._run._context import BlockingContext, Context
 from .._run._stalls import Ending
 from .._values import _json
@@ -130,7 +129,7 @@ class Handler:
         """The function's argument for a JSON value, or `InvalidInput`."""
         if self._input is not None and value is None and self._input.default is not _EMPTY:
             return self._input.default
-        return _json.convert(value, self._input_adapter, f"the input of '{self.name}'", InvalidInput)
+        return _json.convert_input(value, self._input_adapter, f"the input of '{self.name}'")
 
     async def __call__(self, value: Any = None, context: Context | None = None, ending: Ending | None = None) -> Any:
         """Calls a function that is no generator, with an argument that already has its type."""

@@ -25,6 +25,7 @@ from ._envelope import Envelope, Metadata
 from ._failures import handler_error, status_error
 from ._resiliency import Policy, Resiliency
 from ._router import CallOptions, Router
+from ._unsupported import check_read
 
 
 class Actor:
@@ -133,6 +134,7 @@ class _Invocation:
             case None:
                 pass
             case ("GET", path):
+                check_read(path, self._envelope)
                 return self._metadata.get(path)
             case ("SET", path, value):
                 self._metadata.set(path, value)

@@ -10,7 +10,7 @@ from typing import Any
 from .._notices import log, warn_once
 
 _OBEYED = ("ASYA_MAX_LOOP_ITERATIONS", "ASYA_PAUSE_METADATA", "ASYA_RESUME_MERGE_MODE")
-_READ_AT_START = re.compile(r"PYTHON[A-Z]+|LD_PRELOAD|LD_LIBRARY_PATH")
+_READ_AT_START = re.compile(r"PYTHON[A-Z]+|LD_PRELOAD|LD_LIBRARY_PATH|TZ|LANG|LC_[A-Z]+")
 _REFERENCE = re.compile(r"\$\$|\$\(([^)]+)\)")
 
 
@@ -27,6 +27,9 @@ def variables_of(place: str, entries: Sequence[Any]) -> dict[str, str]:
         name = entry.get("name") if isinstance(entry, dict) else None
         if not isinstance(name, str) or not re.fullmatch(r"[^=\0]+", name):
             log.warning("%s: entry %d of env has no effect, since it has no valid `name`", place, number)
+            continue
+        if name == "ASYA_HANDLER":
+            log.warning("%s: env ASYA_HANDLER has no effect, since the worker's target names the handler", place)
             continue
         value, others = entry.get("value", ""), sorted(map(str, entry.keys() - {"name", "value"}))
         if others:

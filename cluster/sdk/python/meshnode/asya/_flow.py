@@ -134,15 +134,12 @@ class Flow:
     ) -> tuple[Any, Envelope]:
         """Executes statements or an expression in a step. Returns the value, and the message as the code left it."""
         tree = ast.Module(code, []) if isinstance(code, list) else ast.Expression(code)
-        tree = copy.deepcopy(tree)
-        for call in [each for each in ast.walk(tree) if isinstance(each, ast.Call)]:
-            call.func = ast.Call(ast.Name(_CALLEE, ast.Load()), [call.func], [])
 
         async def evaluate() -> Any:
             names = {**FUNCTIONS, **self._names, node.variable: copy.deepcopy(envelope.payload), _RESULT: result}
             names[_CALLEE] = callee
             mode = "exec" if isinstance(code, list) else "eval"
-            compiled = compile(ast.fix_missing_locations(tree), self._filename, mode, ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
+            compiled = compile(_with_callees(tree), self._filename, mode, ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
             try:
                 value = await _threads.invoke(eval, compiled, names)
             except Exception as error:
@@ -162,3 +159,11 @@ class Flow:
     def _route(envelope: Envelope, actor: str | None = None) -> Route:
         """A route to the actor and back, or without one, a route that is back at the flow."""
         return Route(prev=envelope.route.prev, curr=actor or BACK_TO_FLOW, next=[BACK_TO_FLOW] if actor else [])
+
+
+def _with_callees(tree: ast.Module | ast.Expression) -> ast.Module | ast.Expression:
+    """A copy in which each `f(x)` is `callee(f)(x)`, so that a module stands for its function."""
+    tree = copy.deepcopy(tree)
+    for call in [each for each in ast.walk(tree) if isinstance(each, ast.Call)]:
+        call.func = ast.Call(ast.Name(_CALLEE, ast.Load()), [call.func], [])
+    return ast.fix_missing_locations(tree)

@@ -69,7 +69,9 @@ def read_manifests(path: Path) -> list[Manifest]:
         raise UsageError("reading a manifest needs PyYAML; pip install pyyaml") from None
     try:
         manifests = []
-        for number, document in enumerate(yaml.safe_load_all(path.read_bytes()), 1):
+        with path.open("rb") as file:  # Given bytes, a syntax error would quote its line, which may hold a secret.
+            documents = list(yaml.safe_load_all(file))
+        for number, document in enumerate(documents, 1):
             kind = document.get("kind") if isinstance(document, dict) else None
             if kind == "AsyncActor" or (isinstance(document, dict) and "resiliency" in document):
                 manifests.append(Manifest.parse(path, document))

@@ -72,14 +72,14 @@ class Service:
         concurrency: int,
         flow_only: bool,
     ) -> None:
-        if concurrency < 1:
-            raise UsageError(f"the concurrency must be at least 1, not {concurrency}")
         self._name, self._concurrency, self._flow_only = name, concurrency, flow_only
         self._manifests = Manifests([Path(path) for path in manifests])
         if manifests:
             self._manifests.prepare(dict(pair for target in targets for pair in self._expected(target)))
 
     def register(self, mesh: AgentMesh, targets: Sequence[Target]) -> None:
+        if targets and self._concurrency < 1:
+            raise UsageError(f"the concurrency must be at least 1, not {self._concurrency}")
         registry = _Registry(mesh, self._manifests, self._concurrency, self._flow_only)
         for target in targets:
             self._add(registry, target)

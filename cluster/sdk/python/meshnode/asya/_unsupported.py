@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from .._notices import warn_once
-from ._envelope import Envelope
+from ._envelope import Envelope, parse_path
 from ._environment import secret_variables
 from ._source import Source
 
@@ -82,6 +82,16 @@ def check_message(envelope: Envelope, *, has_ended: bool = False) -> None:
             warn_once(f"the header x-asya-{name} is passed on, and has no effect")
     if has_ended and not envelope.failed and "x-asya-pause" in envelope.headers:
         warn_once("the header x-asya-pause did not pause a message; put x-pause into its route")
+
+
+def check_read(path: str, envelope: Envelope) -> None:
+    """For a handler's GET. The message keeps its form, since open runs and their handlers rely on it."""
+    error, keys = envelope.status.get("error"), parse_path(path)
+    if isinstance(error, dict) and keys == ["status", "error", "message"][: len(keys)]:
+        kind = str(error.get("type")).rpartition(".")[2]
+        if str(error.get("message")).startswith(f"{kind}: "):
+            advice = "Asya's text is what follows the first ': '"
+            warn_once(f"status.error.message begins with the exception's class, as in 'ValueError: bad'; {advice}")
 
 
 def _section(document: Mapping[str, Any], name: str) -> Mapping[str, Any]:
