@@ -62,6 +62,21 @@ class ThisMachine(HardwareCase):
         self.refuse(self.mesh.command("capabilities", "--probe", "--nvml", "sometimes"), 2, "sometimes", "auto")
 
 
+class Declared(HardwareCase):
+    def test_status_has_a_column_for_gpus_only_if_a_member_has_one(self):
+        alpha = self.mesh.create("alpha", "--nvml", "none")
+        self.assertNotIn("GPUS", self.succeed(alpha.command("status")).stdout)
+
+        facts = {"gpu.0.model": "Z9", "gpu.0.memory.total": "24GiB", "gpu.0.memory.free": "20GiB"}
+        self.mesh.join("beta", "--nvml", "none", *(f"--capability={key}={value}" for key, value in facts.items()))
+        self.mesh.wait_members(2)
+        alpha.wait_until("the GPU is known", lambda: self.capabilities(alpha, "beta").items() >= facts.items())
+        for command in "status", "members":
+            text = self.succeed(alpha.command(command)).stdout
+            self.assertRegex(text, r"(?m)^NAME .* GPUS +CAPABILITIES\nalpha .* - +-\nbeta .* 1 Z9 +-$")
+        self.assertIn("20.0/24.0GiB", self.succeed(alpha.command("capabilities")).stdout)
+
+
 class Driver(HardwareCase):
     def test_gpus_appear_change_fail_hang_and_disappear_for_all_to_see(self):
         library = self.driver(count=2, busy=30)

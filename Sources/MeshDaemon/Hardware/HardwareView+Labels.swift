@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshDocuments
 
 extension HardwareView {
     /// From what a member advertises; nil if nothing of it is hardware. Values come from other machines: what is no
@@ -52,9 +53,10 @@ extension HardwareView.GPU {
     }
 }
 
-/// `1024MiB`, as facts are written.
+/// A size with its unit. Detected sizes are in MiB, but an operator may declare `24GiB`.
 private func bytes(_ text: String) -> Int? {
-    number(text, "MiB").flatMap { $0 <= Int.max >> 20 ? $0 << 20 : nil }
+    guard text.first?.isNumber == true, text.last?.isNumber == false else { return nil }
+    return try? ByteCountText(parsing: text).bytes
 }
 
 private func number(_ text: String, _ unit: String) -> Int? {

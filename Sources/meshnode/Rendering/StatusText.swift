@@ -60,12 +60,15 @@ public enum StatusText {
     }
 
     /// `isWide` adds what hardware the members have, and leaves out less needful columns where there is no room.
+    /// Without it, the table still names the GPUs, if any member has one.
     public static func members(
         _ members: [MemberView], isWide: Bool = false, width: Int?, color: Bool
     ) -> String {
         let hasReservations = members.contains { $0.capabilities[FactKey.gpuReserved] != nil }
         let hasRoles = members.contains { $0.replicas ?? "held" != "held" }
         let roles: [Table.Column] = hasRoles ? [.left("REPLICAS")] : []
+        let hasGPUs = members.contains { $0.hardware?.gpus.isEmpty == false }
+        let gpus: [Table.Column] = hasGPUs ? [.flexible("GPUS", min: 8)] : []
         let hardware: [Table.Column] =
             [
                 .right("CORES"), .right("MEMORY"), .flexible("GPUS", min: 8), .right("GPU MEMORY").dispensable(1),
@@ -79,7 +82,7 @@ public enum StatusText {
                 .right("SINCE"), optional(.right("INC"), 7), optional(.right("RTT"), 3), .flexible("ZONE", min: 4),
                 optional(.flexible("VERSION", min: 5), 6), optional(.right("ACTORS"), 4),
                 optional(.right("DEPTH"), 5),
-            ] + roles + (isWide ? hardware : []) + [.flexible("CAPABILITIES", min: 8)])
+            ] + roles + (isWide ? hardware : gpus) + [.flexible("CAPABILITIES", min: 8)])
         for member in members {
             let told = member.hardware ?? HardwareView()
             let reserved = member.capabilities[FactKey.gpuReserved].flatMap { try? ByteCountText(parsing: $0).bytes }
@@ -88,6 +91,7 @@ public enum StatusText {
                     CapabilitiesText.cores(told), CapabilitiesText.memory(told), CapabilitiesText.gpus(told),
                     CapabilitiesText.gpuMemory(told),
                 ] + (hasReservations ? [Human.bytes(reserved ?? (told.gpus.isEmpty ? nil : 0))] : [])
+            let ofGPUs: [String] = hasGPUs ? [CapabilitiesText.gpus(told)] : []
             let role: [String] = hasRoles ? [Human.text(member.replicas ?? "")] : []
             table.add(
                 [
@@ -95,7 +99,7 @@ public enum StatusText {
                     Human.duration(seconds: member.since_s), String(member.incarnation),
                     Human.milliseconds(member.rtt_ms), Human.text(member.zone), Human.text(member.version),
                     Human.count(member.actors), Human.count(member.mailbox_depth),
-                ] + role + (isWide ? ofHardware : []) + [Human.labels(CapabilitiesText.said(member.capabilities))],
+                ] + role + (isWide ? ofHardware : ofGPUs) + [Human.labels(CapabilitiesText.said(member.capabilities))],
                 styles: [3: member.path == "stream" ? .warning : Style(state: member.state)])
         }
         return table.text(width: width, color: color)

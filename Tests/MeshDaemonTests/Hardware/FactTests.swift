@@ -63,12 +63,21 @@ struct FactTests {
         #expect(split.gpus[0].mig?[1].memory_free_bytes == 1 << 30)
     }
 
+    @Test("a declared size may have any unit, but needs one")
+    func declaredSizes() throws {
+        let view = try #require(
+            HardwareView(["gpu.0.memory.total": "24GiB", "disk.total": "1GB", "memory.total": "24"]))
+        #expect(view.gpus[0].memory_total_bytes == 24 << 30)
+        #expect(view.disk_total_bytes == 1_000_000_000)
+        #expect(view.memory_total_bytes == nil)
+    }
+
     @Test("what another machine tells can be anything")
     func nonsense() throws {
         let view = try #require(
             HardwareView([
                 "cpu.cores": "nan", "memory.total": "99999999999999999MiB", "memory.available": "-1MiB",
-                "disk.total": "1GB", "gpu.99999999999999999999.model": "x", "gpu.-1.model": "x", "gpu..model": "x",
+                "disk.total": "1XB", "gpu.99999999999999999999.model": "x", "gpu.-1.model": "x", "gpu..model": "x",
                 "gpu.0.mig.x.profile": "x", "gpu.0.mig.0.": "x", "gpu.1.utilization": "9e9%", "gpu.2": "x",
             ]))
         #expect(view.cpu_cores == nil && view.memory_total_bytes == nil && view.memory_available_bytes == nil)
