@@ -2,7 +2,9 @@ import MeshCore
 import MeshTransport
 import Testing
 
-@Suite("Noise against another implementation", .serialized)
+@Suite(
+    "Noise against another implementation", .serialized,
+    .enabled(if: NoisePeer.isAvailable, "the Python package noiseprotocol is missing; scripts/setup installs it"))
 struct NoiseInteropTests {
     private let identity = NodeIdentity.generate()
     private let secret = randomBytes(32)

@@ -43,6 +43,18 @@ final class NoisePeer {
     /// `scripts/setup` may have put the package into an environment of its own.
     private static let python = ProcessInfo.processInfo.environment["MESHNODE_TEST_PYTHON"] ?? "python3"
 
+    /// False only for a plain `swift test` without the package. The scripts set the variable, so they never skip the tests.
+    static var isAvailable: Bool {
+        guard ProcessInfo.processInfo.environment["MESHNODE_TEST_PYTHON"] == nil else { return true }
+        let process = Process()
+        process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
+        process.arguments = [self.python, "-c", "import noise.connection"]
+        process.standardError = FileHandle.nullDevice
+        guard (try? process.run()) != nil else { return false }
+        process.waitUntilExit()
+        return process.terminationStatus == 0
+    }
+
     private let process = Process()
     private let input = Pipe()
     private let output = Pipe()
