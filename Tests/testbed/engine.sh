@@ -22,7 +22,7 @@ choose_client() {
 
 start_engine() {
     ((EUID == 0)) || skip "no Docker engine answers, and only root could start one"
-    command -v dockerd >/dev/null || skip "there is no dockerd here (Debian: docker.io docker-compose debootstrap)"
+    command -v dockerd >/dev/null || skip "there is no dockerd here (scripts/setup --testbed installs it)"
     export DOCKER_HOST="unix://$folder/docker.sock"
     local driver
     # vfs works on every file system; overlay2 spares its copies.
@@ -100,7 +100,7 @@ node_image() {
 
 prepare_engine() {
     grep -qs '^VERSION_CODENAME=bookworm' /etc/os-release || skip "its image is Debian 12, and this machine is not"
-    command -v docker >/dev/null || skip "there is no docker here (Debian: docker.io docker-compose debootstrap)"
+    command -v docker >/dev/null || skip "there is no docker here (scripts/setup --testbed installs it)"
     bounded 20 docker info >/dev/null 2>&1 || start_engine
     choose_client || skip "docker cannot build here: $(tail -n 1 "$folder/build.err")"
     base_image

@@ -1,4 +1,4 @@
-# Five nodes in two zones, agents, a scripted model and two Python workers. For docker-compose 1.29 and, by its documented syntax, Compose v2.
+# Five nodes in two zones, agents, a scripted model and two Python workers. For `docker compose` and for docker-compose 1.29.
 #
 # scripts/testbed builds the image and brings this up; by hand, from this folder, it is `docker compose up -d`.
 # No node is the first: all get the same token and each other's names, and the mesh is whoever finds each other
