@@ -191,6 +191,9 @@ class Packages(PackageCase):
             with zipfile.ZipFile(file) as wheel:
                 (name,) = [each for each in wheel.namelist() if each.endswith("/METADATA")]
                 texts.append(wheel.read(name).decode())
+            self.assertIn("License-Expression: Apache-2.0", texts[-1])
+            self.assertIn("# meshnode for Python", texts[-1])
+            self.assertNotIn("](../", texts[-1])
             requirements = re.findall(r"(?m)^Requires-Dist: (.*)", texts[-1])
             self.assertTrue(requirements)
             self.assertEqual([each for each in requirements if not ("<" in each and ">=" in each)], [])

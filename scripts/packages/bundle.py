@@ -13,7 +13,13 @@ COMMAND_SECONDS = 1800
 # These must match the system's loader, so they are never bundled.
 GLIBC = re.compile(r"(ld-linux.*|lib(c|m|dl|rt|pthread|util|resolv))\.so\.\d+")
 # A node installs these parts of cluster/sdk for deployed projects, since no registry has them.
-SDK_PARTS = ("python/pyproject.toml", "python/meshnode", "typescript/package.json", "typescript/src")
+SDK_PARTS = (
+    "python/pyproject.toml",
+    "python/README.md",
+    "python/meshnode",
+    "typescript/package.json",
+    "typescript/src",
+)
 
 
 class PackageError(Exception):

@@ -11,6 +11,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+import project_page
 from bundle import ROOT, PackageError, run
 
 SDK = ROOT / "cluster/sdk/typescript"
@@ -43,10 +44,14 @@ def build_npm_archive(scratch: Path) -> Path:
     # A project that compiles to CommonJS may resolve types without reading `exports`.
     types = {name.removeprefix("./"): [files["types"]] for name, files in manifest["exports"].items()}
     manifest |= {"types": types.pop(".")[0], "typesVersions": {"*": types}}
+    if links := project_page.links():
+        # npm refuses a trusted publisher unless this names its repository.
+        source = {"type": "git", "url": f"git+{links['Source']}.git", "directory": "cluster/sdk/typescript"}
+        manifest |= {"repository": source, "homepage": links["Documentation"], "bugs": links["Issues"]}
     worker = package / types["worker"][0]
     worker.write_text(LIBRARIES + worker.read_text())
     (package / "package.json").write_text(json.dumps(manifest, indent=2) + "\n")
-    shutil.copyfile(SDK / "README.md", package / "README.md")
+    (package / "README.md").write_text(project_page.readme("cluster/sdk/typescript"))
     shutil.copyfile(ROOT / "LICENSE", package / "LICENSE")
 
     target = scratch / f"meshnode-{manifest['version']}.tgz"

@@ -5,6 +5,7 @@ import shutil
 import sys
 from pathlib import Path
 
+import project_page
 from bundle import FILES, ROOT, Bundle, copy_text, record_requirements, run, write
 
 # Every manylinux system has these. Our copies would need a newer glibc than the rest does.
@@ -17,6 +18,10 @@ def build_sdk_wheel(scratch: Path) -> Path:
     leftovers = shutil.ignore_patterns("build", "*.egg-info", "__pycache__")
     shutil.copytree(ROOT / "cluster/sdk/python", sources, ignore=leftovers)
     shutil.copyfile(ROOT / "LICENSE", sources / "LICENSE")
+    (sources / "README.md").write_text(project_page.readme("cluster/sdk/python"))
+    with (sources / "pyproject.toml").open("a") as project:
+        project.write("\n[project.urls]\n")
+        project.writelines(f'{name} = "{url}"\n' for name, url in project_page.links().items())
     run(sys.executable, "-m", "pip", "wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", wheels, sources)
     (wheel,) = wheels.iterdir()
     return wheel
