@@ -137,6 +137,16 @@ class Supplied(AgentCase):
         lines = "\n".join(expected).splitlines()
         self.assertEqual((run["output"].splitlines(), streamed.splitlines()), (lines, lines))
 
+    def test_patterns_ignore_case_only_in_astromeshs_files(self) -> None:
+        text, rules = "Project Heron", [{"type": "content_filter", "blocked_patterns": [r"project \w+"]}]
+        for version, expected in {"astromesh": "[FILTERED]", "meshnode": text}.items():
+            definition = json.loads(self.definition(version, self.model([text]), guardrails={"output": rules}))
+            self.request("POST", "/v1/definitions", definition | {"apiVersion": f"{version}/v1"})
+            run = self.ask(version)
+            self.assertEqual(run["output"], expected)
+            steps = self.get(f"/v1/runs/{run['id']}/steps")["steps"]
+            self.assertEqual(text in json.dumps(steps), expected == text, steps)
+
 
 class Warnings(AgentCase):
     def warnings(self, name: str, spec: dict[str, object], kind: str = "Agent") -> str:

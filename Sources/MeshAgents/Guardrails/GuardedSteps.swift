@@ -37,9 +37,10 @@ private struct StepGuard {
         self.audience = reader.audience
         do {
             for var section in reader.guardrails.compactMap(\.object) {
-                // The rules were checked when they were applied, perhaps with this version's tolerance.
+                let asWritten = try? Document(.object(section)).decode(Guardrails.self)
+                // An older release has not recorded whether the rules were applied with this version's tolerance.
                 section["apiVersion"] = "astromesh/v1"
-                let guardrails = try Document(.object(section)).decode(Guardrails.self)
+                let guardrails = try asWritten ?? Document(.object(section)).decode(Guardrails.self)
                 self.rules += guardrails.inputRules + guardrails.outputRules
                 for (index, rule) in guardrails.outputRules.enumerated() where rule.action != .warn {
                     let answer = reader.history.outcome(of: "guardrail/output/\(index)" + StepKey.classifierSuffix)

@@ -69,7 +69,8 @@ struct Guardrail: Sendable, Decodable {
             let patterns: [String] = try fields.optional("blocked_patterns") ?? []
             for (index, pattern) in patterns.enumerated() {
                 do throws(InvalidValue) {
-                    let regex = try BoundedRegex(pattern, isUnicode: true)
+                    // Astromesh ignores case.
+                    let regex = try BoundedRegex((decoder.isLenient ? "(?i)" : "") + pattern, isUnicode: true)
                     self.detectors.append(Detector(regex: regex, finding: "blocked content", replacement: "[FILTERED]"))
                 } catch {
                     throw decoder.error("is not a regular expression: \(error)", at: ["blocked_patterns", "\(index)"])

@@ -193,9 +193,11 @@ extension Guardrails: Decodable {
             throw decoder.error("must have at most 32 rules")
         }
         if self.outputRules.contains(where: { $0.action != .warn }) || !self.classifiers.isEmpty {
-            self.forSteps = [
+            var rules: JSONObject = [
                 "input": try fields.optional("input") ?? [], "output": try fields.optional("output") ?? [],
             ]
+            if decoder.isLenient { rules["apiVersion"] = "astromesh/v1" }
+            self.forSteps = .object(rules)
         }
     }
 }
