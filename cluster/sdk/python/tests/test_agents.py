@@ -88,6 +88,7 @@ async def test_the_signature_gives_the_shape(mesh: AgentMesh) -> None:
             "shopping": (False, True),
             "watcher": (False, False),
         }
+        assert {(each.kind, each.workers) for each in await mesh.catalog(invocable=True)} == {("Function", 1)}
         assert [each.name for each in await mesh.catalog(channel="shop")] == ["shop.responder", "shop.streamer"]
         assert [each.name for each in await mesh.discover(tags=["a", "b"])] == ["shop.responder"]
         assert (await mesh.contract("trigger")).description == "Counts."

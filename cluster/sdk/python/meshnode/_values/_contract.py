@@ -93,6 +93,10 @@ class CatalogEntry(BaseModel):
     tags: list[str] = Field(default_factory=list)
     invocable: bool = True
     streaming: bool = False
+    kind: str = "Function"
+    """`Function` for a worker's handler, `Agent` for a YAML definition."""
+    workers: int = 0
+    """How many workers were attached when this was read. A call of a `Function` without any waits for one."""
 
 
 class AgentContract(CatalogEntry):
@@ -101,16 +105,12 @@ class AgentContract(CatalogEntry):
     tools = [contract.to_openai_tool() for contract in await mesh.discover(invocable=True)]
     """
 
-    kind: str = "Function"
-    """`Function` for a worker's handler, `Agent` for a YAML definition."""
     namespace: str | None = None
     labels: dict[str, str] = Field(default_factory=dict)
     input_schema: dict[str, Any] | None = None
     output_schema: dict[str, Any] | None = None
     chunk_schema: dict[str, Any] | None = None
     mcp: bool = True
-    workers: int = 0
-    """How many workers were attached when the contract was read."""
 
     @field_validator("input_schema")
     @classmethod
