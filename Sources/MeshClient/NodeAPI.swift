@@ -122,7 +122,11 @@ package final class NodeAPI: Sendable {
             prepared.body = .stream(AsyncThrowingStream { try next().map(ByteBuffer.init(bytes:)) }, length: .unknown)
         }
         let begun = ContinuousClock.now
-        do { return try await client.execute(prepared, timeout: TimeAmount(timeout)) } catch {
+        do {
+            return try await DroppedHandshake.retrying {
+                try await client.execute(prepared, timeout: TimeAmount(timeout))
+            }
+        } catch {
             throw Self.failure(error, timeout: timeout, wasConnected: .now - begun > self.connectTimeout)
         }
     }

@@ -109,7 +109,13 @@ struct ModelCandidate: Sendable, Decodable {
             try routed?[0] ?? fields.choice("provider", among: names, unsupported: Providers.unsupported)
             ?? fields.choice("source", among: names, unsupported: Providers.unsupported) ?? "openai_compat"
         guard var provider = Providers.all[self.providerName] else { preconditionFailure("an unlisted provider") }
-        self.model = try routed?[1] ?? fields.optional("model") ?? provider.defaultModel ?? fields.required("model")
+        var defaultModel = provider.defaultModel
+        if self.providerName == "openai_compat", let server = try fields.optional("endpoint", as: Endpoint.self),
+            !".\(server.host)".hasSuffix(".api.openai.com")
+        {
+            defaultModel = SuggestedModels.compatibleDefault
+        }
+        self.model = try routed?[1] ?? fields.optional("model") ?? defaultModel ?? fields.required("model")
         guard !self.model.isEmpty else { throw fields.error("model", "must not be empty") }
         if Providers.served.contains(self.providerName) {
             self.endpoint = nil

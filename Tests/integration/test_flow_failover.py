@@ -31,7 +31,7 @@ class Failover(AgentCase):
 
         model = self.model(reply)
         text = (EXAMPLES / "flows.yaml").read_text()
-        text = text.replace("{provider: ollama, model: llama3.2}", f'{{endpoint: "{model.url}/v1"}}')
+        text = text.replace('{provider: ollama, model: "qwen3.5:4b"}', f'{{endpoint: "{model.url}/v1"}}')
         agent_client.apply(self.nodes, name, text)
         run = self.start(name, "tides")
         for pause in pauses:

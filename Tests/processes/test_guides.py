@@ -15,7 +15,7 @@ from typed_support import guide, prints, shows, type_page
 class Guides(AgentCase):
     def read(self, page, model=None, expected=()):
         chat = model or self.model(echo)
-        for name, server in {"llama3.2": chat, "gpt-5-mini": chat, "nomic-embed-text": self.webhook(embed)}.items():
+        for name, server in {"qwen3.5:4b": chat, "gpt-6-luna": chat, "nomic-embed-text": self.webhook(embed)}.items():
             scripted = f'provider: openai_compat, endpoint: "{server.url}/v1", model: {name}'
             page = re.sub(f"provider: (ollama|openai), model: {name}", scripted, page)
         self.assertNotRegex(page, r"provider: (ollama|openai)\b")

@@ -2,7 +2,9 @@
 
 import base64
 import json
+import os
 import re
+import subprocess
 import sys
 import unittest
 from collections.abc import Callable
@@ -219,6 +221,41 @@ class OutsideServices(MemoryCase):
         self.assertRegex(
             result.stdout, "(?s)no RAG pipeline 'gone'.*HTTP 401: bad key.*fix: check the key in .*MODEL_KEY"
         )
+
+    def test_an_unknown_model_has_a_command_that_lists_the_others(self) -> None:
+        def answer(request: Request) -> Any:
+            if request.method == "POST":
+                return Status(int(request.body["model"]), {"error": {"message": "Invalid model"}})
+            names = ("Authorization", "x-api-key", "anthropic-version")
+            return [request.path, *filter(None, map(request.headers.get, names))]
+
+        def listed(hint: str) -> list[str]:
+            environment = {"PATH": os.environ["PATH"], "MODEL_KEY": API_KEY}
+            command = hint.partition("by running: ")[2]
+            self.assertNotIn(API_KEY, command)
+            return json.loads(subprocess.run(["sh", "-c", command], env=environment, capture_output=True).stdout)
+
+        server, bearer = self.enterContext(Service(answer)), f"Bearer {API_KEY}"
+        for provider, path, status, expected in [
+            ("openai", "", 404, ["/v1/models", bearer]),
+            ("openai_compat", "/v1beta/openai", 400, ["/v1beta/openai/models", bearer]),
+            ("openai_responses", "/v1", 404, ["/v1/models", bearer]),
+            ("anthropic", "", 404, ["/v1/models", API_KEY, "2023-06-01"]),
+            ("ollama", "", 404, ["/api/tags", bearer]),
+        ]:
+            model = {"provider": provider, "endpoint": server.url + path, "model": str(status)}
+            model["api_key_env"] = "MODEL_KEY"
+            error = self.ask(self.agent(server, primary=model), status="failed")["error"]
+            self.assertEqual(listed(error["hint"]), expected)
+            if provider in ("openai", "ollama"):
+                check = self.node.command("rag", "query", self.pipeline(embeddings=model), "hello")
+                self.assertEqual(listed(check.stderr), expected)
+
+    def test_only_openais_default_model_has_changed(self) -> None:
+        for provider, expected in {"openai": "gpt-6-luna", "openai_compat": "gpt-4o-mini"}.items():
+            model = self.model(["Hello."])
+            self.ask(self.agent(model, primary={"provider": provider, "model": None}))
+            self.assertEqual(model.requests[0].body["model"], expected)
 
 
 if __name__ == "__main__":

@@ -21,7 +21,7 @@ import time
 from pathlib import Path
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/tutorial.md"
-PAGE_MODEL = "openai:gpt-5-mini"
+PAGE_MODEL = "openai:gpt-6-luna"
 IS_REAL = __name__ == "__main__" and len(sys.argv) > 1
 PATIENCE = 900 if IS_REAL else 120
 # What the page's model says to each last message: a text, or the name of a tool and an order.

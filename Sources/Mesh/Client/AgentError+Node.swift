@@ -10,6 +10,10 @@ extension AgentError {
         case .unreachable(let cause):
             self.init(
                 .connectionFailed, "no node answers at \(node): \(cause)", hint: "start one with 'meshnode dev'")
+        case .tls(let cause, _) where DroppedHandshake.isCause(of: cause):
+            self.init(
+                .connectionFailed, "\(node) closed the connection during the TLS handshake",
+                hint: "check that the node is running with --tls-cert")
         case .tls(let cause, _):
             self.init(
                 .tlsFailed, "the TLS handshake with \(node) failed: \(cause)",

@@ -25,6 +25,7 @@ public final class NodeClient: Sendable {
             guard let failure = cause as? NodeFailure else { return (cause, nil) }
             let error = AgentError(failure, at: node.address)
             if case .unreachable = failure { return (error, .unreachable) }
+            if case .tls(let cause, _) = failure, DroppedHandshake.isCause(of: cause) { return (error, .unreachable) }
             if error.has(.connectionFailed) { return (error, .lost) }
             return (error, error.has(.unavailable) || error.has(.overloaded) ? .unavailable : nil)
         }

@@ -15,7 +15,7 @@ struct WhatsApp: Sendable {
     private let api: Endpoint
 
     init(_ config: FieldReader?) throws {
-        self.api = try config?.optional("api_url") ?? Endpoint("https://graph.facebook.com/v21.0")
+        self.api = try config?.optional("api_url") ?? Endpoint("https://graph.facebook.com/v26.0")
         self.verifyToken = try Self.secret("verify_token", in: config)
         self.accessToken = try Self.secret("access_token", in: config, sentTo: self.api)
         let number: String? = try config?.optional("phone_number_id")

@@ -55,6 +55,11 @@ enum Wording {
         ]
     /// These outrank `noFiles`, as in `the image format is not supported`.
     static let badFile = ["format", "dimension", "pixel", "exceed", "too large", "too small", "media type", "mime"]
+    /// Some servers say this with another status than 404.
+    static let unknownModel = [
+        "model_not_found", "model not found", "invalid model", "invalid_model", "unknown model", "not a valid model",
+        "model not exist", "model does not exist", "model identifier is invalid", "model_decommissioned",
+    ]
     /// A wait follows.
     static let waits = ["retrydelay", "retry in", "retry after", "try again in", "try again after", "retry_after"]
 

@@ -39,7 +39,7 @@ public struct EmbeddingSpec: Sendable, Decodable {
         }
         self.query = try EmbeddingInput("query", prefixes: prefixes, types: types)
         self.document = try EmbeddingInput("document", prefixes: prefixes, types: types)
-        let defaultModel = ["ollama": "nomic-embed-text", "hf": "default", "llamacpp": "default"][name]
+        let defaultModel = ["ollama": SuggestedModels.ollamaEmbeddings, "hf": "default", "llamacpp": "default"][name]
         self.model = try fields.optional("model") ?? defaultModel ?? fields.required("model")
         self.dimension = try fields.integer("dimension", in: 1...Self.dimensionMax)
         self.timeout = try fields.duration("timeout", in: .milliseconds(1) ... .seconds(3_600)) ?? .seconds(120)

@@ -87,7 +87,7 @@ extension ModelClient {
                 let asked = answer.retryAfter ?? error.retryAfter(at: answer.status)
                 cause = "HTTP \(answer.status)\(asked.map { " (it asks to wait for \($0))" } ?? ""): \(error.message)"
                 let isSpent = SpentBudget.isReported(by: error, status: answer.status)
-                hint = isSpent ? SpentBudget.hint : Self.hint(forStatus: answer.status, spec)
+                hint = isSpent ? SpentBudget.hint : Self.hint(forStatus: answer.status, error, spec)
                 failure = .status(answer.status, error, retryAfter: asked)
                 isTransient = failure?.isTransient == true
             } catch is TimedOut {
@@ -112,7 +112,7 @@ extension ModelClient {
                 let lacksToken = spec.endpoint != nil && request == nil
                 cause = network.message
                 hint = network.hint
-                isTransient = network.kind == .closed || lacksToken
+                isTransient = network.kind == .closed || network.kind == .droppedHandshake || lacksToken
             }
             if mayShrink, let refusal = failure.flatMap(BatchRefusal.init) { throw refusal }
             let error = AgentError(.embeddingFailed, "\(spec.label): \(cause)", hint: hint)
@@ -130,8 +130,11 @@ extension ModelClient {
         return ServerError(body: body, key: nil).status ?? 500
     }
 
-    private static func hint(forStatus status: UInt, _ spec: EmbeddingSpec) -> String {
-        switch status {
+    private static func hint(forStatus status: UInt, _ error: ServerError, _ spec: EmbeddingSpec) -> String {
+        if status == 404 || status == 400 && error.isUnknownModel, let endpoint = spec.endpoint {
+            return "check that the server has this model; " + ModelListing(endpoint: endpoint, access: spec.access).hint
+        }
+        return switch status {
         case 300..<400: "redirects are not followed; set embeddings.endpoint to the final URL"
         case 401, 403:
             spec.access.hint ?? "name a key with embeddings.api_key_env or embeddings.api_key_file"

@@ -10,7 +10,7 @@ public struct Endpoint: Sendable, Decodable, CustomStringConvertible {
     /// Longer words that paths of APIs have, and that are no credentials.
     private static let publicSegments: Set<Substring> = [
         ".well-known", "a2a", "agent-card.json", "completions", "deployments", "embeddings", "messages", "oauth2",
-        "responses", "services", "webhooks",
+        "responses", "services", "v1beta", "webhooks",
     ]
 
     private let origin: String

@@ -1,12 +1,13 @@
 internal import AsyncHTTPClient
 internal import Glibc
+internal import MeshClient
 internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
 
 /// An error of the HTTP client, in words for an operator.
 public struct NetworkFailure: Error, CustomStringConvertible {
-    public enum Kind: Sendable { case refused, unknownHost, timeout, tls, closed, forbidden, other }
+    public enum Kind: Sendable { case refused, unknownHost, timeout, droppedHandshake, tls, closed, forbidden, other }
 
     public let kind: Kind
     public let message: String
@@ -50,6 +51,11 @@ public struct NetworkFailure: Error, CustomStringConvertible {
                 (
                     .timeout, "no connection became available",
                     "lower max_concurrency, or allow the node more connections"
+                )
+            } else if DroppedHandshake.isCause(of: error) {
+                (
+                    .droppedHandshake, "the server closed the connection during the TLS handshake",
+                    "check the server's load, and that it speaks HTTPS for this host name"
                 )
             } else if client == .remoteConnectionClosed || error as? HTTPParserError == .invalidEOFState
                 || codes.contains(ECONNRESET) || codes.contains(EPIPE) || (isTLS && detail == "uncleanShutdown")

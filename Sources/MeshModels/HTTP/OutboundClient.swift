@@ -48,6 +48,10 @@ public final class OutboundClient: Sendable {
     /// The deadline is for the head of the response. `NetworkFailure` explains the errors.
     package func execute(_ request: HTTPClientRequest, deadline: NIODeadline) async throws -> HTTPClientResponse {
         try ClosedTargets.check(request.url)
+        return try await DroppedHandshake.retrying { try await self.send(request, deadline: deadline) }
+    }
+
+    private func send(_ request: HTTPClientRequest, deadline: NIODeadline) async throws -> HTTPClientResponse {
         guard let proxy = self.network.proxy(for: request.url) else {
             return try await self.direct.execute(request, deadline: deadline)
         }

@@ -116,7 +116,7 @@ enum ModelFailure: Error {
                 case .tls: .modelTLSFailed
                 case .closed: .modelStreamInterrupted
                 case .forbidden: .addressRefused
-                case .other: .modelProviderUnavailable
+                case .droppedHandshake, .other: .modelProviderUnavailable
                 }
             return AgentError(code, failure.message, hint: failure.hint)
         case .timeout(let limit, let wasAlive):
@@ -197,7 +197,12 @@ enum ModelFailure: Error {
         case 402, 412:
             code = .modelRequestRejected
             hint = "check the account's credit and the key's budget"
-        case 404: return candidate.provider.notFound(message, model: candidate.model)
+        case 404:
+            var unknown = candidate.provider.notFound(message, model: candidate.model)
+            unknown.hint = candidate.addingListing(to: unknown.hint)
+            return unknown
+        case 400..<429 where error.isUnknownModel:
+            (code, hint) = (.modelRequestRejected, candidate.addingListing(to: "check the model's name"))
         case 429 where lasts:
             code = .modelRateLimited
             hint = "check the account's quota and billing"

@@ -8,7 +8,7 @@ struct OllamaProvider: Provider {
     private static let requestFields = ["format", "keep_alive", "think", "truncate", "shift"]
 
     var defaultEndpoint: String? { "http://localhost:11434" }
-    var defaultModel: String? { "llama3" }
+    var defaultModel: String? { SuggestedModels.ollamaDefault }
     var optionalFields: [String] { [] }
     var keyHeader: String { "Authorization" }
     var fileKinds: [ChatFile.Kind] { [.image] }

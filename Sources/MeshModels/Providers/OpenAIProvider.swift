@@ -4,7 +4,8 @@ internal import MeshRuns
 /// OpenAI's chat completions API, and the dialects of the servers that imitate it.
 struct OpenAIProvider: Provider, Equatable {
     var api: ProviderAPI { .chatCompletions(self) }
-    static let openAI = Self(defaultEndpoint: "https://api.openai.com/v1", defaultModel: "gpt-4o-mini", isHosted: true)
+    static let openAI = Self(
+        defaultEndpoint: "https://api.openai.com/v1", defaultModel: SuggestedModels.openAI, isHosted: true)
     static let azure = Self(keyHeader: "api-key", defaultDirectory: "/openai/v1", isHosted: true)
 
     var defaultEndpoint: String?

@@ -34,6 +34,7 @@ struct ServerError {
     var isContextLength: Bool { self.mentions(anyOf: Wording.contextOverflow) }
     var isFiltered: Bool { self.mentions(anyOf: Wording.filteredPrompt) }
     var isInvalidCall: Bool { self.mentions(anyOf: Wording.invalidCall) }
+    var isUnknownModel: Bool { self.mentions(anyOf: Wording.unknownModel) }
     /// The request alone has more tokens than a rate limit allows.
     var exceedsRate: Bool { self.mentions("request too large") && self.mentions("tokens per") }
     /// The same request would fail again, whatever the status says.

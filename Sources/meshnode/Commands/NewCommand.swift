@@ -4,6 +4,7 @@ internal import Glibc
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshEngine
+internal import MeshModels
 internal import MeshRuns
 
 struct NewCommand: ParsableCommand {
@@ -117,8 +118,8 @@ struct NewCommand: ParsableCommand {
         spec:
           identity: {description: Answers questions.}
           model:
-            # For a hosted model: {provider: openai, model: gpt-6-luna, api_key_env: OPENAI_API_KEY}
-            primary: {provider: ollama, model: llama3.2}
+            # For a hosted model: {provider: openai, model: \(SuggestedModels.openAI), api_key_env: OPENAI_API_KEY}
+            primary: {provider: ollama, model: "\(SuggestedModels.ollama)"}
           prompts: {system: You are a helpful assistant. Answer briefly.}
           orchestration: {pattern: react, max_iterations: 10}
         """

@@ -24,7 +24,7 @@ struct TypeScriptTemplate {
         import { agent, serve, tool } from "meshnode/worker";
 
         // Or "anthropic:NAME", "ollama:NAME", or the name of a model that the mesh serves.
-        const MODEL = "openai:gpt-5-mini";
+        const MODEL = "openai:gpt-6-luna";
 
         const orderStatus = tool({
           name: "order_status",

@@ -33,14 +33,14 @@ apiVersion: meshnode/v1
 kind: Agent
 metadata: {name: flows.writer}
 spec:
-  model: {primary: {provider: ollama, model: llama3.2}}
+  model: {primary: {provider: ollama, model: "qwen3.5:4b"}}
   prompts: {system: "Write one paragraph about the topic."}
 ---
 apiVersion: meshnode/v1
 kind: Agent
 metadata: {name: flows.critic}
 spec:
-  model: {primary: {provider: ollama, model: llama3.2}}
+  model: {primary: {provider: ollama, model: "qwen3.5:4b"}}
   prompts: {system: "Rate the paragraph from 1 to 10, and say what would improve it."}
   output_schema: {score: {type: integer, required: true}, feedback: {type: string, required: true}}
 ---
@@ -48,26 +48,26 @@ apiVersion: meshnode/v1
 kind: Agent
 metadata: {name: flows.editor}
 spec:
-  model: {primary: {provider: ollama, model: llama3.2}}
+  model: {primary: {provider: ollama, model: "qwen3.5:4b"}}
   prompts: {system: "Revise the draft as the review asks. Reply with the paragraph only."}
 ---
 apiVersion: meshnode/v1
 kind: Agent
 metadata: {name: flows.bold}
 spec:
-  model: {primary: {provider: ollama, model: llama3.2}}
+  model: {primary: {provider: ollama, model: "qwen3.5:4b"}}
   prompts: {system: "Answer boldly and briefly. If you are given an answer, improve it."}
 ---
 apiVersion: meshnode/v1
 kind: Agent
 metadata: {name: flows.careful}
 spec:
-  model: {primary: {provider: ollama, model: llama3.2}}
+  model: {primary: {provider: ollama, model: "qwen3.5:4b"}}
   prompts: {system: "Answer carefully and briefly. If you are given an answer, correct it."}
 ---
 apiVersion: meshnode/v1
 kind: Agent
 metadata: {name: flows.merger}
 spec:
-  model: {primary: {provider: ollama, model: llama3.2}}
+  model: {primary: {provider: ollama, model: "qwen3.5:4b"}}
   prompts: {system: "Merge the references into one answer to the input."}

@@ -4,8 +4,8 @@ metadata: {name: classify}
 spec:
   identity: {description: Labels a support ticket.}
   model:
-    # For OpenAI, use {provider: openai, model: gpt-5-mini}, and set OPENAI_API_KEY.
-    primary: {provider: ollama, endpoint: "http://127.0.0.1:11434", model: llama3.2}
+    # For OpenAI, use {provider: openai, model: gpt-6-luna}, and set OPENAI_API_KEY.
+    primary: {provider: ollama, endpoint: "http://127.0.0.1:11434", model: "qwen3.5:4b"}
   prompts:
     system: Label the support ticket. It is urgent if the customer cannot work or is losing money.
   input_schema:

@@ -4,8 +4,8 @@ metadata: {name: notes}
 spec:
   identity: {description: Keeps notes.}
   model:
-    # For OpenAI, use {provider: openai, model: gpt-5-mini}, and set OPENAI_API_KEY.
-    primary: {provider: ollama, endpoint: "http://127.0.0.1:11434", model: llama3.2}
+    # For OpenAI, use {provider: openai, model: gpt-6-luna}, and set OPENAI_API_KEY.
+    primary: {provider: ollama, endpoint: "http://127.0.0.1:11434", model: "qwen3.5:4b"}
   prompts:
     system: You help the user to keep notes. Write each note to a Markdown file.
   tools:

@@ -5,8 +5,8 @@ metadata: {name: coder}
 spec:
   identity: {description: Turns a ticket into a pull request.}
   model:
-    # For OpenAI, use {provider: openai, model: gpt-5-mini}, and set OPENAI_API_KEY.
-    primary: {provider: ollama, endpoint: "http://127.0.0.1:11434", model: llama3.2, context_tokens: 32000}
+    # For OpenAI, use {provider: openai, model: gpt-6-luna}, and set OPENAI_API_KEY.
+    primary: {provider: ollama, endpoint: "http://127.0.0.1:11434", model: "qwen3.5:4b", context_tokens: 32000}
   prompts:
     system: |
       You resolve a ticket in the git repository in your workspace. Your branch is agent/{{ session_id or 'ticket' }}.

@@ -1,7 +1,7 @@
 from meshnode import Context, Mesh
 
 # Or "anthropic:NAME", "ollama:NAME", or the name of a model that the mesh serves.
-MODEL = "openai:gpt-5-mini"
+MODEL = "openai:gpt-6-luna"
 
 mesh = Mesh()
 

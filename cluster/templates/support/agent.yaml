@@ -4,8 +4,8 @@ metadata: {name: support}
 spec:
   identity: {description: Answers questions about orders and refunds them.}
   model:
-    # For OpenAI, use {provider: openai, model: gpt-5-mini}, and set OPENAI_API_KEY.
-    primary: {provider: ollama, endpoint: "http://127.0.0.1:11434", model: llama3.2}
+    # For OpenAI, use {provider: openai, model: gpt-6-luna}, and set OPENAI_API_KEY.
+    primary: {provider: ollama, endpoint: "http://127.0.0.1:11434", model: "qwen3.5:4b"}
   prompts:
     system: You help the customers of a bicycle shop. Look up an order before you refund it. Answer briefly.
   tools:

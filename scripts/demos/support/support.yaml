@@ -7,5 +7,5 @@ spec:
     primary:
       provider: ollama # or openai_compat, with an endpoint that ends in /v1 and perhaps api_key_env
       endpoint: http://127.0.0.1:11434
-      model: llama3.2
+      model: qwen3.5:4b
       timeout: 300

@@ -64,7 +64,7 @@ _current_call: ContextVar[ToolCallPart | None] = ContextVar("meshnode_tool_call"
 class MeshDurability(BaseDurabilityCapability[Any]):
     """Records the agent's model requests and tool calls as steps of the run that uses it.
 
-        assistant = Agent("openai:gpt-5", name="assistant", capabilities=[MeshDurability()])
+        assistant = Agent("openai:gpt-6.2-sol", name="assistant", capabilities=[MeshDurability()])
 
         @mesh.agent
         async def support(question: str) -> str:

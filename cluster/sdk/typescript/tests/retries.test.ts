@@ -151,6 +151,9 @@ test("an error is judged with its causes and its members", () => {
     caused(coded("UND_ERR_CONNECT_TIMEOUT")),
     caused(coded("ENOTFOUND", "getaddrinfo")),
     Object.assign(new AggregateError([coded("ETIMEDOUT", "connect")]), { code: "ETIMEDOUT" }),
+    Object.assign(coded("ECONNRESET"), {
+      message: "Client network socket disconnected before secure TLS connection was established",
+    }),
     new MeshError("signal_timeout", "late"),
     Object.assign(new Error(), { status: 503, response: null }),
     cycle,

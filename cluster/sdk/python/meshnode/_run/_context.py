@@ -71,9 +71,10 @@ class Context(Methods):
 
             reply = await ctx.chat("small", question, system="Be brief.", tools=[lookup], history=True)
 
-        `model` is a served model, an agent whose `spec.model` to use, or a name such as "openai:gpt-5". `prompt` is a
-        string or a list of messages, and `history` puts the session's last runs before it. `tools` are functions,
-        which may take a context. Each model call and each tool call is a step, and text streams to the run's readers.
+        `model` is a served model, an agent whose `spec.model` to use, or a name such as "openai:gpt-6-luna".
+        `prompt` is a string or a list of messages, and `history` puts the session's last runs before it. `tools` are
+        functions, which may take a context. Each model call and each tool call is a step, and text streams to the
+        run's readers.
         With `strict_tools=True`, the provider keeps the model's arguments to the schemas of these functions.
         `mcp` names an agent whose MCP tools the model gets too, and `parameters` go into the model's request.
         `tools_of` names an agent whose tools and skills it gets, with their approvals and the workspace.

@@ -30,7 +30,7 @@ const STREAM_SILENCE_MS = 45_000;
 const ANSWER_MS = 10_000;
 const UPLOAD_BYTES_PER_MS = 20;
 const NOT_CONNECTED =
-  /ECONNREFUSED|ENOENT|ENOTFOUND|EAI_AGAIN|E(HOST|NET)UNREACH|CONNECT_TIMEOUT|Connection ?refused|certificate/i;
+  /ECONNREFUSED|ENOENT|ENOTFOUND|EAI_AGAIN|E(HOST|NET)UNREACH|CONNECT_TIMEOUT|Connection ?refused|certificate|before secure TLS/i;
 const BROWSER_HINT = "check the URL, and that the node was started with --cors-origin and this page's origin";
 
 /** A failure after which another node, or a later request, may succeed. */

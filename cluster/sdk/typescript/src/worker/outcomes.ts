@@ -6,6 +6,8 @@ const TIMEOUT = /timed?_?out/i;
 const LOST =
   /^(ECONNRESET|ECONNABORTED|EPIPE|UND_ERR_SOCKET|UND_ERR_RES_CONTENT_LENGTH_MISMATCH|ERR_STREAM_PREMATURE_CLOSE)$/;
 const UNCONNECTED = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ERR_SOCKET_CONNECTION_TIMEOUT)$/;
+/** Node gives a dropped TLS handshake the code of any reset. */
+const DROPPED_HANDSHAKE = /before secure TLS connection was established/;
 
 // With these a gateway says that it has lost the server behind it, which may have got the request.
 const GATEWAY_STATUSES: unknown[] = [502, 504, 520, 524];
@@ -29,6 +31,7 @@ const membersOf = ({ errors }: Failure): unknown[] => (Array.isArray(errors) ? e
 
 /** Node tries each address of a host, and reports all of those failures in one error. */
 function isUnconnected(error: Failure): boolean {
+  if (DROPPED_HANDSHAKE.test(error.message)) return true;
   const [members, isConnect] = [membersOf(error), (each: unknown) => (each as Failure)?.syscall === "connect"];
   return UNCONNECTED.test(String(error.code)) || isConnect(error) || (members.length > 0 && members.every(isConnect));
 }
