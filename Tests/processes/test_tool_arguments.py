@@ -13,7 +13,7 @@ import jsonschema
 from agent_support import webhook_tool
 from memory_support import MemoryCase, seeds
 from provider_replies import chat, claude, responses, stream
-from scripted import Call, echo
+from scripted import Call, Status, echo
 from sdk_support import start_worker
 
 Schema = dict[str, Any]
@@ -183,6 +183,71 @@ class ToolArguments(MemoryCase):
                     (each.get("strict", False), each.get("parameters") or each["input_schema"]) for each in offered
                 ]
                 self.assertEqual(shown, [(True, sent), (False, given)])
+
+    def offered_as_strict(self, provider: str, schemas: list[Schema]) -> tuple[list[Schema | None], str]:
+        """What the provider gets of each schema as a required argument, or None without `strict`; and the warnings."""
+        definitions = {"text": TEXT, "tree": of(children={"type": "array", "items": {"$ref": "#/$defs/tree"}})}
+        tools = []
+        for number, schema in enumerate(schemas):
+            used = {name: each for name, each in definitions.items() if name in schema.get("$ref", "")}
+            tools.append(tool(f"t{number}", {**of(a=schema), "required": ["a"], "$defs": used}, strict=True))
+        model = self.model(
+            stream({"openai": chat, "openai_responses": responses, "anthropic": claude}[provider]("Hi."))
+        )
+        run = self.ask(self.agent(model, primary={"provider": provider}, tools=tools))
+        offered = [each.get("function", each) for each in model.requests[0].body["tools"]]
+        sent = [(each.get("parameters") or each["input_schema"]) if each.get("strict") else None for each in offered]
+        return [each and each["properties"]["a"] for each in sent], str(run["steps"])
+
+    def test_a_strict_schema_has_only_what_its_provider_takes(self) -> None:
+        def noted(schema: Schema, **moved: Any) -> Schema:
+            return {**schema, "description": "It must also fit: " + json.dumps(moved, separators=(",", ":"))}
+
+        texts, bounded = {"type": "array", "items": TEXT}, {**INTEGER, "minimum": 1}
+        described, tree = {"$ref": "#/$defs/text", "description": "A text."}, {"$ref": "#/$defs/tree"}
+        # A schema, and what Anthropic and OpenAI get of it.
+        table: list[tuple[Schema, Schema | None, Schema | None]] = [
+            (bounded, noted(INTEGER, minimum=1), bounded),
+            ({**TEXT, "maxLength": 3}, noted(TEXT, maxLength=3), {**TEXT, "maxLength": 3}),
+            ({**texts, "minItems": 2}, noted(texts, minItems=2), {**texts, "minItems": 2}),
+            ({**TEXT, "format": "uri"}, {**TEXT, "format": "uri"}, noted(TEXT, format="uri")),
+            ({"oneOf": [bounded, TEXT]}, {"anyOf": [noted(INTEGER, minimum=1), TEXT]}, {"anyOf": [bounded, TEXT]}),
+            (described, described, {"description": "A text.", "anyOf": [{"$ref": "#/$defs/text"}]}),
+            (tree, None, tree),
+        ]
+        named = {**of(minimum=INTEGER), "required": ["minimum"], "additionalProperties": False}
+        for schema, sent in [
+            (named, named),
+            ({**texts, "minItems": 1}, {**texts, "minItems": 1}),
+            ({**texts, "uniqueItems": True}, noted(texts, uniqueItems=True)),
+            ({**TEXT, "pattern": "^(?!x)"}, noted(TEXT, pattern="^(?!x)")),
+            ({**TEXT, "oneOf": [{"maxLength": 1}]}, noted(TEXT, oneOf=[{"maxLength": 1}])),
+            ({"allOf": [TEXT]}, {"anyOf": [TEXT]}),
+            ({}, None),
+            ({"type": "object"}, None),
+            ({"type": "object", "additionalProperties": TEXT}, None),
+            ({"type": "array", "prefixItems": [TEXT]}, None),
+            ({"allOf": [of(b=TEXT), of(c=TEXT)]}, None),
+        ]:
+            table.append((schema, sent, sent))
+        for provider, column in {"anthropic": 1, "openai": 2, "openai_responses": 2}.items():
+            offered, steps = self.offered_as_strict(provider, [row[0] for row in table])
+            for row, sent in zip(table, offered, strict=True):
+                self.assertEqual(sent, row[column], provider)
+            self.assertIn("without strict, since that mode cannot describe an object with arbitrary keys", steps)
+
+    def test_a_refused_strict_mode_is_left_and_the_node_still_checks(self) -> None:
+        message = "The compiled grammar is too large, which would cause performance issues."
+        refusal = Status(400, {"type": "error", "error": {"type": "invalid_request_error", "message": message}})
+        model, server = self.model([refusal], [Call("lookup", {"n": 0})], echo), self.webhook(["Found."])
+        exact = webhook_tool(server, parameters=of(n={**INTEGER, "minimum": 1}), strict=True)
+        run = self.ask(self.agent(model, tools=[exact]))
+        self.assertEqual(
+            [each.body["tools"][0]["function"].get("strict") for each in model.requests], [True, None, True]
+        )
+        self.assertIn("without strict, since it has refused that mode", str(run["steps"]))
+        self.assertIn("the arguments of lookup are invalid", run["output"])
+        self.assertEqual(server.requests, [])
 
     def test_only_the_nulls_that_strict_mode_has_forced_are_removed(self) -> None:
         inner = {"type": "array", "items": of(note=TEXT)}

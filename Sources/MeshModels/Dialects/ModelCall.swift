@@ -102,7 +102,9 @@ struct ModelCall: Sendable {
         if self.candidate.getsCacheBreakpoints, provider.api != .ollama, parameters[CacheBreakpoints.field] == nil {
             parameters[CacheBreakpoints.field] = CacheBreakpoints.standard
         }
-        var body = provider.body(of: chat, model: self.candidate.model, parameters: parameters, quirks: quirks)
+        var offered = chat
+        offered.tools = chat.tools.map { self.offered($0, to: provider, warnings: &warnings) }
+        var body = provider.body(of: offered, model: self.candidate.model, parameters: parameters, quirks: quirks)
         if self.candidate.takesCacheKey, parameters["prompt_cache_key"] == nil {
             body["prompt_cache_key"] = chat.cacheKey.map(JSONValue.string)
         }
@@ -112,6 +114,27 @@ struct ModelCall: Sendable {
             tools: chat.tools, avoidsOllama: endpoint != nil && !quirks.contains(.ollamaBehindProxy),
             warnings: warnings,
             staleReasoningEnd: self.staleReasoningEnd, hasLostReasoning: isLossNew)
+    }
+
+    /// A strict tool gets a schema that the provider takes, or is offered as an ordinary tool.
+    private func offered(_ tool: ToolDescription, to provider: any Provider, warnings: inout [String])
+        -> ToolDescription
+    {
+        guard tool.isStrict else { return tool }
+        var offered = tool
+        var reason = "it has refused that mode"
+        if !self.dialect.quirks.contains(.withoutStrictTools) {
+            guard let rules = provider.strictRules else { return tool }
+            do throws(StrictSchema.Obstacle) {
+                offered.parameters = try StrictSchema(rules: rules, root: tool.parameters).fitted()
+                return offered
+            } catch {
+                reason = "that mode cannot describe \(error.feature)"
+            }
+        }
+        warnings.append("\(self.candidate.label) gets the tool '\(tool.name)' without strict, since \(reason)")
+        offered.isStrict = false
+        return offered
     }
 
     /// The index of the last user's message.

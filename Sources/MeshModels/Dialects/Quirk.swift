@@ -36,6 +36,8 @@ enum Quirk: Sendable {
     case textOnly
     /// The answer is requested in one piece.
     case withoutStreaming
+    /// Tools are sent without `strict`, because the server refuses that mode for them.
+    case withoutStrictTools
 }
 
 extension Quirk {
@@ -105,6 +107,12 @@ extension Quirk {
         Sign(
             quirk: .reasoningRefused,
             phrases: ["reasoning_content", "reasoning_details", "'reasoning'", "\"reasoning\"", ".reasoning"]),
+        Sign(
+            quirk: .withoutStrictTools,
+            phrases: [
+                "invalid schema", "schema is too complex", "schemas contain", "compiled grammar", ".custom: ",
+                "input_schema", "strict tool", "strict mode", ".strict", "'strict'", #"\"strict\""#,
+            ], isLasting: false),
     ]
 
     /// These hold for all requests to a model.
