@@ -79,7 +79,8 @@ extension Toolbox {
                 (tool.shownParameters, tool.parameters) = (shown, (try? JSONSchema(either)) ?? entry.parameters)
             }
             tool.name = free
-            tool.action = .external(MCPTool(server: server, name: found.name, originals: originals))
+            let headers = MCPHeaders(of: found.parameters)
+            tool.action = .external(MCPTool(server: server, name: found.name, originals: originals, headers: headers))
             self.tools.append(tool)
         }
     }

@@ -68,7 +68,10 @@ extension MCPConnection {
             for event in try events.messages(in: buffer) {
                 self.receive(key?.redact(event.data, parts: false) ?? event.data)
             }
-            progress = Progress(position: events.position, pause: events.retry ?? progress.pause)
+            // Without a session, a stream cannot be continued.
+            if !self.isStateless {
+                progress = Progress(position: events.position, pause: events.retry ?? progress.pause)
+            }
             // A server need not end the stream.
             if !self.isWaiting(for: id) { break }
         }
@@ -135,6 +138,7 @@ extension MCPConnection {
         request.headers.replaceOrAdd(name: "Accept", value: "application/json, text/event-stream")
         if let session = state.session { request.headers.add(name: "Mcp-Session-Id", value: session) }
         if let version = state.version { request.headers.add(name: "MCP-Protocol-Version", value: version) }
+        if let message, self.isStateless { request.headers.add(contentsOf: MCPHeaders.current.fields(for: message)) }
         return (request, key)
     }
 
@@ -191,7 +195,7 @@ extension MCPConnection {
             let failure = NetworkFailure(error, hiding: key)
             throw AgentError(.toolUnavailable, "at \(endpoint.url): \(failure.message)", hint: failure.hint)
                 .withUnknownOutcome(if: failure.mayHaveArrived || !position.isEmpty)
-                .temporary(if: failure.kind == .refused || failure.kind == .timeout)
+                .temporary(if: [.refused, .timeout, .droppedHandshake].contains(failure.kind))
                 .unsent(if: message != nil && !failure.mayHaveArrived)
         }
     }
@@ -202,12 +206,18 @@ extension MCPConnection {
         async throws -> AgentError
     {
         let status = response.status.code
-        let text = "answered HTTP \(status): \(excerpt(of: try await response.body.first(bytes: 4_096), hiding: key))"
+        let body = try await response.body.first(bytes: 4_096)
+        let text = "answered HTTP \(status): \(excerpt(of: body, hiding: key))"
+        let code = (try? JSON.decode(JSONValue.self, from: body))?["error"]?["code"]?.integer ?? 0
+        let isUpgraded =
+            !self.isStateless && self.state.withLock { $0.isInitialized } && Self.statelessRefusals.contains(code)
         let hasSession = self.state.withLock { $0.isInitialized && ($0.session ?? $0.postURL) != nil }
         switch status {
         // The specification has 404 for an unknown session, and many servers 400. The message has not been executed.
         case 400 where ofMessage && hasSession, 404 where ofMessage && hasSession:
             return AgentError(.mcpSessionExpired, text)
+        // The server has dropped the older revisions since the handshake, which a new connection finds out.
+        case 400 where ofMessage && isUpgraded: return AgentError(.mcpSessionExpired, text)
         case 300..<400:
             let target = response.headers.first(name: "Location")?.prefix { $0 != "?" } ?? ""
             return AgentError(

@@ -8,7 +8,7 @@ internal import MeshSupport
 internal import MeshWorkers
 internal import Synchronization
 
-/// One session with an MCP server, in the revisions that begin with `initialize`. Error messages lack their subject.
+/// One connection to an MCP server. Error messages lack their subject.
 final class MCPConnection: Sendable {
     struct State {
         var lastID = 0
@@ -26,6 +26,7 @@ final class MCPConnection: Sendable {
     static let tooLarge = AgentError(
         .tooLarge, "sent a message of more than \(MCPConnection.messageBytesMax >> 20) MiB",
         hint: "ask the tool for less")
+    static let clientInfo: JSONValue = ["name": "meshnode", "version": "1"]
     private static let versions = ["2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"]
 
     let http: OutboundClient
@@ -70,6 +71,7 @@ final class MCPConnection: Sendable {
 
     func request(_ method: String, _ parameters: JSONValue) async throws -> JSONValue {
         do { try await self.wait { $0.isInitialized } } catch let error as AgentError { throw error.unsent() }
+        if self.isStateless { return try await self.exchangeStatelessly(method, parameters) }
         return try await self.exchange(method, parameters)
     }
 
@@ -112,16 +114,7 @@ final class MCPConnection: Sendable {
 
     private func initialize() async {
         do {
-            let parameters: JSONValue = [
-                "protocolVersion": .string(Self.versions[0]), "capabilities": [:],
-                "clientInfo": ["name": "meshnode", "version": "1"],
-            ]
-            let version = try await self.exchange("initialize", parameters)["protocolVersion"]?.text ?? ""
-            guard Self.versions.contains(version) else {
-                throw AgentError(.toolUnavailable, "speaks the unknown protocol version '\(version.prefix(32))'")
-            }
-            self.state.withLock { $0.version = version }
-            try await self.send(["jsonrpc": "2.0", "method": "notifications/initialized"])
+            try await self.agreeOnVersion()
             self.state.withLock { $0.isInitialized = true }
             self.changed.fire()
         } catch {
@@ -129,7 +122,28 @@ final class MCPConnection: Sendable {
         }
     }
 
-    private func exchange(_ method: String, _ parameters: JSONValue) async throws -> JSONValue {
+    /// `initialize` comes first, since an older server may not survive another first request.
+    private func agreeOnVersion() async throws {
+        let parameters: JSONValue = [
+            "protocolVersion": .string(Self.versions[0]), "capabilities": [:], "clientInfo": Self.clientInfo,
+        ]
+        let version: String
+        do {
+            version = try await self.exchange("initialize", parameters)["protocolVersion"]?.text ?? ""
+        } catch let error as AgentError where error.has(.toolFailed) && !error.isTemporary && error.hint.isEmpty {
+            // A refusal with a hint has another cause, such as a wrong key.
+            return try await self.discover(after: error)
+        }
+        guard Self.versions.contains(version) else {
+            let unknown = AgentError(.toolUnavailable, "speaks the unknown protocol version '\(version.prefix(32))'")
+            guard version == Self.statelessVersion else { throw unknown }
+            return try await self.discover(after: unknown)
+        }
+        self.state.withLock { $0.version = version }
+        try await self.send(["jsonrpc": "2.0", "method": "notifications/initialized"])
+    }
+
+    func exchange(_ method: String, _ parameters: JSONValue) async throws -> JSONValue {
         let (answers, continuation) = AsyncThrowingStream.makeStream(of: JSONValue.self)
         let id = try self.state.withLock { state in
             if let end = state.end { throw end }
@@ -138,7 +152,9 @@ final class MCPConnection: Sendable {
             return state.lastID
         }
         defer {
-            if self.state.withLock({ $0.pending.removeValue(forKey: id) }) != nil, Task.isCancelled {
+            if self.state.withLock({ $0.pending.removeValue(forKey: id) }) != nil, Task.isCancelled,
+                self.notifiesOfCancellation
+            {
                 self.notices.continuation.yield(
                     ["jsonrpc": "2.0", "method": "notifications/cancelled", "params": ["requestId": .integer(id)]])
             }
@@ -151,6 +167,11 @@ final class MCPConnection: Sendable {
             throw AgentError(.toolFailed, "refused \(method): \(ToolLimits.text(of: Array(message.utf8)))")
         }
         throw CancellationError()
+    }
+
+    /// Without a session, the end of the HTTP request cancels it.
+    private var notifiesOfCancellation: Bool {
+        if case .http = self.transport { !self.isStateless } else { true }
     }
 
     private func send(_ message: JSONValue) async throws {

@@ -24,9 +24,7 @@ struct MCPRetries {
 
     /// Nil if the request must not be sent again, or if the server asks for a longer pause than the timeout leaves.
     mutating func pause(after error: AgentError) -> Duration? {
-        // A connection that breaks has an unknown outcome.
-        let isTemporary = error.askedPause != nil || error.has(.toolUnavailable) && error.hasUnknownOutcome
-        guard isTemporary, !self.hasEffect || error.isUnsent, self.retries < Self.retriesMax else { return nil }
+        guard error.isTemporary, !self.hasEffect || error.isUnsent, self.retries < Self.retriesMax else { return nil }
         let backoff = Self.firstPause * Double(1 << self.retries) * Double.random(in: Self.jitter)
         let pause = max(backoff, error.askedPause ?? .zero)
         guard ContinuousClock.now + pause < self.deadline else { return nil }
@@ -41,6 +39,8 @@ extension AgentError {
     private static let unsentMark = "mcp_unsent"
 
     fileprivate var askedPause: Duration? { self.details?[Self.pauseMark]?.integer.map { .milliseconds($0) } }
+    /// A connection that breaks has an unknown outcome.
+    var isTemporary: Bool { self.askedPause != nil || self.has(.toolUnavailable) && self.hasUnknownOutcome }
     fileprivate var isUnsent: Bool { self.details?[Self.unsentMark] == true }
 
     /// Marks a failure that may pass, with the pause that the server has asked for.

@@ -70,6 +70,15 @@ public struct MCPServer: Sendable {
                 guard let name = tool["name"]?.string, !name.isEmpty, self.selected?.contains(name) ?? true else {
                     return nil
                 }
+                // Only results of 2026-07-28 have a type, and only that revision has these headers.
+                if case .http = self.transport, page["resultType"] != nil,
+                    MCPHeaders(of: tool["inputSchema"] ?? [:]) == nil
+                {
+                    StepActivity.current?.warn(
+                        "\(self.subject) has an invalid x-mcp-header in its tool '\(name.prefix(64))', which is left out"
+                    )
+                    return nil
+                }
                 // A step could not record a schema that is nested too deeply.
                 let schema = tool["inputSchema"].map {
                     $0.depth < AgentLimits.valueDepthMax - 2 ? $0 : ShownSchema.of($0)
@@ -99,6 +108,7 @@ struct MCPTool: ExternalTool {
     let name: String
     /// The server's names of the parameters that the model knows by other names.
     var originals: [String: String] = [:]
+    var headers: MCPHeaders?
 
     func call(
         _ arguments: JSONValue, idempotencyKey: String, timeout: Duration, using environment: ToolEnvironment
@@ -115,7 +125,9 @@ struct MCPTool: ExternalTool {
         let parameters: JSONValue = [
             "name": .string(self.name), "arguments": .object(arguments), "_meta": .object(meta),
         ]
-        let result = try await environment.servers.request("tools/call", parameters, of: self.server, timeout: timeout)
+        let result = try await MCPHeaders.$current.withValue(self.headers ?? .current) {
+            try await environment.servers.request("tools/call", parameters, of: self.server, timeout: timeout)
+        }
         let parts = (result["content"]?.array ?? []).map { part -> String in
             (part["text"] ?? part["resource"]?["text"] ?? part["uri"])?.string
                 ?? StepFindings.current?.add(mcpContent: part)
