@@ -31,9 +31,11 @@ package enum SecretUses {
     package static func check(_ definition: ActorDefinition) async throws -> [String] {
         let name = ActorDefinition.name(inKey: definition.name)
         let document = Self.document(of: definition)
-        let places = Self.places(in: document, at: [])
+        // The rest of a function's contract, such as a default in its schema, is the program's own text.
+        let isFunction = definition.kind == WorkerRegistry.kind
+        let places = Self.places(in: document, at: []).filter { !isFunction || $0.first == "channels" }
         guard !places.isEmpty else { return [] }
-        let uses = Self.uses(in: Document(document), ofKind: definition.kind)
+        let uses = Self.uses(in: document, of: definition)
         var warnings: Set<String> = []
         for path in places where uses[path] == nil {
             let field = printable(String(path.joined(separator: ".").prefix(200)))
@@ -85,10 +87,7 @@ package enum SecretUses {
     private static func references(in definition: ActorDefinition) -> [SecretReference] {
         let document = Self.document(of: definition)
         guard !Self.places(in: document, at: []).isEmpty else { return [] }
-        guard definition.kind != WorkerRegistry.kind else {
-            return (try? ChannelInbox.channels(of: definition))?.flatMap(\.storedSecrets) ?? []
-        }
-        return Self.uses(in: Document(document), ofKind: definition.kind).values.flatMap(\.self)
+        return Self.uses(in: document, of: definition).values.flatMap(\.self)
     }
 
     private static func document(of definition: ActorDefinition) -> JSONValue {
@@ -99,8 +98,11 @@ package enum SecretUses {
         ]
     }
 
-    private static func uses(in document: Document, ofKind kind: String) -> [[String]: [SecretReference]] {
-        switch kind {
+    private static func uses(in json: JSONValue, of definition: ActorDefinition) -> [[String]: [SecretReference]] {
+        let document = Document(json)
+        return switch definition.kind {
+        case WorkerRegistry.kind:
+            ChannelInbox.document(ofFunction: definition).secrets(decoding: ChannelInbox.Function.self)
         case AgentDefinitions.kind: document.secrets(decoding: Tolerated<AgentSpec>.self)
         case FlowSpec.kind, FlowSpec.workflowKind: document.secrets(decoding: FlowSpec.self)
         case RAGSpec.kind: document.secrets(decoding: RAGSpec.Fields.self)

@@ -56,15 +56,18 @@ public struct ChannelInbox: Sendable {
             return try AgentSpec(compiled: spec).channels
         }
         if let flow = FlowSpec(definition) { return flow.channels }
-        struct Function: Decodable {
-            var metadata: JSONValue
-            var channels: [Channel]
-        }
+        return try Self.document(ofFunction: definition).decode(Function.self).channels
+    }
+
+    struct Function: Decodable {
+        var metadata: JSONValue
+        var channels: [Channel]
+    }
+
+    static func document(ofFunction definition: ActorDefinition) -> Document {
         // The namespace says whose secrets the channels name.
         let metadata: JSONValue = ["namespace": definition.namespace.map(JSONValue.string) ?? .null]
-        return try Document(["metadata": metadata, "channels": definition.json?["channels"] ?? []]).decode(
-            Function.self
-        ).channels
+        return Document(["metadata": metadata, "channels": definition.json?["channels"] ?? []])
     }
 
     /// Except in Slack, a reply is a step of the run, which the node cannot add to a worker's function.
