@@ -83,6 +83,13 @@ class DevProject(MeshCase):
         finally:
             self.assertIn(text, self.dev.text())
 
+    def test_a_large_directory_hides_no_package(self) -> None:
+        self.save({f"data/{number}.txt": "" for number in range(5_000)})
+        self.save({"web/a.txt": "", "shop/__init__.py": "", "shop/desk.py": MESH + agent("desk")})
+        self.start()
+        self.wait_text("not looking for workers in web/")
+        self.assertEqual(self.output("desk"), "desk x")
+
     def test_only_a_function_that_no_starting_worker_has_gets_a_warning(self):
         model = {"primary": {"provider": "ollama", "endpoint": "http://127.0.0.1:1", "model": "m"}}
         spec = {"model": model, "tools": [{"name": name, "type": "function"} for name in ("lookup", "lokup")]}

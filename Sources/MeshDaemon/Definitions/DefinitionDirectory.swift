@@ -14,6 +14,8 @@ internal import MeshRuntime
 package struct DefinitionDirectory {
     private static let extensions = [".yaml", ".yml", ".json"]
     private static let entriesMax = 20_000
+    /// Far above a definition's limit, so that a large lock or data file is passed over without a word.
+    private static let searchedBytesMax = 16 << 20
 
     private let root: String
     private let includes: (String) -> Bool
@@ -63,27 +65,25 @@ package struct DefinitionDirectory {
     }
 
     private mutating func add(_ path: String, size: Int) throws {
+        guard size <= Self.searchedBytesMax else {
+            return self.skipped.append("\(path) is not read: it is too large for a definition")
+        }
+        guard let bytes = try FileIO.read(path, limit: max(size, DocumentParser.bytesMax)),
+            DefinitionText.mayBeDefinition(bytes) || path.hasSuffix("channels.yaml")
+        else { return }
+        let text = (try? DefinitionFiles.File(name: path, bytes: bytes).text) ?? String(decoding: bytes, as: UTF8.self)
+        if let reason = AstromeshFiles.reasonToSkip(text, named: path) {
+            return self.skipped.append("\(path) is left out: \(reason)")
+        }
+        guard DefinitionText.isDefinition(text) else { return }
         self.byteCount += size
         guard self.byteCount <= DocumentParser.bytesMax else {
             throw MeshError(
                 .tooLarge,
                 "\(path): with this file, \(self.root) has more than \(DocumentParser.bytesMax) bytes to apply",
-                hint: "move files that are not definitions elsewhere, or apply the directory in parts")
+                hint: "apply the directory in parts")
         }
-        guard let bytes = try FileIO.read(path, limit: DocumentParser.bytesMax) else { return }
-        let file = try DefinitionFiles.File(name: path, bytes: bytes)
-        if let reason = AstromeshFiles.reasonToSkip(file.text, named: path) {
-            return self.skipped.append("\(path) is left out: \(reason)")
-        }
-        // Data files of tools may lie beside the definitions. One key is enough, so that a typo in another is reported.
-        let isDefinition = file.text.split(whereSeparator: \.isNewline).contains { line in
-            !line.drop(while: \.isWhitespace).hasPrefix("#")
-                && ["apiVersion", "kind: Actor", "kind: Agent", "kind: Model", "kind: Worker", "kind: Schedule"]
-                    .contains {
-                        line.contains($0)
-                    }
-        }
-        if isDefinition { self.files.append(file) }
+        self.files.append(try DefinitionFiles.File(name: path, bytes: bytes))
     }
 }
 

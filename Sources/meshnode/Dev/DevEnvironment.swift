@@ -35,7 +35,7 @@ final class DevEnvironment: Sendable {
         self.file.withLock { $0 = file }
         printLine("read \(counted(file.variables.count, "variable")) from .env")
         let hidden = file.variables.filter { !$0.value.isEmpty && self.inherited[$0.key] ?? $0.value != $0.value }
-        for note in file.problems.prefix(10) + hidden.keys.sorted().map({ "\($0) keeps the value of the shell" }) {
+        for note in file.problems + hidden.keys.sorted().map({ "\($0) keeps the value of the shell" }) {
             printLine(Style.warning.applied(to: printable("  .env: \(note)"), color: Terminal.hasColor))
         }
         return self.variables != before

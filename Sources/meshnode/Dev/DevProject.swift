@@ -17,7 +17,7 @@ struct DevProject: Equatable {
         var size: UInt64?
     }
 
-    private static let entriesMax = 5_000
+    static let entriesMax = 5_000
     private static let generated: Set = ["node_modules", "__pycache__", "site-packages"]
     private static let notServed: Set<Substring> = ["test", "tests", "build", "dist"]
     private static let notServedScripts = Self.notServed.union(["spec", "__tests__"])
@@ -27,13 +27,20 @@ struct DevProject: Equatable {
     private var files: [String: Version] = [:]
     /// The TypeScript and JavaScript files.
     private var scripts: [String: Version] = [:]
+    /// The first directory that the limit has kept from the search. Python's packages are always searched.
+    private(set) var unsearched: String?
 
     /// - Parameter paths: the only files and directories to look at, however many they are.
     init(directory: String, only paths: Set<String>? = nil) {
         self.directory = directory
         var pending = [""][...]
         var count = 0
-        while paths != nil || count < Self.entriesMax, let prefix = pending.popFirst() {
+        while let prefix = pending.popFirst() {
+            let isPackage = { FileManager.default.fileExists(atPath: directory + "/" + prefix + "__init__.py") }
+            guard paths != nil || count < Self.entriesMax || prefix == "src/" || isPackage() else {
+                self.unsearched = self.unsearched ?? prefix
+                continue
+            }
             let names = (try? FileManager.default.contentsOfDirectory(atPath: directory + "/" + prefix)) ?? []
             guard prefix.isEmpty || !names.contains("pyvenv.cfg") else { continue }
             count += names.count

@@ -44,10 +44,16 @@ final class DevWorkers: Sendable {
             // One for each worker, because Node makes its input non-blocking.
             guard let pipes = try? workers.map({ _ in try FileDescriptor.pipe() }) else { return }
             for pipe in pipes { _ = fcntl(pipe.writeEnd.rawValue, F_SETFD, FD_CLOEXEC) }
-            for file in skipped.filter({ !named.contains($0) }).prefix(10) {
+            for file in skipped where !named.contains(file) {
                 printLine(printable("not running \(file): its directory is not a package; add an __init__.py"))
             }
-            named = skipped
+            if let first = project.unsearched, !named.contains(first) {
+                printLine(
+                    printable(
+                        "not looking for workers in \(first) and further directories, after \(DevProject.entriesMax) files; "
+                            + "move data out of the project, or into a directory whose name begins with a dot"))
+            }
+            named = skipped + [project.unsearched].compactMap(\.self)
             self.current.withLock { $0 = Dictionary(workers.map { ($0.name, State.starting) }) { $1 } }
             await withDiscardingTaskGroup { group in
                 // Not cancelled with this task: a worker drains when the pipe closes.
