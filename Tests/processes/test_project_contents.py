@@ -64,17 +64,27 @@ class Contents(ProjectCase):
     def test_variables_come_from_the_file_and_secrets_stay_within_the_project(self) -> None:
         lines = "HOST=live", "URL=db://${HOST}/a", "BUILD=${NUMBER}", "JIRA_KEY=PLATFORM", "QUEUE_KEY=SHIPMENTS"
         settings = ONE_REPLICA + "variables: {secret: [DB_PWD], plain: [JIRA_KEY]}"
-        self.write({"../live.env": "\n".join([*lines, "DB_PWD=swordfish"]), "meshnode.deploy.yaml": settings})
+        self.write(
+            {
+                "../live.env": "\n".join([*lines, "DB_PWD=swordfish", "LOG=${LEVEL:-info}"]),
+                "meshnode.deploy.yaml": settings,
+            }
+        )
         # The package comes after more files than `meshnode dev` looks at.
         self.write({"support/__init__.py": "", "support/desk.py": agent("desk"), ".gitignore": "data/"})
         self.write({f"data/{number}": "" for number in range(5_000)})
         flags = "--env-file", self.project.parent / "live.env"
-        said = self.succeed(self.run_deploy(self.project, *flags, HOST="staging", NUMBER="7")).stderr
-        self.assertIn("BUILD uses ${NUMBER}, and gets this shell's value", said)
+        shell = {"HOST": "staging", "NUMBER": "7", "LEVEL": "debug"}
+        self.refuse(self.run_deploy(self.project, *flags, **shell), 2, "BUILD uses ${NUMBER}", "--from-shell NUMBER")
+        self.refuse(self.run_deploy(self.project, *flags, "--from-shell", "NUMBER"), 2, "this shell does not set")
+        self.refuse(self.run_deploy(self.project, *flags, "--from-shell", "HOST", **shell), 2, "leaves no ${HOST}")
+        said = self.succeed(self.run_deploy(self.project, *flags, "--from-shell", "NUMBER", **shell)).stderr
+        self.assertIn("LOG uses ${LEVEL}, and gets its default", said)
         self.assertIn("for the secrets in DB_PWD, QUEUE_KEY.", said)
 
         run = self.ask("desk", ["URL", "BUILD", "JIRA_KEY", "QUEUE_KEY", "DB_PWD", "swordfish"])
         self.assertEqual(run["output"], ["db://live/a", "7", "PLATFORM"] + 3 * ["[redacted]"])
+        self.assertEqual(self.ask("desk", ["LOG"])["output"], ["info"])
         shown = self.succeed(self.node.command("runs", "show", run["id"])).stdout
         self.assertIn("recorded as [redacted]", shown)
         self.assertNotIn("swordfish", shown + json.dumps(self.get("/v1/runs")))
@@ -92,9 +102,31 @@ class Contents(ProjectCase):
             self.assertEqual((result.returncode != 0, cause in result.stderr), (True, True), result.stderr)
         self.fail_to_deploy({"../live.env": "URL=${HOST}\nHOST=live"}, "set HOST first", flags=flags, status=2)
 
+    def test_other_products_files_are_no_definitions_and_a_channel_takes_a_secret(self) -> None:
+        others = {
+            "ops/web.yaml": "apiVersion: apps/v1\nkind: Deployment\n---\napiVersion: v1\nkind: Namespace",
+            "ops/backup.yaml": "apiVersion: velero.io/v1\nkind: Schedule",
+            "ops/map.yaml": "apiVersion: v1\nkind: ConfigMap\ndata:\n  a: |\n    apiVersion: meshnode/v1",
+            "chart/Chart.yaml": "apiVersion: v2\nname: web",
+            "chart/templates/a.yaml": "{{- if .Values.a }}\napiVersion: {{ .Values.api }}\nkind: Ingress\n{{- end }}",
+            "ops/azure.json": '{"resources": [{"apiVersion": "2023-01-01", "kind": "StorageV2"}]}',
+            "ops/pod.json": '{"apiVersion": "v1", "kind": "Pod"}',
+            "data/large.json": json.dumps(["a" * 1_000] * 2_000),
+        }
+        channel = '(channels=[{"type": "webhook", "config": {"secret": "${secret:tickets}"}}])'
+        source = agent("desk").replace("@mesh.agent", "@mesh.agent" + channel)
+        self.write(others | {"meshnode.deploy.yaml": ONE_REPLICA, "desk.py": source})
+        self.fail_to_deploy({}, "tickets", "secrets set")
+        self.succeed(self.node.command("secrets", "set", "tickets", input="a-secret-of-the-webhook"))
+        self.deploy({})
+        for text in "apiVersion: v1\nkind: Agent", "apiVersion: meshnod/v1\nkind: Agnet", "kind: Actor":
+            result = self.try_deploy({"own.yaml": text})
+            self.assertEqual((result.returncode != 0, "own.yaml" in result.stderr), (True, True), result.stderr)
+
     def test_a_package_that_could_come_from_another_source_is_refused(self) -> None:
         python, node = {"shop/pyproject.toml": PYPROJECT}, {"shop/package.json": PACKAGE}
         sibling = {"pyproject.toml": WORKSPACE, "libs/b/pyproject.toml": "project = {name = 'team.billing'}"}
+        deep = {"libs/a/b/c/d/e/pyproject.toml": sibling["libs/b/pyproject.toml"]}
         root = {"package.json": '{"workspaces": ["*"]}'}
         sources = WORKSPACE + '[tool.uv.sources]\n"team-billing" = {git = "a"}'
         for number, (files, cause) in enumerate(
@@ -103,6 +135,7 @@ class Contents(ProjectCase):
                 (python | {"pyproject.toml": sources}, "team-billing comes from the workspace"),
                 (python | {"pyproject.toml": f'{WORKSPACE}[[tool.uv.index]]\nurl = "{INDEX}"'}, "names the index"),
                 (python | {"shop/uv.toml": f'index-url = "{INDEX}"', "shop/.gitignore": "uv.toml"}, "names the index"),
+                (python | deep | {"pyproject.toml": WORKSPACE.replace("libs/*", "libs/**")}, "the workspace"),
                 (node | root | {"b/package.json": '{"name": "@team/billing"}'}, "billing comes from the workspace"),
                 (node | root | {".npmrc": f"@team:registry={INDEX}"}, "names the index"),
                 (node | {"shop/.yarnrc.yml": f'npmRegistryServer: "{INDEX}"'}, "names the index"),

@@ -679,6 +679,7 @@ paths:
                 variables: {type: object, additionalProperties: {type: string}, description: By default those of the current version.}
                 secret: {type: array, items: {type: string}, description: Variables that are redacted whatever their names.}
                 plain: {type: array, items: {type: string}, description: Variables that are never redacted.}
+                needs_workspace: {type: boolean, description: The packages come from the uv workspace in the archive.}
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/ProjectSwitch'}}}}, default: *error}
   /v1/projects/{name}/versions/{version}:
     parameters: [{$ref: '#/components/parameters/Name'}, {name: version, in: path, required: true, schema: {type: string}}]

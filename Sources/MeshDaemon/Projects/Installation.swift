@@ -10,9 +10,17 @@ internal import MeshWorkspaces
 /// Its files are in `code/RELEASE`. There, `.venv` and `node_modules` are links into `env/DIGEST`, which all versions
 /// with the same dependencies share.
 struct Installation: Sendable {
+    /// What the installers tell the person who deploys. A line that begins with `warning` is one.
+    static let notesFile = "/.meshnode-notes"
+    static let warning = "warning: "
+
     private static let pythonFiles = ["requirements.txt", "pyproject.toml"]
     private static let mark = "/.meshnode-installed"
-    private static let errorLengthMax = 1_500
+    /// The metadata and the commands of the project's own package.
+    private static let site = ".meshnode-site"
+    private static let environments = [".venv", "node_modules"]
+
+    private static var python: String { Secrets.environment["MESHNODE_PYTHON"] ?? "python3" }
 
     /// The directory with `python` and `typescript`, as the packages have it beside the program.
     static let sdk: String? = {
@@ -27,7 +35,7 @@ struct Installation: Sendable {
 
     let root: String
     let directory: String
-    private let temporary: String
+    let temporary: String
     private let guardian: OrphanGuard
 
     init(of release: ReleaseID, in root: String, guardian: OrphanGuard) {
@@ -52,30 +60,76 @@ struct Installation: Sendable {
         return files.fileExists(atPath: root + "/trash") ? root + "/trash" : nil
     }
 
-    private static func discard(_ path: String, in root: String) throws {
+    static func discard(_ path: String, in root: String) throws {
         try FileManager.default.createDirectory(atPath: root + "/trash", withIntermediateDirectories: true)
         try FileManager.default.moveItem(atPath: path, toPath: "\(root)/trash/\(UInt64.random(in: 0 ... .max))")
     }
 
     func has(_ name: String) -> Bool { FileManager.default.fileExists(atPath: self.directory + "/" + name) }
 
-    /// Another program has another SDK, and the links of a moved directory lead nowhere.
-    private var stamp: [UInt8] {
-        let program = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? ""
-        let size = (try? FileManager.default.attributesOfItem(atPath: program))?[.size] as? UInt64
-        return JSON.encode([
-            Daemon.version, String(size ?? 0), Self.sdk ?? "", self.root, String(self.has(".venv/bin/python")),
-        ])
+    /// Does not follow a link.
+    func remove(_ name: String) throws {
+        let path = self.directory + "/" + name
+        if self.has(name) || (try? FileManager.default.destinationOfSymbolicLink(atPath: path)) != nil {
+            try FileManager.default.removeItem(atPath: path)
+        }
     }
 
-    /// Whether an earlier start of the node has installed it.
-    var isComplete: Bool { (try? FileIO.read(self.directory + Self.mark, limit: 16 << 10)) == self.stamp }
+    var notes: [String] { NodeManifest.lines(Self.notesFile, in: self.directory) }
+
+    func note(_ lines: [String]) throws {
+        try Data((self.notes + lines).map { $0 + "\n" }.joined().utf8)
+            .write(to: URL(filePath: self.directory + Self.notesFile))
+    }
+
+    /// Another program has another SDK, and the links of a moved directory lead nowhere.
+    private var nodeStamp: [String] {
+        let program = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? ""
+        let size = (try? FileManager.default.attributesOfItem(atPath: program))?[.size] as? UInt64
+        return [Daemon.version, String(size ?? 0), Self.sdk ?? "", self.root]
+    }
+
+    private var inventories: [Inventory] { Self.environments.map { Inventory(directory: self.directory + "/" + $0) } }
+
+    /// It changes with the interpreters, and if an environment is lost.
+    private func stamp() async -> [String] {
+        let places = Self.searchPath([]).split(separator: ":").map { "\($0)/\(Self.python)" }
+        let python = places.first { FileManager.default.isExecutableFile(atPath: $0) } ?? Self.python
+        let pythons = self.has(".venv") ? [python, self.directory + "/.venv/bin/python"] : []
+        let node = self.has("node_modules") ? await self.nodeVersion() : ""
+        return self.nodeStamp + pythons.map { URL(filePath: $0).resolvingSymlinksInPath().path }
+            + self.inventories.map { String($0.exists) } + [String(self.has(".venv/bin/python")), node]
+    }
+
+    private var marked: [String] {
+        let bytes = try? FileIO.read(self.directory + Self.mark, limit: 64 << 10)
+        return (try? JSON.decode([String].self, from: bytes ?? [])) ?? []
+    }
+
+    /// Whether this program has installed it before. Its environments may need a repair.
+    var isUnpacked: Bool { self.marked.starts(with: self.nodeStamp) }
+
+    @concurrent
+    func isComplete() async -> Bool {
+        await self.stamp() == self.marked && self.inventories.allSatisfy { !$0.exists || $0.isIntact }
+    }
 
     @concurrent
     func markComplete() async throws {
-        guard !self.isComplete else { return }
+        let stamp = await self.stamp()
+        guard stamp != self.marked else { return }
         try await self.run(["sync", "-f", "."], variables: [:])
-        try FileIO.replace(self.directory + Self.mark, with: self.stamp)
+        try FileIO.replace(self.directory + Self.mark, with: JSON.encode(stamp))
+    }
+
+    /// The major version, for which native packages are built.
+    func nodeVersion() async -> String {
+        let node = Secrets.environment["MESHNODE_NODEJS"] ?? "node"
+        let exec = ActorDefinition.Exec(
+            command: [node, "--version"], environment: [Label("PATH", Self.searchPath([]))], directory: "/")
+        let outcome = await ProgramRun.run(exec, input: [], outputBytesMax: 64, guardian: self.guardian)
+        guard case .succeeded(let output) = outcome else { return "" }
+        return String(String(decoding: output, as: UTF8.self).prefix { $0.isLetter || $0.isNumber })
     }
 
     @concurrent
@@ -111,29 +165,54 @@ struct Installation: Sendable {
         let isPython: (String) -> Bool = { $0.hasPrefix("python") || $0.hasSuffix(".py") }
         let isNode: (String) -> Bool = { ["node", "npm", "npx"].contains($0) || $0.hasSuffix("js") }
         let all = workers + plan.programs
+        try FileManager.default.createDirectory(atPath: self.temporary, withIntermediateDirectories: true)
+        try self.remove(Self.notesFile)
         if workers.contains(where: isPython) || Self.pythonFiles.contains(where: self.has) && !all.allSatisfy(isNode) {
-            let python = Secrets.environment["MESHNODE_PYTHON"] ?? "python3"
             // A program that was installed without its package may still find the SDK in that Python.
             let script = Self.sdk.map { [$0 + "/python/meshnode/_install/__main__.py"] } ?? ["-m", "meshnode._install"]
             let own = variables.keys.filter { $0.hasPrefix("PIP_") || $0.hasPrefix("UV_") }.sorted()
-            let options = obeysSources ? ["--obey-sources"] + own : []
-            try await self.run([python] + script + [self.root + "/env"] + options, variables: variables)
+            let options = obeysSources ? ["--obey-sources", "--project", self.directory] + own : []
+            // In the project, a shim of pyenv would fail if the node lacks the Python of its .python-version.
+            try await self.run(
+                [Self.python] + script + [self.root + "/env"] + options, variables: variables,
+                in: obeysSources ? self.root : nil)
         }
         if all.contains(where: isNode) || self.has("package.json") && !all.allSatisfy(isPython) {
             try await NodePackages(installation: self, obeysSources: obeysSources).install(variables: variables)
         }
     }
 
-    /// Runs an installer in the version's directory, and stops it before it fills the disk.
-    func run(_ command: [String], variables: [String: String]) async throws {
+    /// Runs an installer, by default in the version's directory, and returns the start of its output.
+    @discardableResult
+    func run(_ command: [String], variables: [String: String], in directory: String? = nil) async throws -> String {
+        switch try await self.outcome(of: command, variables: variables, in: directory ?? self.directory) {
+        case .succeeded(let output): return String(decoding: output, as: UTF8.self)
+        case .notStarted(let reason): throw MeshError(.handlerFailed, reason, hint: "install it on that node")
+        case .failed(let status, let output): throw InstallerFailure(status: status, bytes: output).error
+        }
+    }
+
+    /// Nil if the installer succeeds.
+    func attempt(_ command: [String], variables: [String: String]) async throws -> InstallerFailure? {
+        switch try await self.outcome(of: command, variables: variables, in: self.directory) {
+        case .succeeded: return nil
+        case .notStarted(let reason): throw MeshError(.handlerFailed, reason, hint: "install it on that node")
+        case .failed(let status, let output): return InstallerFailure(status: status, bytes: output)
+        }
+    }
+
+    /// Stops the program before it fills the disk.
+    private func outcome(of command: [String], variables: [String: String], in directory: String) async throws
+        -> ProgramRun.Outcome
+    {
         var variables = variables
         for name in ["TMPDIR", "PIP_CACHE_DIR", "UV_CACHE_DIR", "npm_config_cache"] { variables[name] = self.temporary }
         variables["UV_PYTHON_INSTALL_DIR"] = self.root + "/python"
         variables["PATH"] = Self.searchPath([])
         let exec = ActorDefinition.Exec(
-            command: command, environment: variables.map { Label($0, $1) }, directory: self.directory)
+            command: command, environment: variables.map { Label($0, $1) }, directory: directory)
         let outcome = try await withThrowingTaskGroup(of: ProgramRun.Outcome.self) { group in
-            group.addTask { await ProgramRun.run(exec, input: [], outputBytesMax: 4_096, guardian: self.guardian) }
+            group.addTask { await ProgramRun.run(exec, input: [], outputBytesMax: 64 << 10, guardian: self.guardian) }
             group.addTask {
                 while true {
                     try await Task.sleep(for: .milliseconds(200))
@@ -143,14 +222,8 @@ struct Installation: Sendable {
             defer { group.cancelAll() }
             return try await group.next()
         }
-        switch outcome {
-        case .succeeded?: return
-        case .notStarted(let reason)?: throw MeshError(.handlerFailed, reason, hint: "install it on that node")
-        case .failed(let status, let output)?:
-            let text = String(decoding: Secrets.redactor.redact(output), as: UTF8.self)
-            throw MeshError(.handlerFailed, "the installer \(status):\n" + text.suffix(Self.errorLengthMax))
-        case nil: throw CancellationError()
-        }
+        guard let outcome else { throw CancellationError() }
+        return outcome
     }
 
     /// Makes a program run in this directory, with the programs of its dependencies first in `PATH`.
@@ -160,14 +233,15 @@ struct Installation: Sendable {
         var exec = exec
         let directory = self.directory + subdirectory
         var variables = added.merging(exec.environment.map { ($0.key, $0.value) }) { $1 }
-        let own = [".venv/bin", "node_modules/.bin"].map { self.directory + "/" + $0 }
+        let own = [Self.site + "/bin", ".venv/bin", "node_modules/.bin"].map { self.directory + "/" + $0 }
         let path = Self.searchPath(own, before: variables["PATH"])
         variables["PATH"] = path
         variables["PWD"] = directory
         if self.has(".venv") { variables["VIRTUAL_ENV"] = self.directory + "/.venv" }
-        if self.has("src"), !self.has("src/__init__.py") {
-            variables["PYTHONPATH"] = [variables["PYTHONPATH"], self.directory + "/src"].compactMap(\.self).joined(
-                separator: ":")
+        let roots = (self.has("src/__init__.py") ? [Self.site] : ["src", Self.site]).filter(self.has)
+        if !roots.isEmpty {
+            let all = [variables["PYTHONPATH"]].compactMap(\.self) + roots.map { self.directory + "/" + $0 }
+            variables["PYTHONPATH"] = all.joined(separator: ":")
         }
         if exec.command.first == "node", let node = Secrets.environment["MESHNODE_NODEJS"] { exec.command[0] = node }
         if let program = exec.command.first, !program.contains("/") {
@@ -190,5 +264,22 @@ struct Installation: Sendable {
     private func checkRoom(for bytes: Int) throws(MeshError) {
         guard let room = DiskRoom(of: self.root), room.free < room.reserve * 3 / 2 + UInt64(bytes) else { return }
         throw MeshError(.handlerFailed, "the node has too little disk space to install it", hint: "free some there")
+    }
+}
+
+struct InstallerFailure {
+    private static let errorLengthMax = 1_500
+
+    let status: String
+    let bytes: [UInt8]
+
+    var output: String { String(decoding: Secrets.redactor.redact(self.bytes), as: UTF8.self) }
+
+    var error: MeshError {
+        let lacksProgram = self.output.contains(": not found") || self.output.contains(": command not found")
+        return MeshError(
+            .handlerFailed, "the installer \(self.status):\n" + self.output.suffix(Self.errorLengthMax),
+            hint: lacksProgram
+                ? "a deploy leaves out development packages; list what a script needs as a dependency" : "")
     }
 }

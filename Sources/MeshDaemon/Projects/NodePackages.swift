@@ -3,59 +3,112 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshWorkspaces
 
-/// Installs a version's dependencies with npm. The package `meshnode` is always the node's own, since no registry has it.
+/// Gives a version its `node_modules`. The package `meshnode` is always the node's own.
 struct NodePackages {
     private static let sdk = "meshnode"
-    private static let manifest = "package.json"
-    private static let lock = "package-lock.json"
-    private static let lists = ["dependencies", "optionalDependencies", "peerDependencies"]
+    private static let foreignLocks = ["yarn.lock", "bun.lock", "bun.lockb", "deno.lock"]
 
     let installation: Installation
     let obeysSources: Bool
 
+    private var own: String { self.installation.directory + "/node_modules" }
+    private var pnpmSettings: [String] { NodeManifest.lines("pnpm-workspace.yaml", in: self.installation.directory) }
+
     func install(variables: [String: String]) async throws {
         try self.linkSDK()
-        guard let manifest = try self.rewrite(Self.manifest, Self.withoutSDK) else { return }
-        let wanted = Self.lists.flatMap { manifest[$0]?.object?.values ?? [] }.map(\.text)
-        guard !wanted.isEmpty || manifest["workspaces"] != nil else { return }
-        let lock = try self.rewrite(Self.lock) { lock in
-            var lock = lock
-            guard var packages = lock["packages"]?.object else { return lock }
-            packages["node_modules/" + Self.sdk] = nil
-            packages[""] = .object(Self.withoutSDK(packages[""]?.object ?? [:]))
-            lock["packages"] = .object(packages)
-            return lock
+        guard let manifest = try NodeManifest(in: self.installation.directory, obeysSources: self.obeysSources) else {
+            return
         }
-        let command = [
-            "npm", lock == nil ? "install" : "ci", "--omit=dev", "--no-audit", "--no-fund", "--no-update-notifier",
-        ]
-        let sources = self.sources(given: variables)
-        let variables = self.withoutNodesRegistry(variables)
-        // These depend on the version's other files, so no other version can share the result.
-        guard manifest["workspaces"] == nil, !wanted.contains(where: { $0.hasPrefix("file:") || $0.hasPrefix(".") }),
-            ["preinstall", "install", "postinstall", "prepare"].allSatisfy({ manifest["scripts"]?[$0] == nil })
-        else { return try await self.installation.run(command, variables: variables) }
+        guard self.obeysSources else { return try await self.install(manifest, variables: variables) }
+        try self.checkPlaces(of: manifest)
+        if manifest.lock == nil, let lock = Self.foreignLocks.first(where: self.installation.has) {
+            try self.installation.note([
+                Installation.warning + "\(lock) is not obeyed; deploy a package-lock.json or a pnpm-lock.yaml"
+            ])
+        }
+        guard let compiling = manifest.withCompiler else {
+            return try await self.install(manifest, variables: variables)
+        }
+        do { try await self.install(compiling, variables: variables) } catch is MeshError {
+            // Most projects run without the compiler.
+            try await self.install(manifest, variables: variables)
+            try self.installation.note([
+                Installation.warning + "typescript of devDependencies could not be installed, and enums and paths "
+                    + "need it; give the nodes a registry that has it"
+            ])
+        }
+    }
 
+    private func install(_ manifest: NodeManifest, variables: [String: String]) async throws {
+        try manifest.write()
+        try self.installation.remove("node_modules")
+        let isWorkspace = self.isWorkspace(manifest)
+        guard !manifest.wanted.isEmpty || isWorkspace else { return }
+        // These depend on the version's other files, so no other version can share the result.
+        let hasPaths = manifest.wanted.contains { ["file:", "link:", "."].contains(where: $0.source.hasPrefix) }
+        let shared =
+            isWorkspace || hasPaths || manifest.hasInstallScripts
+            ? nil : try await self.sharedPlace(for: manifest, variables: variables)
         let files = FileManager.default
-        let own = self.installation.directory + "/node_modules"
-        let inputs: [JSONValue] = [.object(manifest), .object(lock ?? [:])] + sources.map(JSONValue.string)
-        let digest = contentDigest(of: JSON.encode(JSONValue.array(inputs)))
-        let parent = self.installation.root + "/env/node-" + digest
-        let shared = parent + "/node_modules"
-        if !files.fileExists(atPath: shared) {
-            try await self.installation.run(command, variables: variables)
-            try files.createDirectory(atPath: parent, withIntermediateDirectories: true)
-            // If another version was first, this one keeps its own.
-            guard (try? files.moveItem(atPath: own, toPath: shared)) != nil else { return }
+        if shared.map({ Inventory(directory: $0 + "/node_modules").isIntact }) != true {
+            let notes = try await NodeInstaller(
+                installation: self.installation, manifest: manifest, variables: self.withoutNodesRegistry(variables)
+            ).install()
+            try files.createDirectory(atPath: self.own, withIntermediateDirectories: true)
+            try Inventory(directory: self.own).write()
+            try Data(notes.joined(separator: "\n").utf8).write(to: URL(filePath: self.own + Installation.notesFile))
+            if let shared { try self.share(at: shared) }
+        } else if let shared {
+            try files.createSymbolicLink(atPath: self.own, withDestinationPath: shared + "/node_modules")
         }
-        try files.createSymbolicLink(atPath: own, withDestinationPath: shared)
+        try self.installation.note(NodeManifest.lines(Installation.notesFile, in: self.own))
+    }
+
+    /// If another version was first, this one keeps its own.
+    private func share(at parent: String) throws {
+        let (files, shared) = (FileManager.default, parent + "/node_modules")
+        if files.fileExists(atPath: shared), !Inventory(directory: shared).isIntact {
+            try? Installation.discard(shared, in: self.installation.root)
+        }
+        try files.createDirectory(atPath: parent, withIntermediateDirectories: true)
+        guard (try? files.moveItem(atPath: self.own, toPath: shared)) != nil else { return }
+        try files.createSymbolicLink(atPath: self.own, withDestinationPath: shared)
+    }
+
+    private func sharedPlace(for manifest: NodeManifest, variables: [String: String]) async throws -> String {
+        let texts = self.sources(given: variables) + manifest.pnpmLines + (self.obeysSources ? self.pnpmSettings : [])
+        let inputs: [JSONValue] =
+            [.object(manifest.fields), .object(manifest.npmLock ?? [:])] + texts.map(JSONValue.string)
+        let earlier = self.installation.root + "/env/node-" + contentDigest(of: JSON.encode(JSONValue.array(inputs)))
+        let place = earlier + "-" + (await self.installation.nodeVersion())
+        // 0.5.0 has named it without Node's version. An upgrade of meshnode must not need the registry.
+        if !self.obeysSources, (try? FileManager.default.moveItem(atPath: earlier, toPath: place)) != nil {
+            try? Inventory(directory: place + "/node_modules").write()
+        }
+        return place
+    }
+
+    private func isWorkspace(_ manifest: NodeManifest) -> Bool {
+        manifest.fields["workspaces"] != nil
+            || manifest.lock == NodeManifest.pnpmLock && self.pnpmSettings.contains { $0.hasPrefix("packages:") }
+    }
+
+    /// npm would leave a link that leads nowhere.
+    private func checkPlaces(of manifest: NodeManifest) throws(MeshError) {
+        for (name, source) in manifest.wanted
+        where ["file:..", "link:..", ".."].contains(where: source.hasPrefix)
+            || source.hasPrefix("workspace:") && !self.isWorkspace(manifest)
+        {
+            throw MeshError(
+                .invalidArgument, "package.json takes \(name) from \(source), which is outside the project",
+                hint:
+                    "deploy a directory that has both, or put the result of 'npm pack' into the project and depend on it"
+            )
+        }
     }
 
     /// The lines of the project's `.npmrc`.
-    private var settings: [String] {
-        let bytes = FileManager.default.contents(atPath: self.installation.directory + "/.npmrc") ?? Data()
-        return String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline).map(String.init)
-    }
+    private var settings: [String] { NodeManifest.lines(".npmrc", in: self.installation.directory) }
 
     /// What decides where packages come from. Versions that differ in this share no installation.
     private func sources(given variables: [String: String]) -> [String] {
@@ -87,25 +140,5 @@ struct NodePackages {
         let name = ".link-\(UInt64.random(in: 0 ... .max))"
         try directory.createLink(name, to: target)
         try directory.rename(name, to: Self.sdk)
-    }
-
-    /// Nil if the version has no such file.
-    private func rewrite(_ name: String, _ change: (JSONObject) -> JSONObject) throws -> JSONObject? {
-        let path = self.installation.directory + "/" + name
-        guard let bytes = FileManager.default.contents(atPath: path) else { return nil }
-        guard let members = (try? JSON.decode(JSONValue.self, from: bytes))?.object else {
-            throw MeshError(.invalidArgument, "\(name) is not a JSON object")
-        }
-        let changed = change(members)
-        if changed != members { try Data(JSON.encode(JSONValue.object(changed))).write(to: URL(filePath: path)) }
-        return changed
-    }
-
-    private static func withoutSDK(_ manifest: JSONObject) -> JSONObject {
-        var manifest = manifest
-        for list in self.lists + ["devDependencies"] {
-            if let names = manifest[list]?.object { manifest[list] = .object(names.filter { $0.key != self.sdk }) }
-        }
-        return manifest
     }
 }

@@ -51,6 +51,11 @@ struct ProjectService: ProjectControl {
     func stage(_ source: ProjectSource, of name: String) async throws -> ProjectSwitch {
         try await self.runtime.awaitSupport(of: .deploys)
         if source.secret != nil || source.plain != nil { try self.runtime.require(.markedVariables) }
+        if source.needsWorkspace == true, !self.runtime.supports(.packageSources) {
+            throw MeshError(
+                .conflict, "a member of a uv workspace needs every node at this release",
+                hint: "finish the upgrade; 'meshnode members' shows the versions")
+        }
         guard source.workers.count <= ReleaseID.workersMax else {
             throw MeshError(
                 .tooLarge, "a project has at most \(ReleaseID.workersMax) workers",

@@ -24,6 +24,8 @@ actor ReleaseInstaller: ReleaseHost {
     /// All who wait for an installation learn of its failure within this time. Then it is tried again.
     private static let failureLife = Duration.seconds(5)
     private static let retryPause = Duration.seconds(300)
+    /// For how long a worker, and any other program, starts without another look at its environment.
+    private static let checkLife = (worker: Duration.seconds(1), other: Duration.seconds(10))
 
     private let root: String
     private let mesh: any MeshClient
@@ -31,6 +33,8 @@ actor ReleaseInstaller: ReleaseHost {
     private let guardian: OrphanGuard
     private let changed = Signal(period: .seconds(1))
     private var states: [ReleaseID: State] = [:]
+    /// When an installation was last found or marked complete.
+    private var checked: [ReleaseID: ContinuousClock.Instant] = [:]
     private var plans: [ReleaseID: ReleasePlan] = [:]
 
     init(root: String, mesh: any MeshClient, store: ReleaseStore, guardian: OrphanGuard) {
@@ -43,6 +47,10 @@ actor ReleaseInstaller: ReleaseHost {
     func prepare(_ exec: ActorDefinition.Exec, in subdirectory: String, of release: ReleaseID) async throws
         -> ActorDefinition.Exec
     {
+        let life = release.worker == nil ? Self.checkLife.other : Self.checkLife.worker
+        if case .installed? = self.states[release.whole], let time = self.checked[release.whole], .now - time > life {
+            self.states[release.whole] = nil
+        }
         while true {
             let version = self.changed.version
             if case .failed(let reason) = self.status(of: release.whole) { throw MeshError(.handlerFailed, reason) }
@@ -62,6 +70,7 @@ actor ReleaseInstaller: ReleaseHost {
         case .failed(let reason, let time)? where .now - time < Self.failureLife: return .failed(reason: reason)
         case .failed?, nil: break
         }
+        self.checked[release] = nil
         // It outlives a caller that gives up, such as a tool with a short timeout.
         let task = Task {
             do {
@@ -71,7 +80,7 @@ actor ReleaseInstaller: ReleaseHost {
                 }
                 self.states[release] = .installed(installation)
                 self.changed.fire()
-                try? await installation.markComplete()
+                if (try? await installation.markComplete()) != nil { self.checked[release] = .now }
             } catch {
                 self.states[release] = Task.isCancelled ? nil : .failed(reason: "\(error)", at: .now)
             }
@@ -79,6 +88,11 @@ actor ReleaseInstaller: ReleaseHost {
         }
         self.states[release] = .installing(task)
         return .installing
+    }
+
+    /// What the installers have said, if the version is on this disk.
+    func notes(of release: ReleaseID) -> [String] {
+        Installation(of: release, in: self.root, guardian: self.guardian).notes
     }
 
     func plan(of release: ReleaseID) async throws -> ReleasePlan {
@@ -94,6 +108,7 @@ actor ReleaseInstaller: ReleaseHost {
         let kept = Set(projects.flatMap { project in project.versions.map { project.release($0.name) } })
         self.store.forget(allBut: kept)
         self.plans = self.plans.filter { kept.contains($0.key) }
+        self.checked = self.checked.filter { kept.contains($0.key) }
         var isIdle = true
         for (release, state) in self.states {
             if case .installing(let task) = state {
@@ -142,12 +157,13 @@ actor ReleaseInstaller: ReleaseHost {
 
     private func install(_ release: ReleaseID) async throws -> Installation {
         let installation = Installation(of: release, in: self.root, guardian: self.guardian)
-        guard !installation.isComplete else { return installation }
+        guard await !installation.isComplete() else { return installation }
         var backoff = PollBackoff(for: .seconds(120))
         while true {
             do {
                 let plan = try await self.plan(of: release)
-                try await installation.unpack(self.store.read(.code, of: release))
+                // A repair leaves the files in place, since other workers may be running there.
+                if !installation.isUnpacked { try await installation.unpack(self.store.read(.code, of: release)) }
                 // They may name a private index.
                 let variables = (try? await self.variables(of: release)) ?? [:]
                 try await Secrets.within(release) { try await installation.install(plan, variables: variables) }

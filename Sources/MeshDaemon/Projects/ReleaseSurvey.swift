@@ -27,6 +27,8 @@ struct ReleaseSurvey: MeshService {
         var hellos: [WorkerHello]
         var lacking: [String]
         var installation: ReleaseInstaller.Status?
+        /// Of its installers. Nil from 0.5.0.
+        var notes: [String]?
     }
 
     private static let serviceName = "releases"
@@ -65,6 +67,7 @@ struct ReleaseSurvey: MeshService {
             },
             lacking: question.keys.filter { Secrets.environment[$0]?.isEmpty != false })
         if question.installs { answer.installation = await self.installer.status(of: question.release) }
+        answer.notes = await self.installer.notes(of: question.release)
         return JSON.encode(answer)
     }
 

@@ -70,6 +70,7 @@ private struct Rollout {
             release: self.release, installs: !files.programs.isEmpty, keys: Set(named + self.plan.source.keys).sorted())
         let answers = await ReleaseSurvey.ask(question, in: self.service.runtime)
         var progress = try await self.progressOfWorkers()
+        let notes = InstallerNotes(answers)
         for answer in answers {
             switch answer.installation {
             case .failed(let reason)?: return SwitchProgress(.failed, ["on \(answer.node): \(reason)"])
@@ -80,14 +81,21 @@ private struct Rollout {
         let hellos = (0..<self.version.workers).compactMap { index in
             answers.flatMap(\.hellos).first { $0.release?.worker == index }
         }
-        guard progress.lines.isEmpty, !answers.isEmpty, hellos.count == self.version.workers else { return progress }
+        guard progress.lines.isEmpty, !answers.isEmpty, hellos.count == self.version.workers else {
+            return notes.added(to: progress)
+        }
         var warnings = progress.warnings + question.warnings(from: answers)
         for program in files.programs where try await !DeployedPrograms.prepared(program).isInstalled {
             warnings.append("'\(program.command[0])' is no program of the project or of this node")
         }
+        if self.plan.obeysSources != true, !self.change.isRollback, !hellos.isEmpty || !files.programs.isEmpty {
+            warnings.append(
+                "a member runs an older meshnode, so the nodes may ignore the project's lock and indexes; "
+                    + "finish the upgrade, and deploy again")
+        }
         progress = try await self.commit(files.all, self.contracts(of: hellos, as: caller), of: hellos)
         progress.warnings += warnings + (await self.warningsOfPlainRuns(hellos))
-        return progress
+        return notes.added(to: progress)
     }
 
     /// Names the open runs that are older than their agent's first deploy, and whose code it does not have.

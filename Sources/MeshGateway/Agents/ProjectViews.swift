@@ -31,13 +31,18 @@ package struct ProjectSource: Codable, Sendable {
     /// The names of variables that are secrets, and of those that are not, whatever they look like.
     package var secret: [String]?
     package var plain: [String]?
+    /// An installer that does not read the archive's uv workspace could install another package than it names.
+    package var needsWorkspace: Bool?
 
     package init(code: String, files: [DefinitionFiles.File]) {
         self.code = code
         self.files = files
     }
 
-    private enum CodingKeys: String, CodingKey { case code, files, workers, keys, variables, secret, plain }
+    private enum CodingKeys: String, CodingKey {
+        case code, files, workers, keys, variables, secret, plain
+        case needsWorkspace = "needs_workspace"
+    }
 }
 
 /// A version that a command wants to make the current one. The command sends this back until that has happened.

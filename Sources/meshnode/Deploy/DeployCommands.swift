@@ -31,6 +31,12 @@ struct DeployCommand: DataDirectoryCommand {
             "Variables for the project's workers, which are stored encrypted. Default those of the current version.",
             valueName: "FILE"), completion: .file())
     var envFile: String?
+    @Option(help: ArgumentHelp("Let ${NAME} in that file take this shell's value. Repeatable.", valueName: "NAME"))
+    var fromShell: [String] = []
+
+    func validate() throws {
+        if self.envFile == nil, !self.fromShell.isEmpty { throw ValidationError("--from-shell needs --env-file") }
+    }
 
     func run() async throws {
         guard DefinitionDirectory.exists(at: self.path) else {
@@ -45,7 +51,8 @@ struct DeployCommand: DataDirectoryCommand {
                 "'\(self.name ?? url.lastPathComponent)' is not a valid name for a project",
                 hint: "give --name with up to \(ReleaseID.projectBytesMax) of a-z, 0-9 and -", status: .usage)
         }
-        let project = try await LocalProject(at: url.resolvingSymlinksInPath().path, envFile: self.envFile)
+        let envFile = self.envFile.map { DeployVariables(path: $0, fromShell: self.fromShell) }
+        let project = try await LocalProject(at: url.resolvingSymlinksInPath().path, envFile: envFile)
         var client = try ProjectClient(of: name, for: self)
         for set in project.skills {
             for warning in set.warnings { warn(printable(warning)) }

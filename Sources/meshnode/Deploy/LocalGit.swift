@@ -26,6 +26,15 @@ struct LocalGit {
         return top.isEmpty ? nil : top
     }
 
+    /// A directory and those above it, up to the top of its repository.
+    static func directories(from directory: String) -> [String] {
+        let top = self.repository(around: directory)
+        return Array(
+            sequence(first: directory) { path in
+                path == top ? nil : path.lastIndex(of: "/").map { String(path[..<$0]) }
+            })
+    }
+
     /// A path that leads through a link is also ignored if the link's target is.
     mutating func ignores(_ path: WorkPath, isDirectory: Bool) async throws -> Bool {
         let given = self.project + "/" + path.text

@@ -16,9 +16,9 @@ struct LocalProject {
     private let directory: String
 
     /// - Parameter directory: an absolute path without links.
-    init(at directory: String, envFile: String?) async throws {
+    init(at directory: String, envFile: DeployVariables?) async throws {
         let settings = try DeploySettings(in: directory)
-        let archive = try await ProjectArchive(of: directory, without: envFile, settings: settings)
+        let archive = try await ProjectArchive(of: directory, without: envFile?.path, settings: settings)
         let relative: (String) -> String = { String($0.dropFirst(directory.count + 1)) }
         let paths = Set(archive.files.union(archive.directories).map { directory + "/" + $0 } + [directory])
         let found = try DefinitionDirectory.read(directory) { paths.contains($0) }
@@ -37,7 +37,7 @@ struct LocalProject {
         self.skills = read.sets
         self.source = ProjectSource(code: contentDigest(of: archive.bytes), files: files)
         self.source.keys = archive.keys.sorted()
-        self.source.variables = try envFile.map(Self.variables)
+        self.source.variables = try envFile?.read()
         self.source.secret = settings.secret
         self.source.plain = settings.plain
         self.source.workers = try self.workers(beside: DefinitionFiles(files).read(), settings: settings.worker)
@@ -47,7 +47,9 @@ struct LocalProject {
                 hint: "name the directory that 'meshnode dev' runs; files that git ignores do not count", status: .usage
             )
         }
-        try PackageSources(project: directory, files: archive.files, variables: self.source.variables ?? [:]).check()
+        let sources = PackageSources(project: directory, files: archive.files, variables: self.source.variables ?? [:])
+        try sources.check(hasWorkspace: archive.hasWorkspace)
+        if archive.hasWorkspace, sources.needsWorkspace { self.source.needsWorkspace = true }
     }
 
     /// About the variables that `dev` gives the project or that its settings name, and that the nodes will not have.
@@ -57,7 +59,7 @@ struct LocalProject {
             .filter { !$0.value.isEmpty && !names.contains($0.key) }.keys.sorted()
         let unknown = (self.source.plain ?? []).filter { !names.contains($0) }
         // Without workers, only definitions and their programs read variables, and they get those of their node.
-        let isForNodes: (String) -> Bool = { Self.isOfNodes($0) || self.source.workers.isEmpty }
+        let isForNodes: (String) -> Bool = { DeployVariables.isOfNodes($0) || self.source.workers.isEmpty }
         return [
             (missing.filter { !isForNodes($0) }, "the workers will lack", "pass them with --env-file"),
             (missing.filter(isForNodes), "a deploy does not set", "configure the nodes themselves"),
@@ -89,30 +91,4 @@ struct LocalProject {
                 return ProjectSource.Worker(name: worker.name, spec: .object(spec))
             }
     }
-
-    private static func variables(in path: String) throws -> [String: String] {
-        let shell = ProcessInfo.processInfo.environment
-        let file = EnvFile(bytes: try readInput(path, limit: 256 << 10), inherited: shell, prefersOwn: true)
-        if let problem = file.problems.first {
-            throw CommandFailure("\(path): " + problem.replacing(" is skipped", with: ""), status: .usage)
-        }
-        for use in file.outerUses where !Self.isOfNodes(use.variable) {
-            let subject = "\(path): \(use.variable) uses ${\(use.name)}"
-            guard use.name == use.variable || file.variables[use.name] == nil else {
-                throw CommandFailure(
-                    "\(subject), which the file sets further down", hint: "set \(use.name) first", status: .usage)
-            }
-            if shell[use.name]?.isEmpty == false {
-                warn(printable("\(subject), and gets this shell's value; set it in the file to prevent that"))
-            } else if !use.hasDefault {
-                warn(printable("\(subject), which is empty, since neither the file nor this shell sets it"))
-            }
-        }
-        for name in file.variables.keys.sorted() where Self.isOfNodes(name) {
-            warn(printable("\(path): \(name) is left out, since the nodes have their own settings"))
-        }
-        return file.variables.filter { !Self.isOfNodes($0.key) }
-    }
-
-    private static func isOfNodes(_ variable: String) -> Bool { variable.hasPrefix("MESHNODE_") }
 }

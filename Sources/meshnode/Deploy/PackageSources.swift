@@ -16,17 +16,40 @@ struct PackageSources {
     let files: Set<String>
     let variables: [String: String]
 
-    func check() throws {
-        if !self.files.contains("uv.lock") { try self.checkPython() }
+    /// - Parameter hasWorkspace: whether the nodes get the lock of the uv workspace around the project.
+    func check(hasWorkspace: Bool) throws {
+        let isLocked = hasWorkspace || self.files.contains("uv.lock")
+        if !isLocked { try self.checkPython() }
         if !self.files.contains("package-lock.json") { try self.checkNode() }
+        if !isLocked { self.warnOfOuterLock(["uv.lock", "poetry.lock"], for: "pyproject.toml") }
+        self.warnOfOuterLock(["package-lock.json", "pnpm-lock.yaml", "yarn.lock"], for: "package.json")
         let lists = self.files.filter { $0.contains("requirements") && $0.hasSuffix(".txt") }.map(self.deployed)
-        guard !self.files.contains("uv.lock"),
+        guard !isLocked,
             self.variables["PIP_EXTRA_INDEX_URL"] != nil
                 || lists.flatMap(Self.lines).contains(where: { $0.hasPrefix("--extra-index-url") })
         else { return }
         warn(
             "with --extra-index-url or PIP_EXTRA_INDEX_URL, pip takes a package from whichever index has the highest "
                 + "version; name one index with --index-url, pin hashes, or deploy a uv.lock")
+    }
+
+    /// Whether the files above the project name a source of its Python packages.
+    var needsWorkspace: Bool { (try? self.checkPython()) == nil }
+
+    /// A lock above the project counts if it names the project's path, as that of a workspace does.
+    private func warnOfOuterLock(_ locks: [String], for list: String) {
+        guard self.files.contains(list), !locks.contains(where: self.files.contains) else { return }
+        for directory in self.directories {
+            let path = self.project.dropFirst(directory.count + 1)
+            for file in locks.map({ directory + "/" + $0 }) where ProjectArchive.isFile(file) {
+                let text = path.isEmpty ? "" : Self.text(file)
+                guard path.isEmpty || text.contains("\"\(path)\"") || text.contains("\n  \(path):") else { continue }
+                return warn(
+                    printable(
+                        "\(file) is not deployed, so the nodes may install other versions; "
+                            + "deploy the directory that has it, and do not let git ignore it"))
+            }
+        }
     }
 
     private func checkPython() throws {
@@ -53,9 +76,7 @@ struct PackageSources {
                 if let name = names.intersection(bound.compactMap(Self.pythonName)).min() {
                     throw self.failure(
                         "\(name) comes from the workspace or the tool.uv.sources of \(directory)/pyproject.toml",
-                        fix:
-                            "put wheels of it and of the siblings that it needs into the project ('uv build --wheel'), "
-                            + "and list their paths with the other dependencies in a requirements.txt")
+                        fix: "run 'uv lock' in the workspace, and do not let git ignore its uv.lock")
                 }
             }
             for (file, table) in files {
@@ -122,14 +143,7 @@ struct PackageSources {
             hint: fix, status: .usage)
     }
 
-    /// The project's and those above it, up to the top of its repository.
-    private var directories: [String] {
-        let top = LocalGit.repository(around: self.project)
-        return Array(
-            sequence(first: self.project) { path in
-                path == top ? nil : path.lastIndex(of: "/").map { String(path[..<$0]) }
-            })
-    }
+    private var directories: [String] { LocalGit.directories(from: self.project) }
 
     private func deployed(_ name: String) -> String {
         self.files.contains(name) ? Self.text(self.project + "/" + name) : ""
@@ -170,7 +184,7 @@ struct PackageSources {
             + options.flatMap(values.texts)
     }
 
-    /// The directories that a workspace's patterns name. `**` reaches three levels deep.
+    /// The directories that a workspace's patterns name.
     private static func expand(_ patterns: [String], in root: String) -> Set<String> {
         func children(of directory: String, matching text: String) -> [String] {
             let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
@@ -188,14 +202,20 @@ struct PackageSources {
                     found = found.flatMap { children(of: $0, matching: name) }
                     continue
                 }
-                for _ in 0..<3 { found = Array(Set(found + found.flatMap { children(of: $0, matching: "*") })) }
+                var level = found
+                while !level.isEmpty {
+                    // A link could lead in a circle.
+                    level = level.flatMap { children(of: $0, matching: "*") }
+                    found += level
+                    level.removeAll { (try? FileManager.default.destinationOfSymbolicLink(atPath: $0)) != nil }
+                }
             }
             all.formUnion(found)
         }
         return all
     }
 
-    private static func text(_ path: String) -> String {
+    static func text(_ path: String) -> String {
         guard ProjectArchive.isFile(path), let bytes = FileManager.default.contents(atPath: path) else { return "" }
         return EnvFile.decode(Array(bytes))
     }

@@ -19,20 +19,41 @@ struct ProjectArchive {
     private(set) var directories: Set<String> = []
     /// The variables with the keys of the models that its code names.
     private(set) var keys: Set<String> = []
+    /// The device and the inode of each file with variables.
+    private let secrets: [[UInt]]
 
     /// - Parameters:
     ///   - directory: an absolute path without links.
     ///   - secret: a file that must not be among them.
     init(of directory: String, without secret: String?, settings: DeploySettings) async throws {
-        var selection = ProjectSelection(project: directory, settings: settings)
-        let secrets = [secret, directory + "/.env"].compactMap { $0.flatMap(Self.status) }.map {
+        self.secrets = [secret, directory + "/.env"].compactMap { $0.flatMap(Self.status) }.map {
             [$0.st_dev, $0.st_ino]
         }
+        try await self.add(directory, at: "", settings: settings) { _ in true }.report()
+        let lists = TOMLValues(PackageSources.text(directory + "/pyproject.toml")).texts("project.dependencies")
+        let hasOwnList = self.files.contains("uv.lock") || self.files.contains("requirements.txt") && lists.isEmpty
+        if self.files.contains("pyproject.toml"), !hasOwnList, let workspace = try await UvWorkspace.around(directory) {
+            let top = UvWorkspace.directory
+            self.bytes += TarHeader(path: top, kind: .directory, mode: 0o755, modified: 0).bytes
+            _ = try await self.add(
+                workspace.root, at: top + "/", settings: DeploySettings(in: workspace.root), where: workspace.needs)
+        }
+        self.bytes += TarHeader.archiveEnd
+    }
+
+    var hasWorkspace: Bool { self.files.contains(UvWorkspace.directory + "/uv.lock") }
+
+    /// - Parameter place: the directory's path in the archive, with a final slash unless it is empty.
+    private mutating func add(
+        _ directory: String, at place: String, settings: DeploySettings, where isWanted: (String) -> Bool
+    ) async throws -> ProjectSelection {
+        var selection = ProjectSelection(project: directory, settings: settings)
         var pending = [("", ProjectSelection.Choice.kept)]
         while let (prefix, parent) = pending.popLast() {
             for name in try FileManager.default.contentsOfDirectory(atPath: directory + "/" + prefix).sorted()
             where !Self.leftOut.contains(name) && !name.hasPrefix(".env.") && !name.hasSuffix(".env") {
                 let path = prefix + name
+                guard isWanted(path) else { continue }
                 let source = directory + "/" + path
                 let status = Self.status(of: source)
                 let isDirectory = status.map { $0.st_mode & S_IFMT == S_IFDIR } ?? false
@@ -49,7 +70,7 @@ struct ProjectArchive {
                 // A virtual environment, or the data directory of a node with its keys.
                 let isLocal = ["/pyvenv.cfg", "/admin.token"].contains { Self.status(of: source + $0) != nil }
                 if isLocal { continue }
-                guard !secrets.contains([status.st_dev, status.st_ino]) else {
+                guard !self.secrets.contains([status.st_dev, status.st_ino]) else {
                     throw CommandFailure(
                         "\(path) has the project's variables, and would be stored unencrypted with its code",
                         hint: "list it in .gitignore, or give it a name that ends in .env", status: .usage)
@@ -64,16 +85,15 @@ struct ProjectArchive {
                 }
                 if isDirectory {
                     pending.append((path + "/", choice))
-                    self.directories.insert(path)
-                    self.bytes += TarHeader(path: path, kind: .directory, mode: 0o755, modified: 0).bytes
+                    self.directories.insert(place + path)
+                    self.bytes += TarHeader(path: place + path, kind: .directory, mode: 0o755, modified: 0).bytes
                 } else {
                     let content = try FileIO.read(source, limit: ProjectSource.archiveBytesMax) ?? []
-                    self.add(content, at: path, isExecutable: status.st_mode & 0o100 != 0)
+                    self.add(content, at: place + path, isExecutable: status.st_mode & 0o100 != 0)
                 }
             }
         }
-        try selection.report()
-        self.bytes += TarHeader.archiveEnd
+        return selection
     }
 
     private mutating func add(_ content: [UInt8], at path: String, isExecutable: Bool) {
@@ -83,7 +103,7 @@ struct ProjectArchive {
             .bytes
         self.bytes += content + TarHeader.padding(after: content.count)
         guard path.hasSuffix(".py") || WorkerLanguage.isScript(path), !path.hasPrefix("test") else { return }
-        for line in content.split(separator: 0x0A) where line.count < 500 && line.contains(UInt8(ascii: ":")) {
+        for line in content.split(separator: 0x0A) where line.contains(UInt8(ascii: ":")) {
             let text = String(decoding: line.drop { $0 <= 0x20 }, as: UTF8.self)
             guard !text.hasPrefix("#"), !text.hasPrefix("//") else { continue }
             for quoted in text.split(whereSeparator: { $0 == "\"" || $0 == "'" }).dropFirst() where quoted.contains(":")

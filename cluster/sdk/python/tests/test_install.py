@@ -6,11 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from meshnode._install.__main__ import Dependencies, locked_file, with_extras
+from meshnode._install import _tools
+from meshnode._install._interpreters import release, satisfies
+from meshnode._install._lists import with_extras
+from meshnode._install._locks import Pin, PoetryLock, UvLock
+from meshnode._install._unlocked import Dependencies
 
 PROJECT = '[project]\nname = "shop"\nversion = "1"\ndependencies = ["billing"]\n'
 TEAM = 'name = "team"\nurl = "http://127.0.0.1:1/team"\n'
-LOCKED = '[[package]]\nname = "{}"\nversion = "1"\nsource = {{ {} }}\n'
 
 
 @pytest.fixture(autouse=True)
@@ -18,6 +21,7 @@ def node_without_uv(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(os, "environ", {"PIP_NO_INDEX": "1"})
     monkeypatch.setattr(shutil, "which", lambda _: None)
+    monkeypatch.setattr(_tools, "obtain", lambda *_: None)
 
 
 @pytest.mark.parametrize(
@@ -25,18 +29,16 @@ def node_without_uv(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     [
         ("[[tool.uv.index]]\n" + TEAM, {}, "127.0.0.1:1/team .* install uv"),
         ("", {"uv.toml": "[[index]]\n" + TEAM}, "127.0.0.1:1/team .* install uv"),
-        ("[[tool.uv.index]]\n" + TEAM, {"uv.lock": LOCKED.format("other", 'registry = "a"')}, "up to date"),
         ("[[tool.poetry.source]]\n" + TEAM, {}, "127.0.0.1:1/team .* --index-url"),
         ("[[tool.pdm.source]]\n" + TEAM, {"requirements.txt": "billing==1"}, "127.0.0.1:1/team .* --index-url"),
         ('[tool.poetry.dependencies]\nBilling = {path = "../billing"}', {}, "takes billing from no index"),
-        ("", {"uv.lock": LOCKED.format("billing", 'editable = "billing"')}, "takes billing from no index"),
     ],
 )
 def test_a_source_that_pip_would_not_read_is_refused(settings: str, files: dict[str, str], message: str) -> None:
     for name, text in {"pyproject.toml": PROJECT + settings, **files}.items():
         Path(name).write_text(text)
     with pytest.raises(SystemExit, match=message):
-        Dependencies([]).install(Path("venv"))
+        Dependencies([]).install(Path("venv"), Path("tools"))
 
 
 def test_only_an_index_that_is_named_and_obeyed_changes_the_digest() -> None:
@@ -55,8 +57,43 @@ def test_only_an_index_that_is_named_and_obeyed_changes_the_digest() -> None:
 def test_a_lock_gives_the_file_that_suits_the_node(tags: list[str], file: str) -> None:
     names = "b-1.tar.gz", "b-1-py2.py3-none-any.whl", "b-1-cp3-abi3-x86.arm.whl"
     source, *wheels = ({"url": f"http://team/{name}", "hash": "sha256:07"} for name in names)
-    package = {"name": "b", "sdist": source, "wheels": wheels, "resolution-markers": ["os_name == 'posix'"]}
-    assert locked_file(package, tags) == f"b @ http://team/{file}#sha256=07 ; (os_name == 'posix')"
+    package = {"name": "b", "source": {"registry": "http://team"}, "sdist": source, "wheels": wheels}
+    assert UvLock(Path(), {}).pin(package, tags) == Pin(f"b @ http://team/{file}", ["sha256:07"])
+
+
+def test_a_lock_of_poetry_1_has_its_markers_and_extras_on_the_edges() -> None:
+    lock = """
+        [[package]]
+        name = "Billing"
+        extras = {pdf = ["reader (>=1)"], xml = ["parser"]}
+        [package.dependencies]
+        reader = {version = ">=1", optional = true, markers = "extra == 'pdf'"}
+        parser = {version = "*", optional = true}
+        windows = {version = "*", markers = "os_name == 'nt'"}
+        tax = "*"
+    """
+    others = "reader", "parser", "windows", "tax", "checker"
+    Path("poetry.lock").write_text(lock + "".join(f'\n[[package]]\nname = "{name}"' for name in others))
+    selected = PoetryLock({}, ["billing[pdf]>=1"]).selected(lambda marker: marker == "os_name != ''")
+    assert [each["name"] for each in selected] == ["billing", "reader", "tax"]
+
+
+@pytest.mark.parametrize(
+    ("specifier", "expected"),
+    [
+        (">=3.10, <3.12", "3.10.0 3.11.7"),
+        ("~=3.11", "3.11.7 3.12.1"),
+        ("~=3.11.2", "3.11.7"),
+        ("==3.12.*", "3.12.1"),
+        ("!=3.11.*,<4", "3.10.0 3.12.1"),
+        ("^3.11", "3.11.7 3.12.1"),
+        ("~3.10 || >=4", "3.10.0 4.0"),
+        ("*", "3.10.0 3.11.7 3.12.1 4.0"),
+    ],
+)
+def test_specifiers_of_pep_440_and_poetry(specifier: str, expected: str) -> None:
+    versions = "3.10.0", "3.11.7", "3.12.1", "4.0"
+    assert [each for each in versions if satisfies(release(each), specifier)] == expected.split()
 
 
 def test_no_index_is_asked_for_the_project_itself() -> None:

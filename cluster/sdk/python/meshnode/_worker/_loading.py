@@ -27,7 +27,8 @@ def import_module(name: str, may_be_handler: bool) -> ModuleType | None:
     try:
         return importlib.import_module(name)
     except ModuleNotFoundError as error:
-        if not f"{name}.".startswith(f"{error.name}."):
+        # A package that lacks its metadata raises a subclass, with its own name.
+        if type(error) is not ModuleNotFoundError or not f"{name}.".startswith(f"{error.name}."):
             raise
         if may_be_handler and "." in (error.name or ""):
             return None  # Asya writes a handler as module.function.

@@ -1,0 +1,47 @@
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshCore
+
+/// The file that `--env-file` names. It sees only those variables of the shell that `--from-shell` names.
+struct DeployVariables {
+    let path: String
+    let fromShell: [String]
+
+    static func isOfNodes(_ variable: String) -> Bool { variable.hasPrefix("MESHNODE_") }
+
+    func read() throws -> [String: String] {
+        let shell = ProcessInfo.processInfo.environment.filter { !$0.value.isEmpty }
+        let file = EnvFile(
+            bytes: try readInput(self.path, limit: 256 << 10),
+            inherited: shell.filter { self.fromShell.contains($0.key) },
+            prefersOwn: true)
+        if let problem = file.problems.first {
+            throw CommandFailure("\(self.path): " + problem.replacing(" is skipped", with: ""), status: .usage)
+        }
+        if let unused = self.fromShell.first(where: { name in !file.outerUses.contains { $0.name == name } }) {
+            throw CommandFailure(
+                printable("--from-shell names \(unused), but \(self.path) leaves no ${\(unused)} to the shell"),
+                hint: printable("write a line such as \(unused)=${\(unused)}"), status: .usage)
+        }
+        for use in file.outerUses where !Self.isOfNodes(use.variable) {
+            let subject = printable("\(self.path): \(use.variable) uses ${\(use.name)}")
+            let fix = printable("set it in the file, or pass --from-shell \(use.name)")
+            guard use.name == use.variable || file.variables[use.name] == nil else {
+                throw CommandFailure(
+                    "\(subject), which the file sets further down", hint: "set \(use.name) first", status: .usage)
+            }
+            switch (self.fromShell.contains(use.name), shell[use.name] != nil, use.hasDefault) {
+            case (true, true, _), (_, false, true): break
+            case (true, false, false): throw CommandFailure("\(subject), which this shell does not set", status: .usage)
+            case (false, true, false):
+                throw CommandFailure("\(subject), which only this shell sets", hint: fix, status: .usage)
+            case (false, true, true): warn("\(subject), and gets its default, not this shell's value; \(fix)")
+            case (false, false, false): warn("\(subject), which is empty; \(fix)")
+            }
+        }
+        for name in file.variables.keys.sorted() where Self.isOfNodes(name) {
+            warn(printable("\(self.path): \(name) is left out, since the nodes have their own settings"))
+        }
+        return file.variables.filter { !Self.isOfNodes($0.key) }
+    }
+}

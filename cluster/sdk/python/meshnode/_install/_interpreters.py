@@ -1,0 +1,98 @@
+"""Chooses among the node's Pythons the one that a project asks for."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from meshnode._install._support import attempt, warn
+
+Version = tuple[int, ...]
+OLDEST = (3, 10)
+PROBE_SECONDS = 60
+
+
+class Python(NamedTuple):
+    path: str
+    version: Version
+
+
+OWN = Python(sys.executable, sys.version_info[:3])
+
+
+def release(text: str) -> Version:
+    found = re.search(r"\d+(\.\d+)*", text)
+    return tuple(map(int, found[0].split("."))) if found else ()
+
+
+def satisfies(version: Version, specifier: str) -> bool:
+    """In the syntax of PEP 440 or of Poetry. Only the numbers of a release count."""
+    return any(
+        all(_holds(version, *clause) for clause in re.findall(r"([<>=!~^]*)\s*(\d[\w.*+]*)", choice))
+        for choice in re.split(r"\|+", specifier)
+    )
+
+
+def _holds(version: Version, operator: str, text: str) -> bool:
+    bound = release(text)
+    left, right = ((*each, 0, 0, 0, 0)[:5] for each in (version, bound))
+    first_used = next((index for index, number in enumerate(bound) if number), len(bound) - 1)
+    if fixed := {"~=": len(bound) - 1, "~": min(len(bound), 2), "^": first_used + 1}.get(operator):
+        return left >= right and left[:fixed] == right[:fixed]
+    is_equal = left[: len(bound)] == bound if text.endswith("*") else left == right
+    results = {">=": left >= right, ">": left > right, "<=": left <= right, "<": left < right, "!=": not is_equal}
+    return results.get(operator, is_equal)
+
+
+def installed() -> Iterator[Python]:
+    """Those in PATH, and those that pyenv and uv have installed."""
+    places = [Path(each) for each in os.get_exec_path()]
+    home = Path(os.path.expanduser("~"))
+    stores = [Path(os.environ.get("PYENV_ROOT", home / ".pyenv"), "versions"), home / ".local/share/uv/python"]
+    stores += [Path(each) for each in [os.environ.get("UV_PYTHON_INSTALL_DIR")] if each]
+    places += [each for store in stores if os.access(store, os.R_OK) for each in sorted(store.glob("*/bin"))]
+    paths = (path for place in places if os.access(place, os.R_OK) for path in sorted(place.glob("python3.*")))
+    for path in dict.fromkeys(os.path.realpath(path) for path in paths if re.fullmatch(r"python3\.\d\d", path.name)):
+        script = "import sys; print(sys.version.split()[0], sys.executable)"
+        try:
+            answer = subprocess.check_output(
+                [path, "-ISc", script], cwd="/", text=True, stderr=subprocess.DEVNULL, timeout=PROBE_SECONDS
+            )
+        except (OSError, subprocess.SubprocessError):
+            continue
+        version, _, executable = answer.strip().partition(" ")
+        yield Python(executable, release(version))
+
+
+def choose(settings: dict[str, Any], root: Path, uv: str | None) -> Python:
+    """With `uv`, a Python that the node lacks is downloaded, unless uv's settings forbid that."""
+    poetry = settings.get("tool", {}).get("poetry", {}).get("dependencies", {})
+    required = str(settings.get("project", {}).get("requires-python") or poetry.get("python", ""))
+    files = [file for file in (Path(".python-version"), root / ".python-version") if file.is_file()]
+    words = re.sub(r"#.*", "", files[0].read_text("utf-8-sig")).split() if files else []
+    found = re.fullmatch(r"(?:c?python[@-]?)?(3(\.\d+){0,2})(-.*)?", words[0]) if words else None
+    pinned = release(found[1]) if found else ()
+
+    def rank(python: Python) -> tuple[bool, bool, bool]:
+        version = python.version
+        return satisfies(version, required), version[:2][: len(pinned)] == pinned[:2], version[: len(pinned)] == pinned
+
+    def best() -> Python:
+        others = sorted((each for each in installed() if each.version >= OLDEST), key=lambda each: each.version)
+        return max([OWN, *reversed(others)], key=rank)
+
+    python = OWN if all(rank(OWN)) else best()
+    if uv and not all(rank(python)[:2]) and not attempt(uv, "python", "install", "--no-bin", (words or [required])[0]):
+        python = best()
+    if not all(rank(python)) or (words and not found):
+        asked = f".python-version asks for {words[0]}" if rank(python)[0] else f"the project requires Python {required}"
+        warn(
+            f"{asked}, but it gets Python {'.'.join(map(str, python.version))}; "
+            "install that version on the node, as python3.N in the daemon's PATH, or change what the project asks for"
+        )
+    return python

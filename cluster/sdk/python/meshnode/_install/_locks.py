@@ -1,0 +1,227 @@
+"""Reads the locks of uv and Poetry: how their tools install them, and what pip needs to do the same."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import re
+import sys
+import urllib.parse
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from meshnode._install._indexes import poetry_entries
+from meshnode._install._support import LOCK, PYPROJECT, attempt, name_of, private, read_toml
+
+Package = dict[str, Any]
+Holds = Callable[[str], bool]
+POETRY_LOCK = Path("poetry.lock")
+
+
+class Pin(NamedTuple):
+    """One package as pip takes it."""
+
+    requirement: str
+    hashes: list[str]
+    index: str = ""
+
+
+class Edge(NamedTuple):
+    name: str
+    marker: str
+    extras: list[str]
+    # What tells apart the packages of that name.
+    fields: dict[str, Any]
+
+
+def reachable(
+    roots: list[Edge], packages: list[Package], edges: Callable[[Package, str], list[Edge]], holds: Holds
+) -> list[Package]:
+    """`edges` gives the dependencies of one of a package's extras, or its own for the empty text."""
+    pending, seen = list(roots), set()
+    while pending:
+        edge = pending.pop()
+        if edge.marker and not holds(edge.marker):
+            continue
+        for index, package in enumerate(packages):
+            if package["name"] == edge.name and all(package.get(key) == edge.fields[key] for key in edge.fields):
+                for extra in {"", *edge.extras}:
+                    if (index, extra) not in seen:
+                        seen.add((index, extra))
+                        pending += edges(package, extra)
+    return [each for index, each in enumerate(packages) if (index, "") in seen and each["name"] != "meshnode"]
+
+
+def git_pin(name: str, url: str, commit: str, subdirectory: str | None) -> Pin:
+    url = url if "://" in url else "ssh://" + url.replace(":", "/", 1)
+    return Pin(f"{name} @ git+{url}@{commit}" + (f"#subdirectory={subdirectory}" if subdirectory else ""), [])
+
+
+class UvLock:
+    tool = "uv"
+
+    def __init__(self, root: Path, settings: dict[str, Any]) -> None:
+        self.root, self.file = root, root / LOCK
+        self.packages: list[Package] = read_toml(self.file).get("package", [])
+        name = name_of(settings.get("project", {}).get("name", ""))
+        # A project that was renamed after its lock is still the one at the top.
+        own = [each for each in self.packages if each["name"] == name and "registry" not in each["source"]]
+        self.own = next(iter(own + [each for each in self.packages if "." in each["source"].values()]), {})
+        tables = [each.get("tool", {}).get("uv", {}) for each in (read_toml(root / PYPROJECT), settings)]
+        self.bound = {name_of(name) for table in tables for name in table.get("sources", {})}
+        self.members = set(read_toml(self.file).get("manifest", {}).get("members", []))
+
+    def contents(self) -> list[Package]:
+        """A new version of the project changes none of its dependencies."""
+        return [each | {"version": ""} if each is self.own else each for each in self.packages]
+
+    def _listed(self) -> list[dict[str, Any]]:
+        entries = self.own.get("metadata", {}).get("requires-dist", self.own.get("dependencies", []))
+        return [each for each in entries if "extra ==" not in each.get("marker", "")]
+
+    def names(self) -> set[str]:
+        """The project's direct dependencies."""
+        return {each["name"] for each in self._listed()}
+
+    def unbound(self) -> set[str]:
+        """The packages for which the project names a source that the lock does not know."""
+        known = {each["name"] for each in self._listed() if each.keys() - {"name", "specifier", "marker", "extras"}}
+        known |= {each["name"] for each in self.packages if self.place(each)} & self.names()
+        return (self.bound | self.members) - known
+
+    def selected(self, holds: Holds) -> list[Package]:
+        def edges(package: Package, extra: str) -> list[Edge]:
+            entries = package.get("optional-dependencies", {}).get(extra) if extra else package.get("dependencies")
+            return [
+                Edge(
+                    each["name"],
+                    each.get("marker", ""),
+                    each.get("extra", []),
+                    {key: each[key] for key in ("version", "source") if key in each},
+                )
+                for each in entries or []
+            ]
+
+        # The root of a workspace may be no package.
+        tops = [self.own] if self.own else [each for each in self.packages if each["name"] in self.members]
+        roots = [Edge(each["name"], "", [], {"source": each["source"]}) for each in tops]
+        found = reachable(roots, self.packages, edges, holds)
+        return [each for each in found if each is not self.own and "virtual" not in each["source"]]
+
+    def place(self, package: Package) -> str | None:
+        """The path of a package that comes from a file or a directory, relative to the lock."""
+        place = str(next(iter(package["source"].values())))
+        return None if "://" in place else place
+
+    def sync(self, uv: str, environment: Path, python: str) -> str | None:
+        own = ["--no-install-project"]
+        if self.root != Path():
+            own = ["--package", self.own.get("name", ""), "--no-install-package", self.own.get("name", "")]
+        options = "--frozen", "--no-dev", "--no-editable", "--no-install-package", "meshnode", "--python", python
+        command = uv, "sync", "--quiet", "--directory", self.root, *options, *own
+        return attempt(*command, UV_PROJECT_ENVIRONMENT=str(environment))
+
+    def pin(self, package: Package, tags: list[str]) -> Pin:
+        name, source = package["name"], package["source"]
+        files = ([package["sdist"]] if "sdist" in package else []) + package.get("wheels", [])
+        hashes = [file["hash"] for file in files if "hash" in file]
+        if "git" in source:
+            url = urllib.parse.urlsplit(source["git"])
+            subdirectory = dict(urllib.parse.parse_qsl(url.query)).get("subdirectory")
+            return git_pin(name, re.split(r"[?#]", source["git"])[0], url.fragment, subdirectory)
+        if "url" in source:
+            fragment = f"#subdirectory={source['subdirectory']}" if "subdirectory" in source else ""
+            return Pin(f"{name} @ {source['url']}{fragment}", hashes)
+        if "registry" not in source:
+            return Pin(f"{name} @ {(self.root / str(self.place(package))).resolve().as_uri()}", hashes)
+        if hashes and not private([source["registry"]]):
+            return Pin(f"{name}=={package['version']}", hashes)
+        if not files:
+            sys.exit(f"{LOCK} has no file of {name}; run 'uv lock'")
+        # A source archive comes before the wheels that do not suit.
+        file = min(files, key=lambda file: _rank(file.get("url") or file["path"], tags))
+        place = file.get("url") or (self.root / source["registry"] / file["path"]).resolve().as_uri()
+        return Pin(f"{name} @ {place}", [file["hash"]] if "hash" in file else [])
+
+
+def _rank(file: str, tags: list[str]) -> int:
+    name = file.partition("#")[0].removesuffix(".whl")
+    own = {"-".join(tag) for tag in itertools.product(*(part.split(".") for part in name.split("-")[-3:]))}
+    return next((index for index, tag in enumerate(tags) if tag in own), len(tags))
+
+
+class PoetryLock:
+    tool, root, file = "poetry", Path(), POETRY_LOCK
+
+    def __init__(self, settings: dict[str, Any], lines: list[str]) -> None:
+        packages = read_toml(self.file).get("package", [])
+        self.packages: list[Package] = [each | {"name": name_of(each["name"])} for each in packages]
+        self.settings = settings.get("tool", {}).get("poetry", {})
+        self.roots = [_edge(line) for line in lines] or list(self._edges(self.settings, ""))
+
+    def contents(self) -> list[Package]:
+        return [*self.packages, self.settings.get("dependencies", {}), {"sources": self.settings.get("source")}]
+
+    def names(self) -> set[str]:
+        return {edge.name for edge in self.roots} & {each["name"] for each in self.selected(lambda _: True)}
+
+    def unbound(self) -> set[str]:
+        entries = poetry_entries(self.settings)
+        bound = {name for name, entry in entries if entry.keys() & {"git", "path", "url", "source"}}
+        public = {name for name, entry in entries if entry.get("source", "").lower() == "pypi"}
+        return bound - public - {each["name"] for each in self.packages if "source" in each}
+
+    def selected(self, holds: Holds) -> list[Package]:
+        if not all("groups" in each for each in self.packages):
+            # Before Poetry 2, a lock has markers only on the edges between its packages.
+            return reachable(self.roots, self.packages, lambda *both: list(self._edges(*both)), holds)
+        main = [each for each in self.packages if "main" in each["groups"] and each["name"] != "meshnode"]
+        markers = [each.get("markers", "") for each in main]
+        markers = [each.get("main", "") if isinstance(each, dict) else each for each in markers]
+        return [each for each, marker in zip(main, markers, strict=True) if not marker or holds(marker)]
+
+    @staticmethod
+    def _edges(package: Package, extra: str) -> Iterator[Edge]:
+        optional = {name_of(line) for line in package.get("extras", {}).get(extra, [])}
+        for name, entries in package.get("dependencies", {}).items():
+            for entry in entries if isinstance(entries, list) else [entries]:
+                fields = entry if isinstance(entry, dict) else {}
+                if name != "python" and (name_of(name) in optional if extra else not fields.get("optional")):
+                    marker = re.sub(r"""extra == ["'][^"']*["']""", "os_name != ''", fields.get("markers", ""))
+                    yield Edge(name_of(name), marker, fields.get("extras", []), {})
+
+    def place(self, package: Package) -> str | None:
+        source = package.get("source", {})
+        return str(source["url"]) if source.get("type") in ("file", "directory") else None
+
+    def sync(self, poetry: str, environment: Path, python: str) -> str | None:
+        if failure := attempt(python, "-I", "-m", "venv", environment):
+            return failure
+        # Poetry has no option to leave out the SDK, and an editable package would point into one version's directory.
+        original = self.file.read_text("utf-8")
+        changed = re.sub(r'(?ms)(^name = "meshnode"$.*?^groups = )[^\n]*', r"\1[]", original, count=1)
+        self.file.write_text(changed.replace("\ndevelop = true\n", "\ndevelop = false\n"), "utf-8")
+        settings = {"POETRY_INSTALLER_RE_RESOLVE": "false", "POETRY_KEYRING_ENABLED": "false"}
+        settings |= {"VIRTUAL_ENV": str(environment), "POETRY_CACHE_DIR": os.environ.get("PIP_CACHE_DIR", ".cache")}
+        try:
+            return attempt(poetry, "install", "--only=main", "--no-root", "--no-interaction", "--no-ansi", **settings)
+        finally:
+            self.file.write_text(original, "utf-8")
+
+    def pin(self, package: Package, tags: list[str]) -> Pin:
+        name, source = package["name"], package.get("source", {})
+        hashes = [file["hash"] for file in package.get("files", [])]
+        if source.get("type") == "git":
+            return git_pin(name, source["url"], source["resolved_reference"], source.get("subdirectory"))
+        if place := self.place(package):
+            return Pin(f"{name} @ {Path(place).resolve().as_uri()}", hashes)
+        if source.get("type") == "url":
+            return Pin(f"{name} @ {source['url']}", hashes)
+        return Pin(f"{name}=={package['version']}", hashes, source.get("url", ""))
+
+
+def _edge(requirement: str) -> Edge:
+    stem, _, marker = requirement.partition(";")
+    extras = re.findall(r"[\w.-]+", stem.partition("[")[2].partition("]")[0])
+    return Edge(name_of(requirement), marker.strip(), extras, {})
