@@ -117,7 +117,12 @@ class LockedDependencies:
     def _install_with_pip(self, environment: Path) -> None:
         run(self.python.path, "-I", "-m", "venv", "--clear", environment)
         markers: list[str] = []
-        self.lock.selected(lambda marker: markers.append(marker) is None)  # type: ignore[func-returns-value]
+
+        def collect(marker: str) -> bool:
+            markers.append(marker)
+            return True
+
+        self.lock.selected(collect)
         command = [str(environment / "bin/python"), "-Ic", DESCRIBE]
         true, tags = json.loads(subprocess.check_output(command, input=json.dumps(markers), text=True))
         packages = self.lock.selected(set(true).__contains__)
@@ -129,7 +134,7 @@ class LockedDependencies:
             if not self._copy(package, environment):
                 pin = self.lock.pin(package, tags)
                 line = pin.requirement + "".join(f" --hash={each}" for each in pin.hashes)
-                groups.setdefault((pin.index, bool(pin.hashes)), []).append(line)
+                groups.setdefault((pin.index_url, bool(pin.hashes)), []).append(line)
         given = os.environ.get("PIP_INDEX_URL", "")
         for (index, _), lines in groups.items():
             # That variable may add credentials.

@@ -24,7 +24,7 @@ class Pin(NamedTuple):
 
     requirement: str
     hashes: list[str]
-    index: str = ""
+    index_url: str = ""
 
 
 class Edge(NamedTuple):
@@ -67,7 +67,7 @@ class UvLock:
         name = name_of(settings.get("project", {}).get("name", ""))
         # A project that was renamed after its lock is still the one at the top.
         own = [each for each in self.packages if each["name"] == name and "registry" not in each["source"]]
-        self.own = next(iter(own + [each for each in self.packages if "." in each["source"].values()]), {})
+        self.own: Package = next(iter(own + [each for each in self.packages if "." in each["source"].values()]), {})
         tables = [each.get("tool", {}).get("uv", {}) for each in (read_toml(root / PYPROJECT), settings)]
         self.bound = {name_of(name) for table in tables for name in table.get("sources", {})}
         self.members = set(read_toml(self.file).get("manifest", {}).get("members", []))
@@ -119,7 +119,7 @@ class UvLock:
         if self.root != Path():
             own = ["--package", self.own.get("name", ""), "--no-install-package", self.own.get("name", "")]
         options = "--frozen", "--no-dev", "--no-editable", "--no-install-package", "meshnode", "--python", python
-        command = uv, "sync", "--quiet", "--directory", self.root, *options, *own
+        command = [uv, "sync", "--quiet", "--directory", str(self.root), *options, *own]
         return attempt(*command, UV_PROJECT_ENVIRONMENT=str(environment))
 
     def pin(self, package: Package, tags: list[str]) -> Pin:
