@@ -1,4 +1,4 @@
-# Fetches the base images, Debian packages, anydoc and, for a build from source, Swift packages (pinned only by a Package.resolved).
+# Fetches the base images, Debian packages, anydoc, uv and, for a build from source, Swift packages (pinned only by a Package.resolved).
 # Needs BuildKit (DOCKER_BUILDKIT=1 before Docker 23).
 #
 #   docker build -f cluster/Dockerfile --target run -t meshnode .                         builds from source
@@ -45,11 +45,19 @@ ARG ANYDOC=firecrawl-anydoc==0.2.5
 RUN [ -z "${ANYDOC}" ] || [ -d /usr/local/lib/meshnode/anydoc ] || { python3 -m venv /tmp/pip \
     && /tmp/pip/bin/pip install --no-cache-dir --only-binary :all: --target /usr/local/lib/meshnode "${ANYDOC}" \
     && rm -rf /tmp/pip; }
+# Installs the uv.lock of a deployed project. The packages have the same version.
+ARG UV=uv==0.14.0
+RUN python3 -m venv /tmp/pip && /tmp/pip/bin/pip install --no-cache-dir --only-binary :all: "${UV}" \
+    && install -D /tmp/pip/bin/uv /opt/meshnode/uv \
+    && cp -r /tmp/pip/lib/*/site-packages/uv-*.dist-info/licenses /usr/share/uv-licenses && rm -rf /tmp/pip
 COPY --from=node /usr/local/ /opt/node/
 ENV PATH=$PATH:/opt/node/bin
 COPY --from=binary /image/ /opt/meshnode/
 # A node installs the SDKs from here for deployed projects.
 COPY cluster/sdk/ /opt/meshnode/sdk/
+# For a laptop without Linux. Node finds this link from any project that has not installed the SDK.
+COPY cluster/packages/meshnode-dev /usr/local/bin/
+RUN mkdir /node_modules && ln -s /opt/meshnode/sdk/typescript /node_modules/meshnode
 # A new volume takes the mode of the directory that it is mounted over, and any user id must be able to write there.
 # What the daemon creates inside is closed to other users.
 RUN ln -s /opt/meshnode/meshnode /usr/local/bin/meshnode \

@@ -64,7 +64,7 @@ base_image() {
     mapfile -t wheels < <(python3 -c 'import sys, tomllib
 sdk = tomllib.load(sys.stdin.buffer)
 print(*sdk["build-system"]["requires"], *sdk["project"]["dependencies"], sep="\n")' <"$root/cluster/sdk/python/pyproject.toml")
-    wheels+=("$(sed -n 's/^ARG ANYDOC=//p' "$root/cluster/Dockerfile")")
+    mapfile -t -O "${#wheels[@]}" wheels < <(sed -n 's/^ARG \(ANYDOC\|UV\)=//p' "$root/cluster/Dockerfile")
     cached="$MESHNODE_CACHE/testbed-base-$(cksum <<<"$packages ${wheels[*]}" | cut -d ' ' -f 1).tar"
     if [[ ! -s "$cached" ]]; then
         command -v debootstrap >/dev/null || skip "there is no debootstrap here to make an image with"

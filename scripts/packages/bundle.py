@@ -1,9 +1,10 @@
-"""The directory that every package contains: the daemon, the SDKs, and all libraries except glibc's."""
+"""The directory that every package contains: the daemon, the SDKs, uv, and all libraries except glibc's."""
 
 import platform
 import re
 import shutil
 import subprocess
+import sysconfig
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -111,6 +112,8 @@ def collect(binary: Path, directory: Path, version: str) -> Bundle:
     program.parent.mkdir(parents=True)
     lib.mkdir()
     copy_sdks(program.parent / "sdk")
+    # scripts/package has installed its wheel. It needs only glibc and libgcc, and the installer looks for it here.
+    shutil.copy(Path(sysconfig.get_path("scripts"), "uv"), program.parent)
     # Only a debugger reads that section, but strip does not know it.
     run("strip", "--remove-section=.swift_ast", "-o", program, binary)
     # Unlike RUNPATH, RPATH also holds for the libraries' own dependencies and takes precedence over LD_LIBRARY_PATH.

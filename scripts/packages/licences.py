@@ -1,5 +1,6 @@
 """Gathers the licences of everything in a bundle into one file."""
 
+import importlib.metadata
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -50,8 +51,16 @@ def debian_sections(bundle: Bundle) -> Iterator[Section]:
         yield title, Path("/usr/share/doc", owner, "copyright")
 
 
+def uv_sections() -> Iterator[Section]:
+    uv = importlib.metadata.distribution("uv")
+    if not (files := [file for file in uv.files or [] if "licenses" in file.parts]):
+        raise PackageError("the wheel of uv has no licence file; check that it may be distributed")
+    for file in files:
+        yield f"uv {uv.version}, unchanged from its wheel: {file.name}", Path(file.locate())
+
+
 def write_licences(bundle: Bundle) -> None:
-    sections = [*swift_sections(), *debian_sections(bundle)]
+    sections = [*swift_sections(), *debian_sections(bundle), *uv_sections()]
     # Debian's copyright files refer to these texts instead of including them.
     cited = "".join(file.read_text(errors="replace") for _, file in sections)
     names = {name.rstrip(".") for name in re.findall(rf"{COMMON}/([\w.-]+)", cited)}

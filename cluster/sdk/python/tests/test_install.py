@@ -43,10 +43,9 @@ def test_a_source_that_pip_would_not_read_is_refused(settings: str, files: dict[
 
 def test_only_an_index_that_is_named_and_obeyed_changes_the_digest() -> None:
     Path("pyproject.toml").write_text(PROJECT)
-    plain = Dependencies(None).digest()
-    assert Dependencies([]).digest() == plain
+    released, plain = Dependencies(None).digest(), Dependencies([]).digest()
     Path("pyproject.toml").write_text(PROJECT + "[[tool.uv.index]]\n" + TEAM)
-    assert Dependencies(None).digest() == plain
+    assert Dependencies(None).digest() == released
     assert Dependencies([]).digest() != plain
 
 
