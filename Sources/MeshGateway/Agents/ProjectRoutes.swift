@@ -29,7 +29,7 @@ package struct ProjectRoutes: RouteGroup {
             .json(["deploys": try await self.control.deploys(of: request.query["project"].map { String($0) })])
         }
         routes.add(.post, path + "/versions", label: "projects", options: [.largeBody, .uninterrupted]) { request in
-            let known = ["code", "files", "workers", "keys", "variables", "secret", "plain"]
+            let known = ["code", "files", "workers", "keys", "variables", "secret", "plain", "needs_workspace"]
             _ = try request.fields(known, example: Self.example)
             return .json(try await self.control.stage(Self.body(of: request), of: Self.project(of: request)))
         }
