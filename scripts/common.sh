@@ -50,8 +50,20 @@ build() {
     build_debug "${flags[@]}" "$@"
 }
 
+# Sets commit_flags, with which the linker records the commit for `meshnode version --verbose`. They change only the link.
+read_commit_flags() {
+    local commit
+    commit_flags=()
+    [[ -e .git ]] && commit="$(git describe --always --dirty --abbrev=40 --exclude '*' 2>/dev/null)" || return 0
+    commit_flags=(-Xlinker "--package-metadata={\"commit\":\"$commit\"}")
+}
+
 # Builds .build/debug/meshnode. With Swift's runtime linked in, the program starts sooner.
-build_daemon() { MESHNODE_STATIC=1 build --product meshnode; }
+build_daemon() {
+    local commit_flags
+    read_commit_flags
+    MESHNODE_STATIC=1 build --product meshnode "${commit_flags[@]}"
+}
 
 # Compiles only the files that a change affects. It needs a directory of its own, because other flags would make both
 # builds start over. Each batch of a module's files reads all the others again, so there is one batch for each core.
@@ -59,8 +71,12 @@ build_incrementally() { build_debug -Xswiftc -driver-batch-size-limit -Xswiftc 5
 
 # Built alone, the daemon has the Swift runtime linked in, as in the packages.
 build_release() {
-    local headers is_static=0 flags=("${build_flags[@]}")
-    [[ "$*" != "--product meshnode" ]] || is_static=1
+    local headers commit_flags is_static=0 flags=("${build_flags[@]}")
+    if [[ "$*" == "--product meshnode" ]]; then
+        is_static=1
+        read_commit_flags
+        flags+=("${commit_flags[@]}")
+    fi
     # Headers that were compiled without a sanitizer cannot be used with one.
     if [[ "$*" != *--sanitize* ]] && headers="$(precompiled_headers -O2)"; then flags+=(-Xcxx -include-pch -Xcxx "$headers"); fi
     SWIFT_DRIVER_SWIFT_FRONTEND_EXEC="$(ci_frontend)" MESHNODE_STATIC=$is_static \

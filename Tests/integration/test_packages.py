@@ -3,6 +3,7 @@
 MESHNODE_PACKAGES names a directory that scripts/package has filled. Without it, the packages are made from MESHNODE.
 """
 
+import gzip
 import json
 import os
 import re
@@ -213,6 +214,16 @@ class Packages(PackageCase):
             kill $!; wait $!
         """)
         self.assertEqual(output, "re: hello\n")
+
+        backtrace = self.shell("""
+            meshnode start --data crashed >/tmp/crash.log 2>&1 &
+            eventually meshnode status --data crashed --ready >/dev/null
+            kill -ILL $!; wait $! || grep 'crashed signal=SIGILL' /tmp/crash.log
+        """)
+        (packed,), symbols = self.packages.glob("*.symbols.gz"), self.root / "tmp/symbols"
+        symbols.write_bytes(gzip.decompress(packed.read_bytes()))
+        names = run("addr2line", "-f", "-e", symbols, *re.findall(r"meshnode\+(0x\w+)", backtrace)).stdout
+        self.assertIn("CrashHandler", names.splitlines()[0])
 
         for program, answer, hint in [
             ("uname", "Darwin arm64", "needs Linux.*install"),

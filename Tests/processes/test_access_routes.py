@@ -227,6 +227,7 @@ TABLE = {
         GET /v1/logs
         POST /v1/events
         GET /v1/doctor
+        GET /v1/doctor/bundle
         GET /v1/partitions/verify
         GET,POST /v1/keys
         POST /v1/keys/{key}/use
@@ -282,6 +283,7 @@ WHOLE_MESH = """
     POST /v1/deadletters/purge
     GET /v1/logs
     GET /v1/doctor
+    GET /v1/doctor/bundle
     GET,POST /v1/keys
     POST /v1/keys/{key}/use
     DELETE /v1/keys/{key}

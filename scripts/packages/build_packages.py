@@ -3,6 +3,7 @@
 usage: build_packages.py BINARY DIRECTORY
 """
 
+import gzip
 import hashlib
 import os
 import shutil
@@ -11,7 +12,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from bundle import FILES, ROOT, Bundle, PackageError, collect, copy_text
+from bundle import FILES, ROOT, Bundle, PackageError, collect, copy_text, run
 from debian_package import build_deb
 from licences import write_licences
 from npm_archive import MISSING, build_npm_archive, has_compiler
@@ -40,6 +41,15 @@ def build_tarball(bundle: Bundle, scratch: Path) -> Path:
     return archive(top, scratch / f"{top.name}-linux-{bundle.machine}.tar.gz")
 
 
+def build_symbols(binary: Path, bundle: Bundle, scratch: Path) -> Path:
+    """The symbols that the packaged program lacks. They resolve the backtrace of a crash."""
+    symbols = scratch / f"meshnode-{bundle.version}-linux-{bundle.machine}.symbols"
+    run("objcopy", "--only-keep-debug", "--remove-section=.swift_ast", binary, symbols)
+    target = symbols.with_name(f"{symbols.name}.gz")
+    target.write_bytes(gzip.compress(symbols.read_bytes(), compresslevel=6, mtime=0))
+    return target
+
+
 def checksum_line(file: Path) -> str:
     return f"{hashlib.sha256(file.read_bytes()).hexdigest()}  {file.name}\n"
 
@@ -54,6 +64,7 @@ def build(binary: Path, output: Path, scratch: Path) -> None:
         sdk,
         build_deb(bundle, scratch),
         build_tarball(bundle, scratch),
+        build_symbols(binary, bundle, scratch),
         archive(ROOT / "cluster/helm/meshnode", scratch / f"meshnode-chart-{version}.tgz"),
         bundle.licences,
     ]

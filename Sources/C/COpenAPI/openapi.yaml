@@ -2592,6 +2592,29 @@ paths:
                             properties: {node: {type: string}, applied: {type: integer}, digest: {type: string}}
                   missing: {$ref: '#/components/schemas/Names'}
         default: *error
+  /v1/doctor/bundle:
+    get:
+      operationId: collectBundle
+      tags: [Inspection]
+      summary: 'Collect what a bug report needs of this node, without secrets or prompts.'
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [version, settings, doctor, status, log]
+                properties:
+                  version: {type: string}
+                  commit: {type: string}
+                  kernel: {type: string}
+                  settings: {type: object}
+                  crash: {type: object}
+                  doctor: {type: object}
+                  status: {type: object}
+                  log: {type: array, items: {type: string}}
+        default: *error
   /v1/doctor:
     get:
       operationId: diagnose

@@ -122,6 +122,16 @@ public final class EventJournal: Sendable {
         return now
     }
 
+    /// Removes log lines. Readers see no gap in their place.
+    public func removeLogs(where isRemoved: (LogRecord) -> Bool) {
+        self.state.withLock { state in
+            var shelf = state.shelves[EventKind.logs.shelf]
+            shelf.entries.removeAll { if case .log(let record) = $0.content { isRemoved(record) } else { false } }
+            shelf.byteCount = shelf.entries.reduce(0) { $0 + $1.byteCount }
+            state.shelves[EventKind.logs.shelf] = shelf
+        }
+    }
+
     /// Milliseconds since 1970.
     var now: UInt64 { self.wallClock() }
 

@@ -84,6 +84,9 @@ package struct Daemon: Sendable {
         let manager = ServiceManager(takingFrom: ProcessInfo.processInfo.environment)
         try await restart.waitForRoom(in: directory.path, telling: manager)
         try await Self.checkPorts(of: configuration)
+        let crashes = CrashFiles(directory: directory.path)
+        crashes.begin(format: configuration.logFormat, isKnown: restart.hasHappened)
+        defer { crashes.end() }
         let daemon: Daemon
         do { daemon = try Daemon(configuration, directory, manager, journal, configure) } catch {
             // An operator who starts a node on a full disk gets the error.
@@ -198,6 +201,9 @@ package struct Daemon: Sendable {
         self.serving.attach(EngineFleet(engine: agents, hub: workers.hub))
         let projects = self.installProjects(agents, workers)
         let shared = self.installSharedState(workers.hub) + [ProjectRoutes(projects)]
+        let logErasure = LogErasure(agents, try tools.memory(), journal: self.journal, network: self.network)
+        self.runtime.install(MeshExtension(services: [logErasure]))
+        let memoryRoutes = MemoryRoutes(agents, tools, eraseLogs: logErasure.eraseEverywhere)
         self.warnIfForeign(self.mesh.given)
         try await self.boots.recover()
         try await self.runtime.recover()
@@ -205,7 +211,7 @@ package struct Daemon: Sendable {
         self.runtime.attach(self.network)
         let addresses = try await self.network.start(handler: self.runtime)
         try await self.refuseToRunAsCopy(at: addresses.advertised)
-        let gateway = try self.gateway(agents, workers, tools, metrics, addresses, shared)
+        let gateway = try self.gateway(agents, workers, tools, metrics, addresses, shared + [memoryRoutes])
         let (bound, whenBound) = AsyncStream.makeStream(of: [HTTPGateway.Address].self)
 
         // After the departure, the parts are stopped from the last to the first.
@@ -242,6 +248,7 @@ package struct Daemon: Sendable {
             self.part("free space") { await self.watchRoom(projects) },
             self.part("compaction") { await self.reclaimSpace() },
             self.part("purging") { await self.purgeErasures(tools) },
+            self.part("log erasure") { await logErasure.run() },
             self.part("reloads") { await self.followReloads(reloads) },
         ]
         let definitions = self.definitions(agents)
@@ -335,7 +342,7 @@ package struct Daemon: Sendable {
             control: service, listeners: listeners,
             definitions: definitions.read,
             routes: [
-                MemoryRoutes(agents, tools), ChannelRoutes(agents, tools), AgentSocketRoutes(agents),
+                ChannelRoutes(agents, tools), AgentSocketRoutes(agents),
                 ModelCheckRoutes(agents, tools),
                 AgentRoutes(agents), SessionRoutes(agents, tools), RunRoutes(agents), FileRoutes(agents),
                 WorkerRoutes(agents, workers), WorkspaceRoutes(agents, mesh: self.mesh.cluster.description),
@@ -351,6 +358,7 @@ package struct Daemon: Sendable {
                 ScheduleRoutes(definitions.schedules.service),
                 DraftRoutes(agents, service, audit: self.audit, decode: definitions.read),
                 BatchRoutes(agents), self.secretRoutes,
+                BundleRoutes { await BundleReport.collect(from: service, self.configuration) },
                 QueueRoutes(agents) { try await definitions.table.setQueue(of: $0, isPaused: $1) },
                 EvaluationRoutes(agents, service, audit: self.audit, decode: definitions.read),
             ] + shared, access: access, metrics: metrics,

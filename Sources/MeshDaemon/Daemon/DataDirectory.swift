@@ -21,6 +21,8 @@ internal import MeshTransport
 /// | `unusable`       | why no daemon may start here: a copy, or an unfinished restore     | 0600 |
 /// | `addresses.json` | what was bound                                                     | 0644 |
 /// | `purged`         | the last erasure of an end user that has left the disk             | 0600 |
+/// | `running`        | exists until the daemon stops in order; a crash is written into it | 0600 |
+/// | `crash`          | the last crash                                                     | 0600 |
 /// | `api.sock`       | HTTP for the local user                                            | 0600 |
 /// | `db/`            | RocksDB and its journal                                            | 0700 |
 /// | `db.watermark`   | what the groups in it had made durable                             | 0600 |

@@ -52,6 +52,7 @@ struct LineLog: LogHandler {
         let record = LogRecord(
             level: event.level, part: self.label, message: redactor.redact(event.message.description),
             fields: fields.map { Label($0.key, redactor.redact($0.value)) })
+        DaemonLog.shared.add(record, from: event)
         // The journal's time, so that a line is the same wherever it is read.
         let time = wallTime(self.journal.publish(.log(record)))
         let line =

@@ -33,6 +33,8 @@ struct NodeService: NodeControl {
     let journal: EventJournal
     let audit: AuditLog
     let troubles: TroubleSurvey
+    /// Whether warnings may quote what a failing worker or model has written.
+    var quotesPrograms = true
 
     /// Without asking anybody: what a supervisor asks every few seconds.
     func phase() -> NodePhase { self.state.phase }
@@ -65,7 +67,7 @@ struct NodeService: NodeControl {
                 local_health: Int(await self.network.localHealth()), actors: load.actors, mailbox_depth: load.depth,
                 refused: self.network.refused,
                 warnings: self.warnings(
-                    of: members, with: troubles.members + Self.warnings(about: failing) + troubles.runs)),
+                    of: members, with: troubles.members + self.warnings(about: failing) + troubles.runs)),
             members: views)
         if self.runtime.isPaused { status.mesh.paused = true }
         if !failing.isEmpty { status.mesh.failing = Set(failing.map(\.key)).sorted() }
@@ -145,8 +147,10 @@ struct NodeService: NodeControl {
             + (ClockReport.warnings(among: members, local: self.facts.id) + self.partitionWarnings).map(\.description)
     }
 
-    static func warnings(about troubles: [ServingTrouble]) -> [Warning] {
-        troubles.prefix(10).map { Warning($0.text, fix: $0.fix, isGrave: $0.isGrave) }
+    func warnings(about troubles: [ServingTrouble]) -> [Warning] {
+        troubles.prefix(10).map {
+            Warning(self.quotesPrograms ? $0.text : "\($0.key) is failing", fix: $0.fix, isGrave: $0.isGrave)
+        }
     }
 
     private func linkWarnings(of members: [Member]) -> [Warning] {

@@ -112,7 +112,7 @@ package enum Doctor {
     /// Those that `status` shows too.
     private static func warnings(of node: NodeService, _ members: [Member]) async -> [Finding] {
         let troubles = await node.troubles.warnings(among: members)
-        let failing = NodeService.warnings(about: await node.serving.troubles())
+        let failing = node.warnings(about: await node.serving.troubles())
         let checks: [(name: String, warnings: [Warning])] = [
             ("members", node.refusalWarnings(of: members) + troubles.members),
             ("partitions", node.pauseWarnings + node.partitionWarnings), ("limits", node.troubles.ownWarnings),

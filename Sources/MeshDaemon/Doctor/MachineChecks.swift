@@ -14,6 +14,7 @@ struct MachineChecks {
     func findings() -> [Finding] {
         let disk = DiskChecks(directory: self.existingDirectory)
         return self.directoryFindings() + disk.findings() + self.limits() + self.clock()
+            + CrashFiles(directory: self.directory).findings
     }
 
     /// Before the first start: where the directory will be made.

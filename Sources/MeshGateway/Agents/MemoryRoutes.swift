@@ -14,8 +14,14 @@ public struct MemoryRoutes: RouteGroup {
 
     let engine: Engine
     let tools: ToolEnvironment
+    /// Removes what erased runs have printed from the members' logs, and returns warnings.
+    let eraseLogs: @Sendable () async -> [String]
 
-    public init(_ engine: Engine, _ tools: ToolEnvironment) { (self.engine, self.tools) = (engine, tools) }
+    public init(_ engine: Engine, _ tools: ToolEnvironment, eraseLogs: @escaping @Sendable () async -> [String]) {
+        self.engine = engine
+        self.tools = tools
+        self.eraseLogs = eraseLogs
+    }
 
     public func register(in routes: inout Routes) {
         func add(
@@ -65,7 +71,9 @@ public struct MemoryRoutes: RouteGroup {
             return Response(status: .noContent)
         }
         add(.delete, "/v1/users/{user}", .invoke, query: ["owner"]) {
-            .json(try await $1.erase(user: $0["user"], for: $0.owned(self.engine)))
+            var erasure = try await $1.erase(user: $0["user"], for: $0.owned(self.engine))
+            erasure.warnings += await self.eraseLogs()
+            return .json(erasure)
         }
         add(.post, "/v1/rag/ingest", .admin, embeds: true, Self.ingest)
         add(.post, "/v1/rag/query", .work, embeds: true, Self.query)

@@ -24,8 +24,14 @@ struct DoctorCommand: DataDirectoryCommand {
     @Option(help: ArgumentHelp("The YAML configuration file of 'start'.", valueName: "FILE")) var config: String?
     @Flag(help: "Also read the database's table files and verify their checksums. The daemon may be running.")
     var checksums = false
+    @Option(
+        help: ArgumentHelp(
+            "Also write a file for a bug report: versions, settings, status, metrics and the daemon's own log, "
+                + "without secrets or prompts.", valueName: "FILE"), completion: .file())
+    var bundle: String?
 
     func validate() throws {
+        guard self.bundle != "", self.bundle != "-" else { throw ValidationError("--bundle takes the name of a file") }
         let node = self.client.node ?? ProcessInfo.processInfo.environment["MESHNODE_NODE"] ?? ""
         guard self.checksums, !node.isEmpty, self.namedDirectory == nil else { return }
         throw ValidationError(
@@ -41,7 +47,18 @@ struct DoctorCommand: DataDirectoryCommand {
         try self.output.show(bytes ?? JSON.encode(view)) {
             printLine(DoctorText.text(view, color: Terminal.hasColor))
         }
+        if let path = self.bundle { try await self.writeBundle(to: path, after: view) }
         if view.count(.problem) > 0 { throw ExitCode(ExitStatus.failed.rawValue) }
+    }
+
+    private func writeBundle(to path: String, after view: DoctorView) async throws {
+        let bundle =
+            view.running
+            ? try await self.withNode { try await SupportBundle(from: $0, timeout: Self.waitLimit) }
+            : try SupportBundle(withoutDaemon: BundleReport(self.configuration(), doctor: view))
+        try bundle.write(to: path)
+        for part in bundle.missing { warn(printable("the bundle lacks \(part)")) }
+        if self.output.isText { printLine(printable("wrote \(path); read it before you send it")) }
     }
 
     private func examined() async throws -> (DoctorView, [UInt8]?) {

@@ -55,10 +55,19 @@ struct TokenCommand: ParsableCommand {
 struct VersionCommand: ParsableCommand {
     static let configuration = CommandConfiguration(commandName: "version", abstract: "Print the version.")
 
+    struct Versions: Encodable {
+        let version = Meshnode.version
+        let commit = BuildCommit.value
+    }
+
+    @Flag(help: "Also print the commit that the program was built from.") var verbose = false
     @OptionGroup var output: OutputOptions
 
     func run() throws {
-        try self.output.show(["version": Meshnode.version]) { printLine("meshnode \(Meshnode.version)") }
+        try self.output.show(Versions()) {
+            printLine("meshnode \(Meshnode.version)")
+            if self.verbose { printLine("commit \(BuildCommit.value ?? "unknown")") }
+        }
     }
 }
 
