@@ -29,17 +29,55 @@ tests:
   - name: a restart is not a death, a death is
     interval: 1m
     input_series:
-      - {series: 'meshnode_members{state="dead",instance="a"}', values: '0 1 1 0x7 1x20'}
-      - {series: 'meshnode_members{state="dead",instance="b"}', values: '0 1 1 0x7 1x20'}
+      - {series: 'meshnode_member_missing{member="c",instance="a"}', values: '0 1 1 0x7 1x20'}
+      - {series: 'meshnode_member_missing{member="c",instance="b"}', values: '0 1 1 0x7 1x20'}
     alert_rule_test:
       - {eval_time: 9m, alertname: MeshnodeMemberDead}
       - eval_time: 16m
         alertname: MeshnodeMemberDead
         exp_alerts:
-          - exp_labels: {severity: warning, state: dead}
+          - exp_labels: {severity: warning, member: c}
             exp_annotations:
-              summary: "1 members have been dead for longer than a restart takes"
-              description: "`meshnode status --why NODE` shows what happened. Messages stored only on them wait until they return."
+              summary: "c has been missing for longer than a restart takes"
+              description: "`meshnode status --why c` shows what happened. Start it, or evict it if it is gone for good."
+
+  - name: a server that is down is critical, a workstation that sleeps or is cut off is not
+    interval: 1m
+    input_series:
+      - {series: 'up{job="meshnode",instance="a"}', values: '1 0x600'}
+      - {series: 'meshnode_without_replicas{job="meshnode",instance="a"}', values: '0 stale'}
+      - {series: 'up{job="meshnode",instance="desk"}', values: '1 0x600'}
+      - {series: 'meshnode_without_replicas{job="meshnode",instance="desk"}', values: '1 stale'}
+      - {series: 'up{job="meshnode",instance="attic",sleeps="true"}', values: '0x600'}
+      - {series: 'meshnode_members{job="meshnode",state="alive",instance="b"}', values: '2x30'}
+      - {series: 'meshnode_members{job="meshnode",state="alive",instance="laptop"}', values: '1x30'}
+      - {series: 'meshnode_without_replicas{job="meshnode",instance="laptop"}', values: '1x30'}
+      - {series: 'meshnode_bootstrapped{job="meshnode",instance="laptop"}', values: '0x30'}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: MeshnodeViewsDiffer}
+      - {eval_time: 20m, alertname: MeshnodeNotBootstrapped}
+      - eval_time: 10h
+        alertname: MeshnodeDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: meshnode, instance: a}
+            exp_annotations:
+              summary: "a does not answer"
+              description: "Check its log. `meshnode status` on another member shows whether the mesh still sees it."
+
+  - name: a mesh that does not form
+    interval: 1m
+    input_series:
+      - {series: 'meshnode_bootstrapped{instance="a"}', values: '0x15 1x5'}
+      - {series: 'meshnode_without_replicas{instance="a"}', values: '0x20'}
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: MeshnodeNotBootstrapped
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "the mesh has not formed, so it takes no work"
+              description: "`meshnode status` says what it waits for."
+      - {eval_time: 18m, alertname: MeshnodeNotBootstrapped}
 
   - name: a cut mesh, blocked UDP, a slow machine
     interval: 1m

@@ -2,8 +2,9 @@
 groups:
   - name: meshnode
     rules:
+      # A member without replicas may sleep. Give its target the label `sleeps: "true"` if it may do so for over 15 days.
       - alert: MeshnodeDown
-        expr: up{job="meshnode"} == 0
+        expr: up{job="meshnode", sleeps!="true"} == 0 unless on (job, instance) last_over_time(meshnode_without_replicas[15d]) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -11,15 +12,25 @@ groups:
           description: "Check its log. `meshnode status` on another member shows whether the mesh still sees it."
 
       - alert: MeshnodeMemberDead
-        expr: max without (instance) (meshnode_members{state="dead"}) > 0
+        expr: max by (job, namespace, member) (meshnode_member_missing) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} members have been dead for longer than a restart takes"
-          description: "`meshnode status --why NODE` shows what happened. Messages stored only on them wait until they return."
+          summary: "{{ $labels.member }} has been missing for longer than a restart takes"
+          description: "`meshnode status --why {{ $labels.member }}` shows what happened. Start it, or evict it if it is gone for good."
+
+      - alert: MeshnodeNotBootstrapped
+        expr: max by (job, namespace) (meshnode_bootstrapped unless meshnode_without_replicas == 1) == 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "the mesh has not formed, so it takes no work"
+          description: "`meshnode status` says what it waits for."
 
       - alert: MeshnodeViewsDiffer
-        expr: max(meshnode_members{state="alive"}) - min(meshnode_members{state="alive"}) > 0
+        expr: >-
+          max(meshnode_members{state="alive"} unless on (job, instance) meshnode_without_replicas == 1)
+          - min(meshnode_members{state="alive"} unless on (job, instance) meshnode_without_replicas == 1) > 0
         for: 5m
         labels: {severity: critical}
         annotations:

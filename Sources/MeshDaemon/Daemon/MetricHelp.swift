@@ -18,6 +18,12 @@ enum MetricHelp {
             "meshnode_members_stream_only",
             "Live members that this node reaches over TCP but not over UDP."
         ),
+        (
+            "meshnode_member_missing",
+            "1 for a member with replicas that is suspect, dead, or stopped and expected back."
+        ),
+        ("meshnode_bootstrapped", "1 once this node knows that its mesh has partitions."),
+        ("meshnode_without_replicas", "1 if this node runs with --no-replicas, and so may be switched off."),
         ("meshnode_member_changes_total", "Member state changes, by new state and cause."),
         ("meshnode_local_health", "Local health score of this node (Lifeguard): 0 is healthy, 7 is the worst."),
         ("meshnode_probes_total", "Probes by result: answered directly, indirectly, only over TCP, or not at all."),

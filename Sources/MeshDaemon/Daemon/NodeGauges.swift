@@ -13,6 +13,8 @@ final class NodeGauges: Sendable {
     private struct Last {
         var probes = ProbeTally()
         var cpuSeconds = 0.0
+        /// The names that `meshnode_member_missing` has had.
+        var names: Set<String> = []
     }
 
     private let storage: RocksStorage
@@ -33,7 +35,9 @@ final class NodeGauges: Sendable {
     func measure(_ node: NodeService) async {
         // Answered while the rest is read; of a part that does not answer, how long it has not.
         self.pulse.take(self.askForSign)
-        self.measure(members: await node.network.members(), health: await node.network.localHealth(), of: node)
+        let roster = node.roster(of: await node.members())
+        self.measure(members: roster.members, health: await node.network.localHealth(), of: node)
+        self.measure(missing: Set(roster.missing.map(\.description.name)), on: node)
         self.measure(await node.network.reading())
         node.runtime.measure()
         self.measure(node.runtime.reading)
@@ -69,6 +73,17 @@ final class NodeGauges: Sendable {
         let trips = live.compactMap { $0.roundTrip?.inSeconds }.sorted()
         gauge("meshnode_round_trip_seconds", trips.isEmpty ? 0 : trips[trips.count / 2], ("stat", "median"))
         gauge("meshnode_round_trip_seconds", trips.last ?? 0, ("stat", "max"))
+    }
+
+    private func measure(missing: Set<String>, on node: NodeService) {
+        // A series cannot be removed, so that of a member that has returned or was evicted becomes 0.
+        let names = self.last.withLock { last in
+            last.names.formUnion(missing.union([node.facts.name]))
+            return last.names
+        }
+        for name in names { gauge("meshnode_member_missing", missing.contains(name) ? 1 : 0, ("member", name)) }
+        gauge("meshnode_bootstrapped", node.runtime.isBootstrapped ? 1 : 0)
+        gauge("meshnode_without_replicas", node.isServer(node.facts.id) ? 0 : 1)
     }
 
     private func measure(_ network: NetworkReading) {

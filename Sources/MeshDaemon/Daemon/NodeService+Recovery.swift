@@ -99,14 +99,6 @@ extension NodeService {
     /// The absence of any other member is no fault.
     func mayHoldReplicas(_ member: Member) -> Bool { self.runtime.role(of: member.description.id) != .withoutReplicas }
 
-    /// Members that are suspect or dead. Nothing waits for a dead member whose name a new node has taken.
-    func absent(among members: [Member]) -> [Member] {
-        let present = Set(members.filter { $0.state == .alive }.map(\.description.name))
-        return members.filter(self.mayHoldReplicas).filter {
-            $0.state == .suspect || $0.state == .dead && !present.contains($0.description.name)
-        }
-    }
-
     /// Why this node is outside its mesh; nil if it is not. It names no member, because `/readyz` needs no token.
     var shutOut: MeshError? {
         func refusal(_ reason: String, _ hint: String) -> MeshError {
@@ -131,9 +123,6 @@ extension NodeService {
         return self.areForeign(refusedBy.keys.sorted())
             ? nil : refusal("they know none of its keys", "'meshnode status' shows the fix")
     }
-
-    /// The partitions of a node that is shut out say nothing about the mesh, and their advice would do harm.
-    var partitionWarnings: [Warning] { self.shutOut == nil ? self.runtime.warnings : [] }
 
     func refusalWarnings(of members: [Member]) -> [Warning] {
         let met = members.map(\.description)

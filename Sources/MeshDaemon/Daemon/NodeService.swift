@@ -46,15 +46,13 @@ struct NodeService: NodeControl {
         let members = await self.members()
         let phase = self.state.phase
         let load = self.runtime.load
-        var counts = MeshView.Counts()
-        for member in members { counts.add(member.state) }
-        let isDegraded =
-            !self.absent(among: members).isEmpty || self.runtime.isWithoutQuorum || self.runtime.awaitsMembers
-            || self.runtime.hasStoppedReplicas || self.shutOut != nil
-            || !self.linkWarnings(of: members.filter(self.mayHoldReplicas)).isEmpty
         async let dispensable = self.runtime.dispensableMembers()
         let troubles = await self.troubles.warnings(among: members)
-        let views = self.views(of: members, dispensable: await dispensable, at: now)
+        let roster = self.roster(of: members, told: troubles.servers)
+        var counts = MeshView.Counts()
+        for member in roster.members { counts.add(member.state) }
+        let isDegraded = self.isDegraded(roster, troubles)
+        let views = self.views(of: roster.members, dispensable: await dispensable, at: now)
         let failing = await self.serving.troubles()
         var status = StatusView(
             mesh: MeshView(
@@ -67,7 +65,8 @@ struct NodeService: NodeControl {
                 local_health: Int(await self.network.localHealth()), actors: load.actors, mailbox_depth: load.depth,
                 refused: self.network.refused,
                 warnings: self.warnings(
-                    of: members, with: troubles.members + self.warnings(about: failing) + troubles.runs)),
+                    of: members, with: troubles.members + self.warnings(about: failing) + troubles.runs)
+                    + (roster.warnings + self.partitionWarnings(roster, troubles)).map(\.description)),
             members: views)
         if self.runtime.isPaused { status.mesh.paused = true }
         if !failing.isEmpty { status.mesh.failing = Set(failing.map(\.key)).sorted() }
@@ -103,7 +102,9 @@ struct NodeService: NodeControl {
 
     func why(_ node: String) async throws -> WhyView {
         let now = Instant.now()
-        let member = try await self.member(node)
+        let met = await self.network.members()
+        let roster = self.roster(of: met, told: await self.troubles.warnings(among: met).servers)
+        let member = try self.member(node, among: roster.members)
         let name = { (id: NodeID) in self.network.name(of: id) ?? id.description }
         return WhyView(
             member: self.view(of: member, at: now),
@@ -113,8 +114,9 @@ struct NodeService: NodeControl {
     }
 
     /// By id, by name if only one has it, or by a prefix of the id of at least four digits that only one has.
-    func member(_ text: String) async throws -> Member {
-        let members = await self.network.members()
+    func member(_ text: String) async throws -> Member { try self.member(text, among: await self.network.members()) }
+
+    private func member(_ text: String, among members: [Member]) throws -> Member {
         if let member = members.first(where: { $0.description.id.description == text }) { return member }
         let named = members.filter { $0.description.name == text }
         // A node whose disk was wiped comes back under its name with another id; the old one is not meant.
@@ -142,9 +144,7 @@ struct NodeService: NodeControl {
                     + "\($0.endpoint.port) there and \(self.facts.address.port) here"
             } + (self.linkWarnings(of: members) + self.refusalWarnings(of: members)).map(\.description)
             + Self.nameWarnings(of: members)
-        // Last: of a mesh that is still small there is always something to be said.
-        return others
-            + (ClockReport.warnings(among: members, local: self.facts.id) + self.partitionWarnings).map(\.description)
+        return others + ClockReport.warnings(among: members, local: self.facts.id).map(\.description)
     }
 
     func warnings(about troubles: [ServingTrouble]) -> [Warning] {
@@ -153,7 +153,7 @@ struct NodeService: NodeControl {
         }
     }
 
-    private func linkWarnings(of members: [Member]) -> [Warning] {
+    func linkWarnings(of members: [Member]) -> [Warning] {
         LinkReport.warnings(among: members, local: self.facts.id, own: self.network.brokenLinks)
     }
 

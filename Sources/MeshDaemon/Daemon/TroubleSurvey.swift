@@ -9,12 +9,46 @@ internal import MeshSupport
 
 /// Asks the members what is going wrong, since each knows only its own machine and the runs of its own partitions.
 struct TroubleSurvey: MeshService {
+    struct Outcome {
+        var runs: [Warning] = []
+        /// About the other members' machines and partitions.
+        var members: [Warning] = []
+        /// Nil unless a member with a replica of the meta group has answered.
+        var servers: [ExpectedServer]?
+        var hasUnavailablePartitions = false
+    }
+
     private struct Report: Codable, Sendable {
         var runs: RunTroubles.Report
         /// Notes about the member's machine, certificate and connections to Slack.
         var own: [Note]
         /// Notes about partitions that have no leader.
         var partitions: [Note]
+        /// Nil from a member without a replica of the meta group, and from 0.5.
+        var servers: [Server]?
+    }
+
+    private struct Server: Codable, Sendable {
+        var id: String
+        var name: String
+        var high: UInt64
+        var low: UInt64
+        var port: UInt16
+        var holdsReplicas: Bool
+
+        init(_ server: ExpectedServer) {
+            self.id = server.id.description
+            self.name = server.name
+            (self.high, self.low, self.port) = (server.endpoint.high, server.endpoint.low, server.endpoint.port)
+            self.holdsReplicas = server.holdsReplicas
+        }
+
+        var expected: ExpectedServer? {
+            let endpoint = Endpoint(high: self.high, low: self.low, port: self.port)
+            return NodeID(self.id).map {
+                ExpectedServer(id: $0, name: self.name, endpoint: endpoint, holdsReplicas: self.holdsReplicas)
+            }
+        }
     }
 
     private struct Note: Codable, Sendable {
@@ -59,7 +93,9 @@ struct TroubleSurvey: MeshService {
         let runs = await self.engine.troubles.report(of: self.engine, isActive: schedules.isActive)
         let partitions = self.runtime.warnings.filter(\.isGrave)
         return JSON.encode(
-            Report(runs: runs, own: self.ownWarnings.map(Note.init), partitions: partitions.map(Note.init)))
+            Report(
+                runs: runs, own: self.ownWarnings.map(Note.init), partitions: partitions.map(Note.init),
+                servers: self.runtime.expectedServers?.map(Server.init)))
     }
 
     /// Nil without TLS.
@@ -78,8 +114,8 @@ struct TroubleSurvey: MeshService {
     }
 
     /// Warnings about the runs of the whole mesh, and about the other members' machines.
-    func warnings(among members: [Member]) async -> (runs: [Warning], members: [Warning]) {
-        guard self.runtime.supports(.troubles) else { return ([], []) }
+    func warnings(among members: [Member]) async -> Outcome {
+        guard self.runtime.supports(.troubles) else { return Outcome() }
         let reports = await withTaskGroup(of: (MemberDescription, Report?).self) { group in
             for member in members.filter({ $0.state == .alive }).map(\.description) {
                 group.addTask {
@@ -100,8 +136,12 @@ struct TroubleSurvey: MeshService {
             partitions += report.partitions.map { $0.warning(on: member.name) }
         }
         // A node that has no replica of those partitions would say nothing.
-        if !self.runtime.warnings.contains(where: \.isGrave) { others += partitions.prefix(1) }
-        return (self.warnings(of: runs), Array(others.prefix(Self.warningsMax)))
+        let isUnavailableHere = self.runtime.warnings.contains(where: \.isGrave)
+        if !isUnavailableHere { others += partitions.prefix(1) }
+        return Outcome(
+            runs: self.warnings(of: runs), members: Array(others.prefix(Self.warningsMax)),
+            servers: reports.lazy.compactMap { $0.1?.servers }.first?.compactMap(\.expected),
+            hasUnavailablePartitions: isUnavailableHere || !partitions.isEmpty)
     }
 
     private func warnings(of report: RunTroubles.Report) -> [Warning] {

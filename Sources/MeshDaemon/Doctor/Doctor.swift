@@ -40,12 +40,15 @@ package enum Doctor {
         async let keys = node.keys()
         async let secrets = self.secrets(of: node)
         async let extractors = ExtractorChecks.findings()
+        let survey = await node.troubles.warnings(among: members)
+        let roster = node.roster(of: members, told: survey.servers)
         let machine = await self.machine(
             MachineChecks(directory: node.facts.directory, openFiles: ProcessReading.openFiles ?? 0))
         return DoctorView(
             node: node.facts.name, running: true,
-            findings: machine + (await extractors) + [await sandbox] + self.members(members, of: node) + (await peers)
-                + (await self.neighbours(of: node)) + (await self.warnings(of: node, members))
+            findings: machine + (await extractors) + [await sandbox] + roster.findings + self.joining(node)
+                + (await peers)
+                + (await self.neighbours(of: node)) + (await self.warnings(of: node, members, roster, survey))
                 + KeyChecks.findings(await keys, node: node.facts.name) + (await secrets))
     }
 
@@ -94,15 +97,9 @@ package enum Doctor {
         ]
     }
 
-    private static func members(_ members: [Member], of node: NodeService) -> [Finding] {
-        let absent = node.absent(among: members).map { member in
-            Finding(
-                .warning, "members", "\(member.description.name) at \(member.description.endpoint)",
-                "is \(member.state.name)", fix: "meshnode status --why \(member.description.name) shows why")
-        }
-        let phase = node.phase()
-        guard phase == .joining else { return absent }
-        return absent + [
+    private static func joining(_ node: NodeService) -> [Finding] {
+        guard node.phase() == .joining else { return [] }
+        return [
             Finding(
                 .problem, "members", node.facts.name, "has not joined: no seed has answered yet",
                 fix: "check the --join addresses, that TCP and UDP reach them, and that their daemons are running")
@@ -110,12 +107,14 @@ package enum Doctor {
     }
 
     /// Those that `status` shows too.
-    private static func warnings(of node: NodeService, _ members: [Member]) async -> [Finding] {
-        let troubles = await node.troubles.warnings(among: members)
+    private static func warnings(
+        of node: NodeService, _ members: [Member], _ roster: Roster, _ troubles: TroubleSurvey.Outcome
+    ) async -> [Finding] {
         let failing = node.warnings(about: await node.serving.troubles())
         let checks: [(name: String, warnings: [Warning])] = [
             ("members", node.refusalWarnings(of: members) + troubles.members),
-            ("partitions", node.pauseWarnings + node.partitionWarnings), ("limits", node.troubles.ownWarnings),
+            ("partitions", node.pauseWarnings + node.partitionWarnings(roster, troubles)),
+            ("limits", node.troubles.ownWarnings),
             ("serving", failing), ("runs", troubles.runs),
         ]
         return checks.flatMap { check, all in

@@ -40,9 +40,15 @@ struct HealthRoutes: RouteGroup {
         return .text("ready\n")
     }
 
-    /// Whether there are other members with replicas, and this node holds all of them for dead.
+    /// Whether there are other members with replicas, and this node holds all of them for dead. A node without
+    /// replicas is also cut off if they have all stopped.
     private func isCutOff() async -> Bool {
         let status = await self.control.status()
+        if status.members.allSatisfy({
+            ["none", "pending"].contains($0.replicas) || ["dead", "left"].contains($0.state)
+        }) {
+            return true
+        }
         let members = status.members.filter { $0.replicas != "none" || $0.id == status.node.id }
         let states = members.map(\.state).filter { $0 != "left" }
         return states.count > 1 && states.count { $0 != "dead" } == 1

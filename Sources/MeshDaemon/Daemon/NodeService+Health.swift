@@ -1,0 +1,60 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshRuntime
+internal import MeshTransport
+
+// Whether the mesh can take work, for `status`, `doctor` and the metrics.
+extension NodeService {
+    /// - Parameter told: the servers that another member's replica of the meta group expects.
+    func roster(of members: [Member], told: [ExpectedServer]? = nil) -> Roster {
+        let expected = self.runtime.expectedServers ?? told ?? self.rememberedServers(besides: members)
+        return Roster(
+            gossip: members, expected: expected.filter { !self.runtime.evictions.contains($0.id) },
+            start: self.facts.started, mayHoldReplicas: self.mayHoldReplicas)
+    }
+
+    /// The last resort, since one of them may have left for good while this node was down.
+    private func rememberedServers(besides members: [Member]) -> [ExpectedServer] {
+        guard self.runtime.isWithoutQuorum || self.lacksServers(among: members) else { return [] }
+        return self.state.unmet(besides: members.map(\.description.id)).filter { !$0.declinesReplicas }.map {
+            ExpectedServer(id: $0.id, name: $0.name, endpoint: $0.endpoint, holdsReplicas: true)
+        }
+    }
+
+    /// Unlike `mayHoldReplicas`, false for a member with `--no-replicas` whose role is not known yet.
+    func isServer(_ node: NodeID) -> Bool { self.runtime.role(of: node) ?? .withoutReplicas != .withoutReplicas }
+
+    private func lacksServers(among members: [Member]) -> Bool {
+        !members.contains { ($0.state == .alive || $0.state == .suspect) && self.isServer($0.description.id) }
+    }
+
+    func isDegraded(_ roster: Roster, _ survey: TroubleSurvey.Outcome) -> Bool {
+        let servers = roster.members.filter(self.mayHoldReplicas)
+        let isAnyFull = servers.contains { member in
+            member.state == .alive && member.capabilities.contains { $0.key == AdvertisedField.full }
+        }
+        return !roster.missing.isEmpty || self.runtime.awaitsMembers || self.runtime.isWithoutQuorum
+            || self.runtime.hasStoppedReplicas || self.shutOut != nil || !self.linkWarnings(of: servers).isEmpty
+            || !self.isBootstrapped(survey) || self.lacksServers(among: roster.members)
+            || survey.hasUnavailablePartitions || isAnyFull
+    }
+
+    /// A node that has just joined hears of the partitions a moment later.
+    private func isBootstrapped(_ survey: TroubleSurvey.Outcome) -> Bool {
+        self.runtime.isBootstrapped || survey.servers != nil
+    }
+
+    func partitionWarnings(_ roster: Roster, _ survey: TroubleSurvey.Outcome) -> [Warning] {
+        // The partitions of a node that is cut off say nothing about the mesh, and their advice would do harm.
+        guard self.shutOut == nil else { return [] }
+        guard !self.lacksServers(among: roster.members) else {
+            return [
+                Warning(
+                    "this node runs with --no-replicas and reaches no member that holds replicas, so it takes no work",
+                    fix: "start the servers, or check the network to them", isGrave: true)
+            ]
+        }
+        guard !self.isBootstrapped(survey) else { return self.runtime.warnings }
+        return self.runtime.warnings.map { Warning($0.text, fix: $0.fix, isGrave: true) }
+    }
+}
