@@ -42,6 +42,7 @@ package struct Daemon: Sendable {
     let state: NodeState
     let room: RoomGuard
     let fullMembers = FullMembers()
+    let leaks = LeakWatch()
     let pulse = Pulse()
     let manager: ServiceManager?
     /// Reads the configuration again, for a reload.
@@ -219,6 +220,7 @@ package struct Daemon: Sendable {
             self.part("signals") { await self.awaitSignal(signals) },
             self.part("the orphan guard") { await self.guardian.run() },
             self.part("the memory watch") { await MemoryWatch.run(self.guardian, logger: self.logger) },
+            self.part("the leak watch") { await self.leaks.run(self.room, logger: self.logger) },
             self.part("telemetry") { await agents.telemetry?.run() },
             self.part("the network", isEssential: true) { await self.network.run() },
             self.part("the clock") { try await self.clock.run() },

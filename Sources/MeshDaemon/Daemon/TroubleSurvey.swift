@@ -83,6 +83,7 @@ struct TroubleSurvey: MeshService {
     let tls: TLSCertificate?
     let sandboxes: SandboxWarnings
     let slack: SlackSockets
+    let leaks: LeakWatch
 
     var name: String { "troubles" }
 
@@ -103,7 +104,7 @@ struct TroubleSurvey: MeshService {
 
     var ownWarnings: [Warning] {
         let slack = self.slack.troubles.prefix(Self.warningsMax).map { Warning($0.text, fix: $0.fix) }
-        return self.room.warnings + self.certificateWarnings + slack
+        return self.room.warnings + self.leaks.warnings + self.certificateWarnings + slack
     }
 
     private var certificateWarnings: [Warning] {

@@ -21,7 +21,7 @@ struct DaemonLog: Sendable {
     private static let plainFields: Set = [
         "agent", "at", "attempt", "backtrace", "boot", "by_s", "cause", "change", "commit", "count", "definition",
         "failures", "free", "groups", "id", "incarnation", "leader", "local_health", "member", "members", "mesh",
-        "name", "needed", "partition", "parts", "pid", "project", "replica", "route", "run", "signal", "term",
+        "name", "needed", "partition", "parts", "pid", "project", "replica", "route", "run", "signal", "size", "term",
         "version", "waited_s",
     ]
 
