@@ -17,7 +17,13 @@ DONE = {"resultType": "complete", "content": [{"type": "text", "text": "Done."}]
 
 
 class Stateless(MemoryCase):
-    def stand_in(self, *results: Any, tools: dict[str, Any] | None = None, version: str = "2026-07-28") -> str:
+    def stand_in(
+        self,
+        *results: Any,
+        tools: dict[str, Any] | None = None,
+        version: str = "2026-07-28",
+        headers: dict[str, str] | None = None,
+    ) -> str:
         """An agent whose server answers its calls with `results`. With `is_old`, it speaks 2025-11-25."""
         remaining, self.is_old = list(results), False
 
@@ -30,7 +36,9 @@ class Stateless(MemoryCase):
             listed = [{"name": name, "inputSchema": each} for name, each in (tools or {"look": {}}).items()]
             fixed = {"server/discover": {"supportedVersions": [version]}, "tools/list": {"tools": listed}}
             result = fixed.get(request.body["method"]) or remaining.pop(0)
-            return result if isinstance(result, Status) else envelope | {"result": {"resultType": "complete"} | result}
+            if isinstance(result, Status):
+                return result
+            return Status(200, envelope | {"result": {"resultType": "complete"} | result}, headers or {})
 
         self.service = self.enterContext(Service(answer))
         return self.agent_with({"name": "crm", "type": "mcp_http", "url": f"{self.service.url}/mcp"})
@@ -67,6 +75,17 @@ class Stateless(MemoryCase):
         for cause in ("asks for input", "unknown result type 'task'", "HTTP 400"):
             self.assertIn(cause, self.use(agent, "look"))
         self.assertEqual(len(self.calls()), 3)
+
+    def test_a_call_without_a_state_is_not_sent_again(self) -> None:
+        agent = self.stand_in({"resultType": "input_required", "requestState": None}, DONE)
+        self.assertIn("asks for input", self.use(agent, "look"))
+        self.assertEqual(len(self.calls()), 1)
+
+    def test_a_refused_continuation_may_have_had_an_effect_and_does_not_begin_again(self) -> None:
+        waiting = {"resultType": "input_required", "requestState": "half"}
+        agent = self.stand_in(waiting, Status(400, "the state has expired"), DONE, headers={"Mcp-Session-Id": "stray"})
+        self.assertIn("may have taken effect", self.use(agent, "look"))
+        self.assertEqual([each.get("requestState") for each in self.calls()], [None, "half"])
 
     def test_a_tool_with_an_invalid_header_is_left_out(self) -> None:
         def marked(name: str, kind: str = "string") -> dict[str, Any]:

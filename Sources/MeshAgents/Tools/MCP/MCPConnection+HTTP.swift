@@ -54,7 +54,7 @@ extension MCPConnection {
     private func read(_ response: HTTPClientResponse, hiding key: APIKey?, answering id: Int?, progress: inout Progress)
         async throws
     {
-        if let session = response.headers.first(name: "Mcp-Session-Id") {
+        if !self.isStateless, let session = response.headers.first(name: "Mcp-Session-Id") {
             self.state.withLock { $0.session = $0.session ?? session }
         }
         guard response.headers.first(name: "Content-Type")?.hasPrefix("text/event-stream") == true else {

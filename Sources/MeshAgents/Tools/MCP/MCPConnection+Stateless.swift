@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshEngine
 internal import MeshRuns
 internal import Synchronization
 
@@ -37,16 +38,16 @@ extension MCPConnection {
             guard type == "input_required" else {
                 throw AgentError(.toolFailed, "answered \(method) with the unknown result type '\(type.prefix(32))'")
             }
-            guard result["inputRequests"]?.object?.isEmpty != false, let state = result["requestState"] else {
+            guard result["inputRequests"]?.object?.isEmpty != false, let state = result["requestState"]?.string else {
                 throw AgentError(
                     .toolFailed, "asks for input during \(method), and the node has no sampling, elicitation or roots",
                     hint: "give the tool all that it needs in its arguments")
             }
-            parameters["requestState"] = state
+            parameters["requestState"] = .string(state)
             try await Task.sleep(for: Self.continuationPause)
             do { result = try await self.exchange(method, .object(parameters)) } catch let error as AgentError {
-                // The first request has arrived, so the call must not begin again.
-                throw error.withoutRetryMarks
+                // The first request has arrived, so the call may have had an effect, and must not begin again.
+                throw error.withoutRetryMarks.withUnknownOutcome()
             }
         }
         return result
