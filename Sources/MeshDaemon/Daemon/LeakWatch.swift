@@ -15,8 +15,13 @@ final class LeakWatch: Sendable {
 
         /// The worker that has grown the most since `earlier`, if that explains the shortage.
         func cause(since earlier: Sample) -> ProgramSize? {
+            // A new process may have replaced one of the workers that have ended, as in a deploy.
+            let running = Set(self.programs.map(\.process))
+            let ended = earlier.programs.filter { $0.isWorker && !running.contains($0.process) }
+            let released: UInt64 = ended.map(\.bytes).reduce(0, +)
             func growth(of program: ProgramSize) -> Int {
-                Int(program.bytes) - Int(earlier.programs.first { $0.process == program.process }?.bytes ?? 0)
+                let before: UInt64 = earlier.programs.first { $0.process == program.process }?.bytes ?? released
+                return Int(program.bytes) - Int(before)
             }
             let loss = Int(earlier.freeBytes) - Int(self.freeBytes)
             let worker = self.programs.filter(\.isWorker).max { growth(of: $0) < growth(of: $1) }
@@ -31,6 +36,8 @@ final class LeakWatch: Sendable {
 
     /// Between two samples while memory is plentiful.
     private static let samplePeriod = Duration.seconds(10)
+    /// A step that needs much memory for a moment gives it back by itself.
+    private static let shortageMin = Duration.seconds(10)
     /// For a worker to finish its steps.
     private static let stopTimeout = Duration.seconds(10)
     private static let warningLifetime = Duration.seconds(3_600)
@@ -55,22 +62,36 @@ final class LeakWatch: Sendable {
 
     func run(_ room: RoomGuard, logger: Logger) async {
         let reading = MemoryReading()
+        // Never taken while memory is low, since then the mere start of a worker would explain the shortage.
         var baseline: Sample?
+        var shortSince: ContinuousClock.Instant?
+        var isExplained = false
         while (try? await Task.sleep(for: .seconds(1))) != nil {
             guard let memory = reading.room else { continue }
             let isLow = memory.spareBytes < 0
             if !isLow { self.state.withLock { $0.largest = nil } }
+            if room.short.contains(.memory) {
+                shortSince = shortSince ?? ContinuousClock.now
+            } else {
+                shortSince = nil
+                isExplained = false
+            }
             let isDue = baseline.map { .now - $0.time > Self.samplePeriod } ?? true
             guard isLow || isDue, let programs = await onThread(within: .seconds(5), ProgramSize.all) else { continue }
             let sample = Sample(freeBytes: memory.freeBytes, programs: programs)
-            if isLow { self.state.withLock { $0.largest = programs.max { $0.bytes < $1.bytes } } }
-            guard isLow, let earlier = baseline else {
+            guard isLow else {
                 baseline = sample
                 continue
             }
-            guard room.short.contains(.memory), let worker = sample.cause(since: earlier) else { continue }
-            await self.restart(worker, logger: logger)
-            baseline = nil
+            self.state.withLock { $0.largest = programs.max { $0.bytes < $1.bytes } }
+            guard let since = shortSince, ContinuousClock.now - since >= Self.shortageMin else { continue }
+            if let earlier = baseline, let worker = sample.cause(since: earlier) {
+                await self.restart(worker, logger: logger)
+                shortSince = nil
+            } else if !isExplained {
+                isExplained = true
+                logger.notice("no worker is restarted, since none has grown enough to explain the lack of memory")
+            }
         }
     }
 

@@ -2,6 +2,8 @@ internal import Glibc
 internal import MeshAPI
 
 /// The resident memory of the daemon, or of a program that it has started, with that program's children.
+///
+/// Mapped files do not count, because the kernel takes their pages back when it needs them.
 struct ProgramSize: Sendable {
     var process: Int32
     var bytes: UInt64
@@ -32,8 +34,10 @@ struct ProgramSize: Sendable {
     }
 
     private static func residentBytes(_ process: Int32) -> UInt64 {
-        let pages = self.text(process, "statm").split(separator: " ").dropFirst().first.flatMap { UInt64($0) }
-        return (pages ?? 0) * UInt64(sysconf(Int32(_SC_PAGESIZE)))
+        // The second number counts the resident pages, and the third those of them that belong to files.
+        let pages: [UInt64] = self.text(process, "statm").split(separator: " ").compactMap { UInt64($0) }
+        guard pages.count >= 3, pages[1] >= pages[2] else { return 0 }
+        return (pages[1] - pages[2]) * UInt64(sysconf(Int32(_SC_PAGESIZE)))
     }
 
     private static func text(_ process: Int32, _ file: String) -> String {
