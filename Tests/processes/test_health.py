@@ -41,6 +41,16 @@ class Health(MeshCase):
             node.wait_until("all are back", lambda node=node: health(node) == "healthy", poll=0.2)
         self.assertIn('meshnode_member_missing{member="gamma"} 0', metrics(alpha))
 
+    def test_a_sleeping_workstation_is_not_missing_after_a_restart(self) -> None:
+        server, desk = self.mesh.create("server", "--replicas", "1"), self.mesh.join("desk", FLAG)
+        wait_role([server, desk], "desk", "none")
+        desk.kill()
+        self.mesh.restart([server])
+        server.wait_until("it is healthy", lambda: health(server) == "healthy", poll=0.2)
+        self.assertNotIn("desk", str(server.status()["node"]["warnings"]))
+        self.assertEqual(server.request("GET", "/readyz?connected=true").status, 200)
+        self.assertNotIn('meshnode_member_missing{member="desk"} 1', metrics(server))
+
     def test_a_workstation_without_its_servers_is_not_healthy(self) -> None:
         server, desk = self.mesh.create("server", "--replicas", "1"), self.mesh.join("desk", FLAG)
         wait_role([server, desk], "desk", "none")

@@ -202,7 +202,8 @@ package struct Daemon: Sendable {
         self.serving.attach(EngineFleet(engine: agents, hub: workers.hub))
         let projects = self.installProjects(agents, workers)
         let shared = self.installSharedState(workers.hub) + [ProjectRoutes(projects)]
-        let logErasure = LogErasure(agents, try tools.memory(), journal: self.journal, network: self.network)
+        let logErasure = LogErasure(
+            agents, try tools.memory(), journal: self.journal, network: self.network, runtime: self.runtime)
         self.runtime.install(MeshExtension(services: [logErasure]))
         let memoryRoutes = MemoryRoutes(agents, tools, eraseLogs: logErasure.eraseEverywhere)
         self.warnIfForeign(self.mesh.given)

@@ -24,8 +24,10 @@ extension NodeService {
     /// Unlike `mayHoldReplicas`, false for a member with `--no-replicas` whose role is not known yet.
     func isServer(_ node: NodeID) -> Bool { self.runtime.role(of: node) ?? .withoutReplicas != .withoutReplicas }
 
+    /// False for a server, also while it leaves.
     private func lacksServers(among members: [Member]) -> Bool {
-        !members.contains { ($0.state == .alive || $0.state == .suspect) && self.isServer($0.description.id) }
+        guard !self.isServer(self.facts.id) else { return false }
+        return !members.contains { ($0.state == .alive || $0.state == .suspect) && self.isServer($0.description.id) }
     }
 
     func isDegraded(_ roster: Roster, _ survey: TroubleSurvey.Outcome) -> Bool {

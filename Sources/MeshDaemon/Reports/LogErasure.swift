@@ -3,6 +3,7 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
 internal import MeshKnowledge
+internal import MeshRuntime
 internal import MeshTransport
 internal import Synchronization
 
@@ -20,16 +21,18 @@ final class LogErasure: MeshService {
     private let memory: MemoryService
     private let journal: EventJournal
     private let network: MeshNetwork
+    private let runtime: Runtime
     /// The last erasure that this log is known to be free of.
     private let handled = Mutex<String?>(nil)
 
     var name: String { "logs.erasure" }
 
-    init(_ engine: Engine, _ memory: MemoryService, journal: EventJournal, network: MeshNetwork) {
+    init(_ engine: Engine, _ memory: MemoryService, journal: EventJournal, network: MeshNetwork, runtime: Runtime) {
         self.engine = engine
         self.memory = memory
         self.journal = journal
         self.network = network
+        self.runtime = runtime
     }
 
     func receive(notice: [UInt8]) {}
@@ -38,8 +41,9 @@ final class LogErasure: MeshService {
 
     /// Returns a warning if some member's log may still have such lines.
     func eraseEverywhere() async -> [String] {
+        let members = await self.network.members().filter { !self.runtime.evictions.contains($0.description.id) }
         let failed = await withTaskGroup(of: String?.self) { group in
-            for member in await self.network.members() where member.state != .left {
+            for member in members where member.state != .left {
                 group.addTask {
                     guard member.state != .dead else { return member.description.name }
                     let answer = try? await self.engine.mesh.request(
