@@ -20,6 +20,7 @@ extension AgentError {
         case duplicateName = "duplicate_name"
         case duplicateRun = "duplicate_run"
         case embeddingFailed = "embedding_failed"
+        case rerankingFailed = "reranking_failed"
         case filterRejected = "filter_rejected"
         case flowFailed = "flow_failed"
         case guardrailBlocked = "guardrail_blocked"

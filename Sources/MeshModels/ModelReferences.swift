@@ -37,6 +37,12 @@ extension EmbeddingSpec {
     }
 }
 
+extension RerankerSpec {
+    package var references: ModelReferences {
+        ModelReferences(served: self.endpoint == nil ? [self.model] : [], [self.access])
+    }
+}
+
 extension ModelSpec {
     /// How messages name the models that have no price.
     package var unpriced: [String] { Self.unpriced(in: [self.standard] + self.roles.values) }

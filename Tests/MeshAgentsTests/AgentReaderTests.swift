@@ -20,6 +20,21 @@ import Testing
         #expect(field(["tools": [["headers": ["A": "b"], "oauth": ["scope": "a"]]]]) == nil)
     }
 
+    @Test func rerankersAndContentClassifiersWaitForEveryMember() {
+        func waits(_ section: JSONValue, _ version: JSONValue) -> Bool {
+            NewerFields.hasReranker(["apiVersion": version, "spec": ["reranking": section]])
+        }
+        let hosted: JSONValue = ["enabled": true, "provider": "cohere", "model": "m"]
+        #expect(waits(hosted, "meshnode/v1") && !waits(hosted, "astromesh/v1"))
+        #expect(waits(["enabled": true, "provider": "mesh", "model": "m"], "astromesh/v1"))
+        #expect(!waits(["enabled": false], "meshnode/v1"))
+        func classifies(_ type: JSONValue) -> Bool {
+            let rule: JSONValue = ["type": type, "classifier": "judge"]
+            return NewerFields.hasContentClassifier(["spec": ["guardrails": ["output": [rule]]]])
+        }
+        #expect(classifies("content_filter") && !classifies("topic_filter"))
+    }
+
     /// `field` is on line 6.
     static func read(_ field: String, name: String = "a") throws -> (
         spec: AgentSpec, compiled: [UInt8], placement: ActorPlacement

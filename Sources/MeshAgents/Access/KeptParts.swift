@@ -18,6 +18,7 @@ package struct KeptParts {
 
     private static let served: JSONValue = ["provider": "mesh", "model": "kept"]
     private static let tools = Class(places: ["tools.*"], rule: .tool, standIn: ["type": "client"])
+    private static let rerankers = Class(places: ["reranking"], rule: .reranking, standIn: .null)
     private static let classes = [
         Class(
             places: ["model.primary", "model.fallback", "model.default.candidates.*", "model.roles.*.candidates.*"],
@@ -29,7 +30,7 @@ package struct KeptParts {
         Class(
             places: ["channels.*"], rule: .channel,
             standIn: ["type": "webhook", "config": ["secret": "${secret:kept}"]]),
-        tools,
+        tools, rerankers,
     ]
 
     private let applied: JSONValue
@@ -82,7 +83,7 @@ package struct KeptParts {
             }
         }
         // A program inherits the variables that its definition names anywhere.
-        let models = Self.parts(of: Self.classes[0], in: document) + Self.parts(of: Self.classes[2], in: document)
+        let models = [Self.classes[0], Self.classes[2], Self.rerankers].flatMap { Self.parts(of: $0, in: document) }
         guard kept.contains(where: TeamFields.isUnconfined) || models.contains(where: { $0["token"] != nil })
         else { return nil }
         let old = NamedSecrets(in: self.applied)

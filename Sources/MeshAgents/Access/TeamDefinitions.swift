@@ -106,7 +106,7 @@ package struct TeamDefinitions: Sendable {
     }
 
     static func models(of definition: ActorDefinition) throws -> [ModelReferences] {
-        try AgentSpec(definition)?.modelReferences ?? RAGSpec.read(definition).map { [$0.embeddings.references] } ?? []
+        try AgentSpec(definition)?.modelReferences ?? RAGSpec.read(definition)?.references ?? []
     }
 
     private static func builtins(of definition: ActorDefinition) -> [String] {

@@ -124,7 +124,7 @@ indirect enum TeamFields: Sendable {
 
     private static let pipeline = object([
         "chunking": .fields("strategy chunk_size overlap separators"), "embeddings": .embeddings,
-        "vector_store": .vectorStore,
+        "vector_store": .vectorStore, "reranking": .reranking,
         "retrieval": .fields("top_k similarity_threshold mode"),
     ])
 
@@ -146,12 +146,14 @@ indirect enum TeamFields: Sendable {
             "limits": .any, "api_key": .withoutVariables, "oauth": .oauth,
         ])
 
-    static let embeddings = fields(
-        "provider model dimension prefix input_type timeout max_retries price",
-        [
-            "endpoint": .withoutVariables, "headers": .withoutVariables, "api_key_header": .any, "wait": .any,
-            "limits": .any, "api_key": .withoutVariables, "oauth": .oauth,
-        ])
+    static let embeddings = fields("provider model dimension prefix input_type timeout max_retries price", server)
+
+    static let reranking = fields("enabled provider model top_k timeout max_retries price", server)
+
+    private static let server: [String: TeamFields] = [
+        "endpoint": .withoutVariables, "headers": .withoutVariables, "api_key_header": .any, "wait": .any,
+        "limits": .any, "api_key": .withoutVariables, "oauth": .oauth,
+    ]
 
     static let tool = fields(
         "name description parameters timeout once rate_limit requires_approval approval_timeout approvers exclude_owner "

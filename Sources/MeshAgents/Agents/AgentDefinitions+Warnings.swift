@@ -31,7 +31,7 @@ extension AgentDefinitions {
             warnings += (json["spec"]?["tools"]?.array ?? []).flatMap(VariableExpansion.warnings)
             warnings += prices.warnings(for: definition)
             if let pipeline = try? RAGSpec.read(definition) {
-                warnings += pipeline.embeddings.references.warnings(among: known)
+                warnings += pipeline.references.flatMap { $0.warnings(among: known) }
             }
             let callees = spec?.callees ?? flow?.callees ?? []
             return warnings

@@ -31,8 +31,8 @@ extension MemoryService {
 
     fileprivate func check(pipeline name: String) async -> ModelCheck {
         await .of(try? self.pipeline(name).spec.embeddings, searching: "the RAG pipeline '\(name)'") {
-            let found = try await self.pipeline(name).collection.search(Self.probe, limit: 1)
-            return found.isEmpty ? RAGPipeline.warning(ofEmpty: name) : nil
+            let hasDocuments = try await self.pipeline(name).probe(Self.probe)
+            return hasDocuments ? nil : RAGPipeline.warning(ofEmpty: name)
         }
     }
 

@@ -25,7 +25,7 @@ struct Guardrail: Sendable, Decodable {
     private(set) var allowed: Detector?
     private(set) var allowedTopics: [String] = []
     private(set) var blockedTopics: [String] = []
-    /// An agent that lists the names or the topics in the text.
+    /// An agent that lists the names, the topics or the kinds of blocked content in the text.
     private(set) var classifier: String?
     private(set) var length = LengthLimit()
     private(set) var cost: CostLimit?
@@ -79,6 +79,7 @@ struct Guardrail: Sendable, Decodable {
             self.detectors += try list("forbidden_keywords").map {
                 try Detector(phrases: [$0], finding: "blocked content")
             }
+            self.classifier = try fields.newer("classifier") { try classifier() }
         case "max_length":
             self.length.characters =
                 try fields.integer("max_chars", in: 1...Int.max) ?? fields.integer("max_characters", in: 1...Int.max)
@@ -125,7 +126,7 @@ struct Guardrail: Sendable, Decodable {
     /// Whether the rule objects to something that a text may contain.
     var readsText: Bool {
         !self.detectors.isEmpty
-            || self.classifier != nil && (self.type == "pii_detection" || !self.blockedTopics.isEmpty)
+            || self.classifier != nil && (self.type != "topic_filter" || !self.blockedTopics.isEmpty)
     }
 
     /// With those for the names that the classifier has found.
@@ -133,8 +134,10 @@ struct Guardrail: Sendable, Decodable {
         try self.detectors + (self.type == "pii_detection" ? Detector.names(found) : [])
     }
 
-    /// Says which of the topics that the classifier has found is blocked.
-    func blockedTopic(among found: [String]) -> String? {
+    /// Why the classifier's answer rules out the text as a whole. Nil if it does not.
+    func objection(to found: [String]) -> String? {
+        // The answer may quote the text, so the reason does not repeat it.
+        if self.type == "content_filter" { return found.isEmpty ? nil : "contains blocked content" }
         let topics = Set(found.map { $0.lowercased() })
         return self.blockedTopics.first { topics.contains($0.lowercased()) }.map {
             "is about the blocked topic '\($0)'"

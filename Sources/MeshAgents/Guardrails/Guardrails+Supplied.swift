@@ -13,7 +13,7 @@ extension Guardrails {
     private struct Verdict {
         /// What to replace. It includes the matches of `block` rules.
         var detectors: [Detector] = []
-        /// A classifier has found a blocked topic, which cannot be redacted.
+        /// A classifier has found a blocked topic or blocked content, which cannot be redacted.
         var isOffTopic = false
     }
 
@@ -207,7 +207,7 @@ extension Guardrails {
                 ? [] : try await Self.classify(joined, by: rule, key: key + StepKey.classifierSuffix, in: run)
             let detectors = try rule.detectors(with: found)
             if rule.action != .warn { verdict.detectors += detectors }
-            var reason = rule.blockedTopic(among: found)
+            var reason = rule.objection(to: found)
             if reason != nil, rule.action != .warn { verdict.isOffTopic = true }
             if rule.action == .redact && reason == nil || rule.action != .warn && !blocks {
                 let finding = try reason ?? Self.finding(of: detectors, in: texts)

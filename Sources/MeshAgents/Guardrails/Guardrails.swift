@@ -101,7 +101,7 @@ struct Guardrails: Sendable {
             let found = try await Self.classify(text, by: rule, key: key + StepKey.classifierSuffix, in: run)
             let detectors = try rule.detectors(with: found)
             if rule.action == .redact { redacting += detectors }
-            // A topic as a whole cannot be redacted.
+            // A topic, or a classifier's verdict on the whole text, cannot be redacted.
             var reason = try Self.offTopic(text, found: found, rule)
             let redacts = reason == nil && rule.action == .redact
             reason =
@@ -125,14 +125,14 @@ struct Guardrails: Sendable {
     private static func offTopic(_ text: String, found: [String], _ rule: Guardrail) throws -> String? {
         var isAllowed = try rule.allowed?.matches(in: text).isEmpty != true
         if rule.classifier != nil {
-            if let reason = rule.blockedTopic(among: found) { return reason }
+            if let reason = rule.objection(to: found) { return reason }
             let topics = Set(found.map { $0.lowercased() })
             isAllowed = rule.allowedTopics.isEmpty || rule.allowedTopics.contains { topics.contains($0.lowercased()) }
         }
         return isAllowed ? nil : "is about none of the allowed topics"
     }
 
-    /// The names or topics that the rule's classifier finds.
+    /// The names, topics or kinds of content that the rule's classifier finds.
     static func classify(_ text: String, by rule: Guardrail, key: String, in run: RunContext) async throws
         -> [String]
     {

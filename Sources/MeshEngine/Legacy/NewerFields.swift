@@ -61,6 +61,22 @@ enum NewerFields {
         }
     }
 
+    /// 0.5.0 loads an Astromesh file whose `reranking` names no server, and ignores that section as this release does.
+    static func hasReranker(_ document: JSONValue) -> Bool {
+        guard let section = document["spec"]?["reranking"] else { return false }
+        let provider = section["provider"]?.string ?? ""
+        let hasEndpoint = section["endpoint"]?.string?.isEmpty == false
+        guard document["apiVersion"]?.string == "astromesh/v1" else { return hasEndpoint || !provider.isEmpty }
+        return section["enabled"]?.bool == true && (hasEndpoint || provider == "mesh")
+    }
+
+    static func hasContentClassifier(_ document: JSONValue) -> Bool {
+        ["input", "output"].contains { side in
+            let rules = document["spec"]?["guardrails"]?[side]?.array ?? []
+            return rules.contains { $0["type"]?.string == "content_filter" && $0["classifier"] != nil }
+        }
+    }
+
     /// Questions stand at any depth of a flow.
     private static func asksEndUser(_ value: JSONValue) -> Bool {
         value["end_user"]?.bool != nil || (value.array ?? value.object?.values ?? []).contains(where: self.asksEndUser)
@@ -104,6 +120,14 @@ extension MeshClient {
         }
         if !self.supports(.slackOptions), definitions.contains(where: \.hasSlackOptions) {
             try await self.awaitSupport(of: .slackOptions)
+        }
+        if !self.supports(.reranking), definitions.contains(where: { NewerFields.hasReranker($0.json ?? .null) }) {
+            try await self.awaitSupport(of: .reranking)
+        }
+        if !self.supports(.contentClassifiers),
+            definitions.contains(where: { NewerFields.hasContentClassifier($0.json ?? .null) })
+        {
+            try await self.awaitSupport(of: .contentClassifiers)
         }
     }
 }

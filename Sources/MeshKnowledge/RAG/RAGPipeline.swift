@@ -26,6 +26,12 @@ public struct RAGPipeline: Sendable {
     package let spec: RAGSpec
     package let collection: VectorCollection
 
+    private var reranker: Reranker? {
+        self.spec.reranker.map {
+            Reranker(spec: $0, candidates: self.spec.candidates, models: self.collection.service.models)
+        }
+    }
+
     /// Replaces the document with this source. Without a source, the text's digest stands for it.
     public func ingest(_ text: String, source: String?, metadata: [String: JSONValue], hasSheets: Bool = false)
         async throws -> Ingested
@@ -104,7 +110,8 @@ public struct RAGPipeline: Sendable {
         StepActivity.current?.note(search: text, in: self.spec.name)
         StepActivity.current?.note(input: .object(input))
         let ranking = Ranking(mode: self.spec.mode, limit: limit ?? self.spec.results, threshold: self.spec.threshold)
-        let found = try await self.collection.search(queries, among: filter.alternatives, ranking)
+        let found = try await self.collection.search(
+            queries, among: filter.alternatives, ranking, reranker: self.reranker)
         // An external store does not say whether it is empty, or has nothing that matches.
         if found == nil, filter.isEmpty || self.spec.store == nil {
             StepActivity.current?.warn(Self.warning(ofEmpty: self.spec.name))
@@ -119,6 +126,13 @@ public struct RAGPipeline: Sendable {
             })
         StepActivity.current?.note(found: passages.map { ("\($0.source)#\($0.chunk)", $0.score, $0.content) })
         return passages
+    }
+
+    /// Searches with each of its models, and without a threshold. False if it has no documents.
+    package func probe(_ text: String) async throws -> Bool {
+        let found = try await self.collection.search(
+            [SearchQuery(text: text)], among: [PassageFilter()], Ranking(limit: 1), reranker: self.reranker)
+        return found?.isEmpty == false
     }
 
     package static func missing(_ name: String) -> MeshError {
@@ -148,9 +162,10 @@ extension MemoryService {
         guard let definition = self.actors.mesh.definition(named: RAGSpec.key(of: name)), self.sees(definition),
             let spec = try RAGSpec.read(definition)
         else { throw RAGPipeline.missing(name) }
-        if let team = definition.team, let model = spec.embeddings.references.served.first,
-            !Namespaces(self.actors.mesh).isOpen(Namespaces.key(ofModel: model), to: team)
-        {
+        for model in spec.references.flatMap(\.served) {
+            guard let team = definition.team,
+                !Namespaces(self.actors.mesh).isOpen(Namespaces.key(ofModel: model), to: team)
+            else { continue }
             throw AgentError(.modelNotFound, "the model '\(model)' is no longer shared with the namespace \(team)")
         }
         let collection = VectorCollection(

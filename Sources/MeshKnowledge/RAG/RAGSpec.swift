@@ -16,6 +16,13 @@ public struct RAGSpec: Sendable {
     package let mode: Ranking.Mode
     package let results: Int
     package let threshold: Double
+    let reranker: RerankerSpec?
+    /// How many passages the reranker chooses from.
+    let candidates: Int
+
+    package var references: [ModelReferences] {
+        [self.embeddings.references] + (self.reranker.map { [$0.references] } ?? [])
+    }
 
     /// Pipelines have their own set of names in the table of definitions.
     public static func key(of name: String) -> String { "ragpipeline/" + name }
@@ -54,7 +61,7 @@ public struct RAGSpec: Sendable {
             for key in ["version", "namespace", "description"] { _ = try metadata.optional(key, as: String.self) }
             _ = try metadata.optional("labels", as: [String: String].self)
             let spec = try top.requiredSection("spec")
-            try spec.ignoreUnsupported("reranking")
+            let reranker = try RerankerSpec.read(in: spec)
             let retrieval = try spec.section("retrieval")
             let store = try spec.section("vector_store").flatMap(VectorStores.read)
             let mode = try retrieval?.newer("mode") { () -> Ranking.Mode? in
@@ -64,12 +71,18 @@ public struct RAGSpec: Sendable {
                 throw retrieval.error(
                     "mode", "must be 'vectors' with an external store", hint: "remove vector_store to search by words")
             }
+            // As in Astromesh, `retrieval.top_k` counts the candidates if there is a reranker.
+            let retrieved = try retrieval?.integer("top_k", in: 1...RAGSpec.resultsMax) ?? (reranker == nil ? 5 : 20)
+            let results = reranker.map { $0.results ?? min(5, retrieved) } ?? retrieved
+            if reranker != nil, retrieved <= results {
+                spec.warn("reranking", "only changes the order of \(results) passages; raise spec.retrieval.top_k")
+            }
             self.spec = RAGSpec(
                 name: try metadata.agentName("name"),
                 chunker: try Chunker(spec.section("chunking")), embeddings: try spec.required("embeddings"),
                 store: store, mode: mode ?? .hybrid,
-                results: try retrieval?.integer("top_k", in: 1...RAGSpec.resultsMax) ?? 5,
-                threshold: try retrieval?.similarityThreshold() ?? -1)
+                results: results, threshold: try retrieval?.similarityThreshold() ?? -1, reranker: reranker,
+                candidates: retrieved)
         }
     }
 }

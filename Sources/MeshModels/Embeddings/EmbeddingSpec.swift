@@ -70,3 +70,7 @@ public struct EmbeddingSpec: Sendable, Decodable {
     /// How messages name this model.
     var label: String { "the embedding model '\(self.model.prefix(128))'" + (self.endpoint.map { " at \($0)" } ?? "") }
 }
+
+extension EmbeddingSpec: RetrievalModel {
+    var task: RetrievalTask { .embedding }
+}

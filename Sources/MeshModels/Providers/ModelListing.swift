@@ -9,6 +9,7 @@ struct ModelListing {
     private static let routes = [
         ("/api/chat", "/api/tags"), ("/api/embed", "/api/tags"), ("/chat/completions", "/models"),
         ("/responses", "/models"), ("/messages", "/models"), ("/embeddings", "/models"), ("/embed", "/info"),
+        ("/v2/rerank", "/v1/models"), ("/rerank", "/models"),
     ]
 
     /// The URL of the refused request.

@@ -123,9 +123,9 @@ package struct VectorCollection: Sendable {
     }
 
     /// Nil if there are no passages to search. An external store is searched by vectors in every mode.
-    package func search(_ queries: [SearchQuery], among filters: [PassageFilter], _ ranking: Ranking) async throws
-        -> [Passage]?
-    {
+    package func search(
+        _ queries: [SearchQuery], among filters: [PassageFilter], _ ranking: Ranking, reranker: Reranker? = nil
+    ) async throws -> [Passage]? {
         let queries = queries.filter { !$0.text.allSatisfy(\.isWhitespace) }
         guard !queries.isEmpty, !filters.isEmpty else { return [] }
         let texts = queries.flatMap { [$0.text] + $0.context }.reduce(into: [String]()) {
@@ -134,10 +134,12 @@ package struct VectorCollection: Sendable {
         let embedded = try await self.service.models.embed(texts, as: self.embeddings.query, with: self.embeddings)
         let vectors = Dictionary(uniqueKeysWithValues: zip(texts, embedded))
         var results: [[Passage]] = []
+        var first = ranking
+        first.limit = max(ranking.limit, reranker?.candidates ?? 0)
         for query in queries {
             let vector = SearchQuery.combined(([query.text] + query.context).compactMap { vectors[$0] })
-            guard let found = try await self.search(query, vector: vector, among: filters, ranking) else { return nil }
-            results.append(found)
+            guard let found = try await self.search(query, vector: vector, among: filters, first) else { return nil }
+            results.append(try await reranker?.best(ranking.limit, of: found, for: query) ?? found)
         }
         return results.count == 1 ? results[0] : results.interleaved(limit: ranking.limit)
     }
