@@ -26,6 +26,8 @@ struct Round {
     private(set) var evicted: Set<String> = []
     /// Nodes on which room is being made for a deployment that came earlier in this round.
     private var claimed: Set<String> = []
+    /// The ids of the replicas that move away from their twins.
+    private var moving: Set<Int> = []
 
     init(ledger: Ledger, survey: Survey) {
         self.ledger = ledger
@@ -52,6 +54,7 @@ struct Round {
     /// Stops the replicas that are not wanted, and those whose replacement is ready.
     mutating func shrink(_ goal: Goal) {
         let deployment = goal.deployment
+        if let crowded = self.crowdedReplica(of: goal) { self.moving.insert(crowded.id) }
         var (current, outgoing): ([Ledger.Replica], [(replica: Ledger.Replica, reason: String)]) = ([], [])
         for replica in self.live(deployment.key) {
             guard let reason = self.reasonToReplace(replica, of: deployment) else {
@@ -86,7 +89,8 @@ struct Round {
 
     private func reasonToReplace(_ replica: Ledger.Replica, of deployment: Deployment) -> String? {
         if replica.revision != deployment.revision { return "its definition changed" }
-        return self.isDraining(replica.node) ? "its node is being drained" : nil
+        if self.isDraining(replica.node) { return "its node is being drained" }
+        return self.moving.contains(replica.id) ? "it has moved to a node that had no replica" : nil
     }
 
     func isDraining(_ node: String) -> Bool { self.survey.site(node)?.report?.isDraining == true }
