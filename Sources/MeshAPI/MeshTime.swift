@@ -17,6 +17,14 @@ package enum MeshTime {
         set { self.stored.store(newValue ?? .min, ordering: .relaxed) }
     }
 
+    private static let holdEnd = Atomic<Int64>(0)
+
+    /// For how many more milliseconds nothing is deleted for its age, because the time has jumped forward.
+    package static var deletionHold: UInt64 {
+        get { UInt64(clamping: self.holdEnd.load(ordering: .acquiring) - self.uptime) }
+        set { self.holdEnd.store(self.uptime + Int64(newValue), ordering: .releasing) }
+    }
+
     /// In milliseconds, including the time for which the machine was suspended.
     package static var uptime: Int64 {
         var time = timespec()

@@ -102,6 +102,8 @@ final class Committer {
     }
 
     func work(_ jobs: [Job]) {
+        self.activity.shifts.add(1, ordering: .relaxed)
+        defer { self.activity.shifts.add(1, ordering: .relaxed) }
         for job in jobs {
             switch job {
             case .batch(let batch, let done):

@@ -166,5 +166,7 @@ final class Reclaimer: Sendable {
 final class WriteActivity: Sendable {
     /// Written to the journal since the start.
     let journalBytes = Atomic(0)
+    /// Rises when the writer takes jobs and again when it has done them, so it is odd in between.
+    let shifts = Atomic(0)
     let deletions = Deletions()
 }

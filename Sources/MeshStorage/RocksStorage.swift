@@ -100,6 +100,12 @@ public final class RocksStorage: Storage {
     /// Written to the journal since the start.
     public var writtenBytes: Int { self.activity.journalBytes.load(ordering: .relaxed) }
 
+    /// Whether a write is under way, and a number that changes with each write that ends. It takes no lock.
+    public var progress: (hasWork: Bool, completed: Int) {
+        let shifts = self.activity.shifts.load(ordering: .relaxed)
+        return (!shifts.isMultiple(of: 2), shifts / 2 + self.writtenBytes)
+    }
+
     /// Has background compactions paused or resumed, as the free space allows. It does not wait for that, and returns
     /// the room that the largest one needed at the previous call.
     public func surveyCompactions() -> Int {

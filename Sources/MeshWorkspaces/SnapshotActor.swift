@@ -70,7 +70,9 @@ package struct SnapshotActor: CommandActor {
             }
             return
         case .lease(let holder, let ids): try self.lease(ids, to: holder, &totals, in: &turn)
-        case .release(let holder): return try self.release(holder, in: &turn)
+        case .release(let holder):
+            if holder.hasPrefix(Self.leasePrefix), turn.postponeAfterJump(holder, command) { return }
+            return try self.release(holder, in: &turn)
         case .sweep: try self.sweep(&totals, in: &turn)
         case .hold(let holder, let ids, let replaces):
             if replaces == true { try self.release(holder, in: &turn) }

@@ -84,9 +84,10 @@ class WrongClocks(MeshCase):
         self.clock.set(0)
         node.wait_until("the log tells of it", lambda: "the system clock was set" in node.log.read_text())
         self.check_time([node])
-        # The schedule would wait for tomorrow.
-        node.request("DELETE", "/v1/schedules/naps")
-        self.assertLess(node.request("PUT", "/v1/schedules/naps", plan).json["next_ms"] / 1000, time.time() + 61)
+        node.wait_until(
+            "the schedule follows",
+            lambda: node.request("GET", "/v1/schedules/naps").json["next_ms"] / 1000 < time.time() + 61,
+        )
 
 
 if __name__ == "__main__":

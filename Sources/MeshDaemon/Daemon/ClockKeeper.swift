@@ -12,13 +12,12 @@ struct ClockKeeper {
     private static let glance = Duration.milliseconds(250)
     /// How long a starting node waits for the mesh's time.
     private static let startGrace = Duration.seconds(5)
-    /// The agreed time is saved when it differs by so many milliseconds from the saved one.
-    private static let saveDistance: Int64 = 60_000
 
     let plan: JoiningPlan
     let directory: DataDirectory
     let network: MeshNetwork
     let runtime: Runtime
+    let jumps: ClockJumps
     let logger = Logger(label: "clock")
 
     /// The members that follow this one by id, so that every member is asked by as many as it asks.
@@ -32,7 +31,7 @@ struct ClockKeeper {
     func run() async throws {
         var agreement = ClockAgreement()
         var wasOff = false
-        var saved = self.directory.savedTime ?? 0
+        let saved = self.directory.savedTime ?? 0
         // The first node to join may come before this one holds its replicas, and must find a time already.
         if self.plan == .create { agreement = ClockAgreement(origin: MeshTime.systemOrigin.lowerBound) }
         while true {
@@ -50,16 +49,11 @@ struct ClockKeeper {
                 self.reportJump(by: agreement.error(of: own))
                 agreement.compare(own: own, peers: [own])
             }
-            MeshTime.origin = agreement.origin
+            if let origin = agreement.origin { self.jumps.adopt(origin) }
             self.report(wasOff: &wasOff)
-            guard let origin = agreement.origin else {
+            guard agreement.origin != nil else {
                 try await Task.sleep(for: .milliseconds(20))
                 continue
-            }
-            if !clocks.isEmpty, abs(origin + MeshTime.uptime - saved) >= Self.saveDistance {
-                saved = origin + MeshTime.uptime
-                // It only settles a tie at the next start, and a disk that fails is reported elsewhere.
-                try? self.directory.save(time: saved)
             }
             let error = agreement.error(of: own)
             let due = ContinuousClock.now + (clocks.count == peers.count ? Self.period : .seconds(1))
@@ -94,7 +88,7 @@ struct ClockKeeper {
                     return known?.lowerBound ?? ClockAgreement(choosingAmong: [own, clock], floor: floor).origin
                 }
             }
-            for await case let origin? in group where MeshTime.origin == nil { MeshTime.origin = origin }
+            for await case let origin? in group where MeshTime.origin == nil { self.jumps.adopt(origin) }
             return ClockAgreement(origin: MeshTime.origin)
         }
     }
@@ -119,7 +113,7 @@ struct ClockKeeper {
         guard abs(milliseconds) >= 1_000 else { return }
         self.logger.warning(
             "the system clock was set, and a mesh of one node follows it",
-            metadata: ["by_s": "\(milliseconds / 1_000)", "hint": "check the next times in 'meshnode schedule list'"])
+            metadata: ["by_s": "\(milliseconds / 1_000)"])
     }
 
     private func report(wasOff: inout Bool) {

@@ -39,7 +39,7 @@ extension Daemon {
             self.state.isGoing ? Label(AdvertisedField.leaving, "1") : nil,
             self.fullField,
             self.sandbox.works ? Label(Agent.sandboxField, "1") : nil,
-            unreachable, ClockReport.field,
+            unreachable, ClockReport.field, self.jumps.field,
             Label(KeySummary.field, KeySummary(self.network.keyring).text),
         ].compactMap { $0 }
     }
@@ -51,7 +51,7 @@ extension Daemon {
                 ? nil
                 : "only \(fits.count) of \(labels.count) capabilities are advertised; omitted are "
                     + "\(labels[fits.count].key) and those after it in docs/reference/capabilities.md")
-        do { try self.network.advertise(Array(fits)) } catch {
+        do { try self.disk.advertise(Array(fits)) } catch {
             self.state.withholds("capabilities are not advertised: \(error.message)")
         }
     }

@@ -16,7 +16,9 @@ extension Daemon {
     static let coalescing = Duration.seconds(1)
 
     var clock: ClockKeeper {
-        ClockKeeper(plan: self.mesh.plan, directory: self.directory, network: self.network, runtime: self.runtime)
+        ClockKeeper(
+            plan: self.mesh.plan, directory: self.directory, network: self.network, runtime: self.runtime,
+            jumps: self.jumps)
     }
 
     /// Without an answer a joining node tries for ever and a resuming one serves alone. `onReady` is called once, when

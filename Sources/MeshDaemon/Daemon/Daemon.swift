@@ -44,6 +44,8 @@ package struct Daemon: Sendable {
     let fullMembers = FullMembers()
     let leaks = LeakWatch()
     let pulse = Pulse()
+    let disk: DiskWatch
+    let jumps: ClockJumps
     let manager: ServiceManager?
     /// Reads the configuration again, for a reload.
     let configure: @Sendable () throws -> NodeConfiguration
@@ -187,6 +189,8 @@ package struct Daemon: Sendable {
             configuration: settings,
             partitions: partitions, journal: journal, logger: Logger(label: "runtime"))
         self.runtime.isCatchingUp = mesh.plan != .create
+        self.disk = DiskWatch(storage: self.storage, network: self.network, runtime: self.runtime)
+        self.jumps = ClockJumps(directory: directory)
         self.serving = ServingService(mesh: self.runtime, host: machine, logger: Logger(label: "serving"))
         self.releases = ReleaseStore(mesh: self.runtime)
         self.audit = AuditLog(mesh: self.runtime, logger: Logger(label: "audit"))
@@ -225,6 +229,8 @@ package struct Daemon: Sendable {
             self.part("telemetry") { await agents.telemetry?.run() },
             self.part("the network", isEssential: true) { await self.network.run() },
             self.part("the clock") { try await self.clock.run() },
+            self.part("the saved time") { await self.jumps.keepSaving() },
+            self.part("the disk watch") { await self.disk.run() },
             self.part("the runtime", isEssential: true) { await self.runtime.run() },
             self.part("runs") { await agents.run() },
             self.part("session expiry") {
@@ -256,6 +262,7 @@ package struct Daemon: Sendable {
         ]
         let definitions = self.definitions(agents)
         parts.append(self.part("schedules") { await definitions.schedules.run(logger: Logger(label: "schedule")) })
+        parts.append(self.part("schedules' times") { await definitions.schedules.follow(self.jumps.setbacks) })
         if let tls = self.tls {
             parts.append(self.part("certificate") { await tls.run(logger: Logger(label: "http")) })
         }
@@ -333,7 +340,7 @@ package struct Daemon: Sendable {
                 boot: self.mesh.boot, address: addresses.advertised, directory: self.directory.path,
                 started: .now(), tokenPlace: self.tokenPlace),
             network: self.network, runtime: self.runtime, serving: self.serving, meshDefinitions: definitions,
-            state: self.state, room: self.room,
+            state: self.state, room: self.room, disk: self.disk, jumps: self.jumps,
             gauges: NodeGauges(storage: self.storage, pulse: self.pulse, askForSign: self.askForSign),
             journal: self.journal, audit: self.audit, troubles: self.troubles(agents))
         var limits = HTTPGateway.Limits()

@@ -17,6 +17,7 @@ internal import MeshTransport
 /// | `members`        | who was in the mesh, for a restart without `--join`                | 0600 |
 /// | `members.lent`   | those of them that ran with `--no-replicas`                        | 0600 |
 /// | `time`           | a recent time of the mesh, in milliseconds since 1970              | 0600 |
+/// | `time.hold`      | for how many more milliseconds nothing is deleted for its age      | 0600 |
 /// | `founder`        | this node made its mesh, and its partitions are still to begin     | 0600 |
 /// | `unusable`       | why no daemon may start here: a copy, or an unfinished restore     | 0600 |
 /// | `addresses.json` | what was bound                                                     | 0644 |
@@ -37,6 +38,7 @@ package struct DataDirectory: Sendable {
     private enum Name: String {
         case lock, boot, members, keyring, founder, time
         case lentMembers = "members.lent"
+        case hold = "time.hold"
         case nodeKey = "node.key"
         case meshToken = "mesh.token"
     }
@@ -136,8 +138,15 @@ package struct DataDirectory: Sendable {
     }
 
     /// Nil if the file is missing or damaged.
-    var savedTime: Int64? {
-        (try? Self.text(self.file(.time), limit: 64)).flatMap { Int64($0) }.flatMap { 0..<1 << 48 ~= $0 ? $0 : nil }
+    var savedTime: Int64? { self.milliseconds(in: .time) }
+    var savedHold: Int64? { self.milliseconds(in: .hold) }
+
+    private func milliseconds(in name: Name) -> Int64? {
+        (try? Self.text(self.file(name), limit: 64)).flatMap { Int64($0) }.flatMap { 0..<1 << 48 ~= $0 ? $0 : nil }
+    }
+
+    func save(hold: Int64) throws {
+        if hold != self.savedHold ?? 0 { try FileIO.replace(self.file(.hold), with: Array("\(hold)\n".utf8)) }
     }
 
     func save(time: Int64) throws { try FileIO.replace(self.file(.time), with: Array("\(time)\n".utf8)) }

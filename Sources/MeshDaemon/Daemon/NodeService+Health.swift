@@ -38,13 +38,24 @@ extension NodeService {
         return !roster.missing.isEmpty || self.runtime.awaitsMembers || self.runtime.isWithoutQuorum
             || self.runtime.hasStoppedReplicas || self.shutOut != nil || !self.linkWarnings(of: servers).isEmpty
             || !self.isBootstrapped(survey) || self.lacksServers(among: roster.members)
-            || survey.hasUnavailablePartitions || isAnyFull
+            || survey.hasUnavailablePartitions || isAnyFull || !DiskWatch.warnings(among: servers).isEmpty
     }
 
     /// A node that has just joined hears of the partitions a moment later.
     private func isBootstrapped(_ survey: TroubleSurvey.Outcome) -> Bool {
         self.runtime.isBootstrapped || survey.servers != nil
     }
+
+    /// Of disks that hang, and of a jump of the mesh's time.
+    func machineWarnings(of members: [Member]) -> [Warning] {
+        // A node that has left its work to the others says so among its refusals.
+        guard self.disk.refusal == nil else { return [] }
+        return DiskWatch.warnings(among: members)
+            + self.jumps.warnings(among: members.filter(self.mayHoldReplicas), local: self.facts.id)
+    }
+
+    /// A node that is silent holds all others for dead.
+    func absenceWarnings(_ roster: Roster) -> [Warning] { self.disk.refusal == nil ? roster.warnings : [] }
 
     func partitionWarnings(_ roster: Roster, _ survey: TroubleSurvey.Outcome) -> [Warning] {
         // The partitions of a node that is cut off say nothing about the mesh, and their advice would do harm.

@@ -104,6 +104,7 @@ extension NodeService {
         func refusal(_ reason: String, _ hint: String) -> MeshError {
             MeshError(.unavailable, "the other members have shut this node out: \(reason)", hint: hint)
         }
+        if let refusal = self.disk.refusal { return refusal }
         if self.state.isWithdrawn {
             return MeshError(
                 .unavailable,

@@ -29,6 +29,8 @@ struct NodeService: NodeControl {
     let meshDefinitions: MeshDefinitions
     let state: NodeState
     let room: RoomGuard
+    let disk: DiskWatch
+    let jumps: ClockJumps
     let gauges: NodeGauges
     let journal: EventJournal
     let audit: AuditLog
@@ -66,7 +68,7 @@ struct NodeService: NodeControl {
                 refused: self.network.refused,
                 warnings: self.warnings(
                     of: members, with: troubles.members + self.warnings(about: failing) + troubles.runs)
-                    + (roster.warnings + self.partitionWarnings(roster, troubles)).map(\.description)),
+                    + (self.absenceWarnings(roster) + self.partitionWarnings(roster, troubles)).map(\.description)),
             members: views)
         if self.runtime.isPaused { status.mesh.paused = true }
         if !failing.isEmpty { status.mesh.failing = Set(failing.map(\.key)).sorted() }
@@ -143,7 +145,7 @@ struct NodeService: NodeControl {
                 "UDP to \($0.name) at \($0.endpoint) is blocked while its stream works; open UDP port "
                     + "\($0.endpoint.port) there and \(self.facts.address.port) here"
             } + (self.linkWarnings(of: members) + self.refusalWarnings(of: members)).map(\.description)
-            + Self.nameWarnings(of: members)
+            + Self.nameWarnings(of: members) + self.machineWarnings(of: members).map(\.description)
         return others + ClockReport.warnings(among: members, local: self.facts.id).map(\.description)
     }
 
@@ -185,7 +187,9 @@ struct NodeService: NodeControl {
     /// A node that does not yet know the others would take messages that belong to them.
     func requireReady() throws {
         switch self.state.phase {
-        case .ready: if self.state.isWithdrawn, let shutOut = self.shutOut { throw shutOut }
+        case .ready:
+            if let refusal = self.disk.refusal { throw refusal }
+            if self.state.isWithdrawn, let shutOut = self.shutOut { throw shutOut }
         case .joining:
             throw MeshError(
                 .unavailable, "this node has not joined its mesh yet", hint: "try again, or ask another member",

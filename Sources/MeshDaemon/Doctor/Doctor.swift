@@ -44,9 +44,10 @@ package enum Doctor {
         let roster = node.roster(of: members, told: survey.servers)
         let machine = await self.machine(
             MachineChecks(directory: node.facts.directory, openFiles: ProcessReading.openFiles ?? 0))
+        let absences = node.disk.refusal == nil ? roster.findings : []
         return DoctorView(
             node: node.facts.name, running: true,
-            findings: machine + (await extractors) + [await sandbox] + roster.findings + self.joining(node)
+            findings: machine + (await extractors) + [await sandbox] + absences + self.joining(node)
                 + (await peers)
                 + (await self.neighbours(of: node)) + (await self.warnings(of: node, members, roster, survey))
                 + KeyChecks.findings(await keys, node: node.facts.name) + (await secrets))
@@ -112,7 +113,7 @@ package enum Doctor {
     ) async -> [Finding] {
         let failing = node.warnings(about: await node.serving.troubles())
         let checks: [(name: String, warnings: [Warning])] = [
-            ("members", node.refusalWarnings(of: members) + troubles.members),
+            ("members", node.refusalWarnings(of: members) + node.machineWarnings(of: members) + troubles.members),
             ("partitions", node.pauseWarnings + node.partitionWarnings(roster, troubles)),
             ("limits", node.troubles.ownWarnings),
             ("serving", failing), ("runs", troubles.runs),

@@ -69,6 +69,20 @@ struct ScheduleDefinitions: Sendable {
         }
     }
 
+    /// Has all schedules follow each jump back of the mesh's time. Runs until the task is cancelled.
+    func follow(_ setbacks: AsyncStream<Void>) async {
+        for await _ in setbacks {
+            // A schedule's leader may follow the jump a few seconds after this node, so each is told twice.
+            for pause in [Duration.zero, .seconds(10)] {
+                var next = pause
+                while (try? await Task.sleep(for: next)) != nil {
+                    if self.runtime.usesSixthRunFormat, (try? await self.service.followClock()) != nil { break }
+                    next = min(next + Self.period, .seconds(60))
+                }
+            }
+        }
+    }
+
     /// Runs until the task is cancelled.
     func run(logger: Logger) async {
         var versions: [String: UInt64] = [:]

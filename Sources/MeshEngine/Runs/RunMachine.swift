@@ -337,6 +337,8 @@ package struct RunMachine {
 
     /// A retention that was raised meanwhile keeps the run for the difference.
     private mutating func expire() throws(MeshError) {
+        let due = self.record.changed.map { $0 + self.record.retention } ?? 0
+        if self.turn.postponeAfterJump("expiry", notDueBefore: due, RunActor.Command.expired) { return }
         let retention = self.engine.retention(of: self.record).wholeMilliseconds
         guard retention > self.record.retention else { return try self.delete() }
         self.turn.setTimer("expiry", after: retention - self.record.retention, RunActor.Command.expired)

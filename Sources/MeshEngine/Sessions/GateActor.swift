@@ -266,11 +266,15 @@ package struct GateActor: CommandActor {
             }
             gate.hasEpisodes = true
         case .expire:
-            guard gate.running.isEmpty, gate.timeToLive != nil else { return }
+            guard gate.running.isEmpty, let life = gate.timeToLive,
+                !turn.postponeAfterJump("expire", notDueBefore: (gate.use?.last ?? 0) + life, Command.expire)
+            else { return }
             return try self.clear(gate, sharedEpisodes: gate.episodesSince != nil, in: &turn)
         case .expireIfIdle(let milliseconds):
             let used = max(gate.use?.last ?? 0, gate.mark?.time ?? turn.now)
-            guard gate.running.isEmpty, gate.timeToLive == nil, used + milliseconds <= turn.now else { return }
+            guard gate.running.isEmpty, gate.timeToLive == nil, used + milliseconds <= turn.now,
+                MeshTime.deletionHold == 0
+            else { return }
             return try self.clear(gate, sharedEpisodes: gate.episodesSince != nil, in: &turn)
         case .clear:
             if let run = gate.running.first { throw .sessionHasOpenRun(run) }

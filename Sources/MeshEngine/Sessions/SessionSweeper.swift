@@ -31,7 +31,7 @@ package struct SessionSweeper: Sendable {
         var keptCount = 0
         while (try? await Task.sleep(for: Self.periods.lowerBound)) != nil {
             self.readDefinitions()
-            guard self.engine.mesh.supports(.sessionExpiry), !self.engine.mesh.isPaused,
+            guard self.engine.mesh.supports(.sessionExpiry), !self.engine.mesh.isPaused, MeshTime.deletionHold == 0,
                 let shortest = ([self.engine.settings.sessionRetention].compactMap(\.self) + self.retentions.values)
                     .min(),
                 case let pause = max(shortest / Self.sweepsPerRetention, Self.pausePerSession * keptCount),

@@ -91,6 +91,7 @@ package struct UsageActor: CommandActor {
             }
             turn.reply(Page(rows: rows, next: try turn.load("pages") ?? []))
         case .expired:
+            if turn.postponeAfterJump("expiry", Command.expired) { return }
             for key in turn.state.keys(prefix: "g") { self.publish(nil, as: key, in: &turn) }
             turn.removeState()
         }

@@ -3,6 +3,7 @@ internal import MeshCore
 
 /// Sends a message or starts a run at a time, or again and again. Its commands are `{"set":PLAN}`, `{"cancel":true}`,
 /// `{"read":true}`, likewise `pause`, `resume` and `run`, and for the mesh's definitions `{"define":{"version":N,"plan":PLAN}}`.
+/// `{"follow":true}` tells it that the mesh's time has gone back.
 ///
 /// Its timer is in its partition's log, and what it sends leaves with the turn that the timer wakes. So each due time is
 /// handled once, also when the leader changes.
@@ -57,6 +58,7 @@ struct ScheduleActor: InlineActor {
             case "pause" where command.isTrue:
                 guard self.canPause else { throw Self.needsUpgrade }
                 record.pause()
+            case "follow" where command.isTrue: record.followClock(zones: self.zones)
             case "resume" where command.isTrue: record.resume()
             case "run" where command.isTrue: try record.runNow()
             case "define": try self.define(command.argument, in: &record, state: &state)

@@ -30,7 +30,7 @@ extension ScheduleRecord {
         self.expect(first, in: offsets)
     }
 
-    private mutating func expect(_ time: UInt64?, in zone: ZoneOffsets?) {
+    mutating func expect(_ time: UInt64?, in zone: ZoneOffsets?) {
         self.progress?.isOver = time == nil
         self.progress?.nextLocal = time.flatMap { zone?.localTime($0) }
         self.next = time ?? .max

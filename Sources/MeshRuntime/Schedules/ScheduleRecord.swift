@@ -105,6 +105,28 @@ struct ScheduleRecord {
         return true
     }
 
+    /// Brings the next due time of a repeating schedule back from the future, unless it would skip only one due time.
+    /// That one has just been handled, and a small correction of the clocks must not repeat it.
+    mutating func followClock(zones: TimeZones) {
+        guard let text = self.plan, let plan = try? SchedulePlan(text), var schedule = Schedule(self.rhythm) else {
+            return
+        }
+        let file = plan.timezone.flatMap { try? zones.zone(named: $0) } ?? self.zone.flatMap { ZoneFile($0) }
+        let offsets = file?.offsets(from: self.wall)
+        switch schedule {
+        case .every(let interval, _): schedule = .every(milliseconds: interval, anchor: self.wall + interval)
+        case .cron(let cron, _): schedule = .cron(cron, offsets ?? .utc)
+        case .once: return
+        }
+        guard let first = schedule.next(after: self.wall), let second = schedule.next(after: first), second < self.next
+        else { return }
+        self.rhythm = schedule.text
+        self.next = first
+        guard let progress = self.progress else { return self.arm(Self.timer, plan.rhythm, self.mark) }
+        self.expect(first, in: offsets)
+        if !progress.waiting.isEmpty { self.advance() }
+    }
+
     mutating func pause() {
         if !self.isPaused, !self.rhythm.isEmpty, var progress = self.progress {
             progress.waiting = []

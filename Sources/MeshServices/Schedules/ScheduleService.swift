@@ -94,14 +94,24 @@ package struct ScheduleService: Sendable {
         do { return try await self.read(segment).map { $0["paused"] != true } ?? false } catch { return true }
     }
 
-    /// Sorted by name.
-    package func views() async throws -> [JSONValue] {
+    /// Tells the schedules that the mesh's time has gone back.
+    package func followClock() async throws {
+        for name in try await self.names() { _ = try await self.change(name, ["follow": true]) }
+    }
+
+    private func names() async throws -> [String] {
         var (names, after): ([String], String?) = ([], nil)
         repeat {
             let page = try await self.administration.storedActors(prefix: Self.prefix, after: after)
             names += page.actors.map { String($0.path.dropFirst(Self.prefix.count)) }
             after = page.next
         } while after != nil
+        return names
+    }
+
+    /// Sorted by name.
+    package func views() async throws -> [JSONValue] {
+        let names = try await self.names()
         var views: [JSONValue] = []
         try await withThrowingTaskGroup(of: JSONValue?.self) { group in
             for (index, name) in names.enumerated() {

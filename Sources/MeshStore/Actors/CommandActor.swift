@@ -109,6 +109,17 @@ package struct ActorTurn {
         self.answer.timers.append(TurnAnswer.Timer(name, .once(.after(milliseconds)), JSON.encode(command)))
     }
 
+    /// Sets the timer of a deletion again if it may have fired only because clocks have jumped. Returns whether it did.
+    ///
+    /// - Parameter due: a time before which the timer cannot be due. The other replicas' time may jump before this node's.
+    package mutating func postponeAfterJump(_ name: String, notDueBefore due: UInt64 = 0, _ command: some Encodable)
+        -> Bool
+    {
+        let wait = max(MeshTime.deletionHold, due > self.now + 60_000 ? due - self.now : 0)
+        if wait > 0 { self.setTimer(name, after: wait, command) }
+        return wait > 0
+    }
+
     package mutating func cancelTimer(_ name: String) { self.answer.timers.append(TurnAnswer.Timer(name, .never)) }
 
     /// Nil removes the key.

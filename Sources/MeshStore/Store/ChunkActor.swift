@@ -58,6 +58,9 @@ package struct ChunkActor: InlineActor {
             state[Self.key] = Array(body.dropFirst(3))
             return path.segments[3] == "0" ? schedule(.release, after: self.unclaimedLife) : TurnAnswer([])
         case .claim: return TurnAnswer([], timers: [TurnAnswer.Timer("expiry", .never)])
+        // After a jump of the time, the blob's owner may still be on its way to claim it.
+        case .release where envelope.kind == .timer && MeshTime.deletionHold > 0:
+            return schedule(.release, after: .milliseconds(MeshTime.deletionHold))
         case .release: return schedule(.remove, after: self.grace)
         case .remove:
             state[Self.key] = nil

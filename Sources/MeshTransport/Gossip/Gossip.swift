@@ -34,6 +34,8 @@ final class Gossip: ChannelInboundHandler {
     private var onDeparture: [() -> Void] = []
     private var hasDeparted = false
     private var isStopped = false
+    /// Every datagram and frame is lost, in both directions.
+    var isSilent = false
 
     init(
         engine: consuming GossipEngine, channel: any Channel, family: NIOBSDSocket.ProtocolFamily,
@@ -57,7 +59,7 @@ final class Gossip: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let envelope = self.unwrapInboundIn(data)
-        guard !self.isStopped, let source = Endpoint(envelope.remoteAddress) else { return }
+        guard !self.isStopped, !self.isSilent, let source = Endpoint(envelope.remoteAddress) else { return }
         self.received.increment()
         self.receivedBytes.increment(by: envelope.data.readableBytes)
         // The packet is taken: only now may the clock be read, or it could be older than what the packet tells.
@@ -83,7 +85,7 @@ final class Gossip: ChannelInboundHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) { self.dropped.increment() }
 
     func receive(_ frame: PeerFrame, from sender: NodeID) {
-        guard !self.isStopped else { return }
+        guard !self.isStopped, !self.isSilent else { return }
         guard frame.kind == .membership else { return self.receive(diagnosis: frame, from: sender) }
         let now = Instant.now()
         self.engine.receive(frame: frame.body, from: sender, at: now)
@@ -158,7 +160,7 @@ final class Gossip: ChannelInboundHandler {
     }
 
     private func send(_ range: Range<Int>, to target: Endpoint) {
-        guard self.outgoing.canReach(target) else { return self.dropped.increment() }
+        guard !self.isSilent, self.outgoing.canReach(target) else { return self.dropped.increment() }
         if self.outgoing.isFull { self.flush() }
         self.engine.encrypt(range) { packet in self.outgoing.append(packet, to: target) }
     }
@@ -175,7 +177,7 @@ final class Gossip: ChannelInboundHandler {
 
     /// Sends diagnostic probes. Fragmentation is disabled because they test whether large packets get through.
     private func sendProbes(_ number: UInt64, to target: Endpoint) {
-        guard !self.isStopped, self.outgoing.canReach(target) else { return }
+        guard !self.isStopped, !self.isSilent, self.outgoing.canReach(target) else { return }
         self.flush()
         for probe in DatagramSizes.probes {
             self.engine.encryptProbe(number, bytes: probe.bytes) { packet in

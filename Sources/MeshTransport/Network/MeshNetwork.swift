@@ -81,6 +81,7 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
     let lockedOut = Mutex<[NodeID: StreamRefusal]>([:])
     /// Made by `init`, when there is a network that it can work with.
     private let exchange = Mutex<KeyExchange?>(nil)
+    private let isSilent = Atomic(false)
 
     public init(_ configuration: Configuration, admission: any Admission = OpenAdmission(), logger: Logger) {
         self.configuration = configuration
@@ -159,6 +160,14 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
         try? await running.group.shutdownGracefully()
     }
 
+    /// While it is silent, the node sends and receives nothing, as if its cable were pulled. The call never waits, and
+    /// frames stop at once, even if a loop of the network hangs.
+    public func setSilent(_ isSilent: Bool) {
+        self.isSilent.store(isSilent, ordering: .releasing)
+        self.onGossip { $0.isSilent = isSilent }
+        self.onStreams { $0.setSilent(isSilent) }
+    }
+
     // MARK: members
 
     public var placeable: [NodeID] { self.directory.placeable }
@@ -166,6 +175,10 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
 
     /// Everyone known, this node included, ordered by id.
     public func members() async -> [Member] { await self.askMembership { $0.members } ?? [] }
+    /// Calls back from the gossip loop, for a caller that cannot rely on Swift's tasks.
+    public func readMembers(_ read: @escaping @Sendable ([Member]) -> Void) {
+        self.onGossip { read($0.membership.members) }
+    }
     public func member(_ id: NodeID) async -> Member? { await self.askMembership { $0.member(id) } ?? nil }
     /// The last changes of a member, oldest first.
     public func why(_ id: NodeID) async -> [MemberChange] { await self.askMembership { $0.history(of: id) } ?? [] }
@@ -203,7 +216,9 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
     // MARK: frames
 
     public func send(_ frames: [PeerFrame], to node: NodeID) -> PeerSend {
-        guard node != self.localID, let hop = self.directory.nextHop(to: node) else { return .unknown }
+        guard node != self.localID, !self.isSilent.load(ordering: .acquiring),
+            let hop = self.directory.nextHop(to: node)
+        else { return .unknown }
         guard hop != node, frames.allSatisfy({ RelayFrame.carries($0.kind) }) else {
             return self.queue(frames, for: node)
         }

@@ -84,6 +84,7 @@ final class Streams: StreamOwner {
     private var handshakeLimiter = HandshakeLimiter()
     private var lockedOutLog = LogLimiter<NodeID>(interval: .seconds(60))
     private var isClosing = false
+    private var isSilent = false
 
     init(
         context: StreamContext, outboxes: Outboxes, loop: any EventLoop, directory: Directory, handler: any PeerHandler,
@@ -113,7 +114,7 @@ final class Streams: StreamOwner {
     /// A connection that somebody opened to us; nil if there are too many unknown ones already.
     func accept(from address: SocketAddress?) -> StreamConnection? {
         let now = Instant.now()
-        guard !self.isClosing, let source = address.flatMap({ Endpoint($0) }) else { return nil }
+        guard !self.isClosing, !self.isSilent, let source = address.flatMap({ Endpoint($0) }) else { return nil }
         let connection = StreamConnection(respondingFor: self)
         switch self.handshakeLimiter.enter(connection, from: source, at: now) {
         case .admitted: break
@@ -229,6 +230,7 @@ final class Streams: StreamOwner {
         to endpoint: Endpoint, of node: NodeID?, under ids: ArraySlice<KeyID>,
         completion: @escaping (Result<NodeID, DialFailure>) -> Void
     ) {
+        guard !self.isSilent else { return completion(.failure(.unreachable("this node is silent"))) }
         guard let address = endpoint.socketAddress() else { return completion(.failure(.unreachable("no address"))) }
         guard let meshKey = ids.first.flatMap(self.context.keys.key) else {
             return completion(.failure(.refused(.unknownKey)))
@@ -466,8 +468,17 @@ final class Streams: StreamOwner {
         self.redials = self.redials.filter { self.kept.contains($0.key) || now < $0.value.notBefore + Self.redialMax }
     }
 
+    func setSilent(_ isSilent: Bool) {
+        self.isSilent = isSilent
+        if isSilent { self.closeConnections(sayingGoodbye: false) } else { self.redials = [:] }
+    }
+
     func closeAll(sayingGoodbye: Bool) {
         self.isClosing = true
+        self.closeConnections(sayingGoodbye: sayingGoodbye)
+    }
+
+    private func closeConnections(sayingGoodbye: Bool) {
         for connection in self.open.values {
             if sayingGoodbye { connection.closeOnPurpose() } else { connection.close(.closedHere) }
         }

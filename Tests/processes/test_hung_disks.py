@@ -1,0 +1,52 @@
+"""A server's disk hangs while its process lives, and no service manager watches it."""
+
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+
+from fault_support import apply_flows, ended, warns
+from freezable_disk import freezable_node
+from support import MeshCase
+
+# isort: split
+from agent_client import start_run
+
+
+def completed(node, count=16):
+    """How many of so many runs, each in a new session, complete within ten seconds."""
+
+    def run(_):
+        body = f'{{"input": 1, "session": "{uuid.uuid4()}"}}'
+        try:
+            return node.request("POST", "/v1/agents/echo/run", body, timeout=10).status == 200
+        except OSError:
+            return False
+
+    with ThreadPoolExecutor(count) as pool:
+        return sum(pool.map(run, range(count)))
+
+
+class HungDisks(MeshCase):
+    def test_the_others_take_over_and_the_node_returns(self):
+        alpha, beta = self.mesh.create("alpha"), self.mesh.join("beta")
+        disk, gamma = freezable_node(self, "gamma")
+        disk.take_the_log()
+        gamma.start("--join", alpha.address, "--token-file", self.mesh.token_file)
+        self.mesh.wait_settled()
+        apply_flows([alpha, beta, gamma], echo={"map": "input"}, nap={"sleep": "15s"})
+        naps = [start_run(gamma, "nap", {"input": 1}) for _ in range(6)]
+
+        disk.freeze()
+        frozen = time.monotonic()
+        self.assertLess(completed(alpha), 16)
+        alpha.wait_until("status names the disk", lambda: warns(alpha, "the disk of gamma hangs"), poll=0.5)
+        self.assertEqual(alpha.status()["mesh"]["health"], "degraded")
+        beta.wait_until("it has left", lambda: warns(beta, "gamma hangs, so the other members have taken"), poll=0.5)
+        self.assertEqual([completed(alpha), completed(beta)], [16, 16], f"after {time.monotonic() - frozen:.0f} s")
+        self.assertEqual({ended(alpha, run)["status"] for run in naps}, {"completed"})
+
+        disk.thaw()
+        for node in alpha, gamma:
+            node.wait_until("it is back", lambda node=node: node.status()["mesh"]["health"] == "healthy", poll=0.5)
+        self.assertFalse(warns(alpha, "hangs"))
+        self.assertEqual((completed(gamma), gamma.starts, gamma.running), (16, 1, True))
