@@ -100,7 +100,7 @@ sdk_pythons=(3.10 3.15)
 # Tests that only compute, some of them for many seconds.
 computations='^(MeshCore|MeshSimulation)Tests\.'
 # These simulate hundreds of runs, and one run of a cluster takes 10 s in debug. `scripts/stress unit` runs them.
-too_slow='MutationTests|ClusterSimulationTests'
+too_slow='MutationTests|ClusterSimulationTests|HungDiskTests'
 
 # How many tests run at once. Without it all begin together, and those with deadlines starve on two cores.
 export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=4

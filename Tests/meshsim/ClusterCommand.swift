@@ -27,6 +27,9 @@ struct ClusterCommand: AsyncParsableCommand {
     @Option(help: "So many of the nodes come and go, with or without --no-replicas.")
     var workstations = 0
 
+    @Option(help: "The disks of so many nodes hang at the same moment, for up to two minutes, and then return.")
+    var hungDisks = 0
+
     @Option(help: "Operations that clients begin in a virtual second, whether or not earlier ones are answered.")
     var operations = 100
 
@@ -42,6 +45,9 @@ struct ClusterCommand: AsyncParsableCommand {
     func validate() throws {
         guard self.workstations == 0 || self.workstations > 0 && self.series.nodes - self.workstations >= 3 else {
             throw ValidationError("--workstations \(self.workstations): three of the nodes must remain")
+        }
+        guard self.hungDisks >= 0, self.hungDisks <= self.series.nodes else {
+            throw ValidationError("--hung-disks \(self.hungDisks): 0 to \(self.series.nodes) are possible")
         }
         guard (1...ClusterScenario.groupsMax).contains(self.groups) else {
             throw ValidationError("--groups \(self.groups): 1 to \(ClusterScenario.groupsMax) are possible")
@@ -94,6 +100,7 @@ struct ClusterCommand: AsyncParsableCommand {
         var scenario = ClusterScenario()
         scenario.hosts = self.series.nodes
         scenario.workstations = self.workstations
+        scenario.hungDisks = self.hungDisks
         scenario.groups = self.groups
         scenario.shards = self.shards
         scenario.seed = seed
@@ -148,6 +155,7 @@ extension ClusterReport {
             "retries \(self.counters.retries)",
             "unknown \(self.counters.unanswered)",
             "dead letters \(self.counters.deadLetters)",
+            self.counters.silences == 0 ? nil : "silences \(self.counters.silences)",
             self.counters.undecided == 0 ? nil : "undecided \(self.counters.undecided)",
             "trace \(String(self.hash, radix: 16))",
             "cpu \(cpu.inSeconds)",
@@ -167,7 +175,8 @@ extension ClusterScenario {
         let words = ["meshsim cluster", size, "--minutes \(milliseconds / 60_000) \(load)"]
         let kept = self.kept.map { "--keep \(PlaceList(places: $0))" }
         let workstations = self.workstations == 0 ? nil : "--workstations \(self.workstations)"
-        return (words + [workstations, self.faults.argument, kept].compactMap(\.self)).joined(separator: " ")
+        let hung = self.hungDisks == 0 ? nil : "--hung-disks \(self.hungDisks)"
+        return (words + [workstations, hung, self.faults.argument, kept].compactMap(\.self)).joined(separator: " ")
     }
 }
 

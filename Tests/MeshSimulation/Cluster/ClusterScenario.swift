@@ -9,6 +9,10 @@ public struct ClusterScenario: Sendable {
     public var hosts = 5
     /// The last so many of the hosts come and go, with or without `--no-replicas`. At least three others remain.
     public var workstations = 0
+    /// The disks of so many hosts hang at the same moment, for up to two minutes.
+    public var hungDisks = 0
+    /// False leaves out the rule for hung disks. For tests only.
+    public var watchesDisks = true
     /// Partitions; the meta group is one more.
     public var groups = 4
     /// Of each node, beside that of the meta group.
@@ -150,6 +154,8 @@ public struct ClusterCounters: Sendable {
     /// Members that have given all their replicas away after a restart with the flag.
     public var rolesHandedOver = 0
     public var shortReplicas = 0
+    /// How often a node has fallen silent because its disk hung.
+    public var silences = 0
     public var partitionTurns = 0
     public var deliveries = 0
     public var sessions = 0

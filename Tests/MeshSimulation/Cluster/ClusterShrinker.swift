@@ -74,6 +74,6 @@ public struct ClusterShrinker {
 extension ClusterScenario {
     fileprivate var isPossible: Bool {
         self.hosts - self.workstations >= 3 && self.groups >= 1 && self.shards >= 1 && self.operations >= 1
-            && self.duration >= .seconds(30)
+            && self.duration >= .seconds(30) && self.hungDisks <= self.hosts
     }
 }

@@ -344,6 +344,7 @@ extension ClusterSimulation {
             self.counters.unanswered += 1
             return
         }
+        if operation.surelyWrites { self.hung.writtenAt[operation.partition] = self.now }
         switch operation.intent {
         case .session: break
         case .register(let index, let intent):

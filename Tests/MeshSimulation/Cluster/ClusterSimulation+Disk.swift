@@ -59,6 +59,9 @@ extension ClusterSimulation {
 
     mutating func synced(_ host: Int, life: UInt32, count: Int) {
         guard let process = self.hosts[host].process, process.life == life else { return }
+        guard !self.hung.holds(host, at: self.now) else {
+            return self.queue.schedule(.sync(host, life: life, count: count), at: self.hung.span.upperBound)
+        }
         process.isSyncing = false
         let answers =
             exchange(&process.written, with: [])

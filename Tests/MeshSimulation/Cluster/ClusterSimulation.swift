@@ -30,6 +30,7 @@ public struct ClusterSimulation {
         case timeout(Int, attempt: UInt64)
         case administer
         case switchWorkstation(Int)
+        case watchDisks
     }
 
     /// A frame on its way. What it says was decoded when it was sent, for the checks, from the bytes that it is made of.
@@ -81,6 +82,7 @@ public struct ClusterSimulation {
     var askedAt: [GroupID: VirtualTime] = [:]
     var losesLeaders = false
     var workstations = Workstations()
+    var hung = HungDisks()
     /// Values are never written twice.
     var lastValue: ValueID = 0
 
@@ -187,6 +189,7 @@ public struct ClusterSimulation {
         }
         self.queue.schedule(.arrival, at: ClusterScenario.firstArrival)
         self.queue.schedule(.administer, at: .zero + .milliseconds(500))
+        self.planHungDisks()
     }
 
     /// There is a process, and it is not stopped.
@@ -215,6 +218,7 @@ public struct ClusterSimulation {
         case .timeout(let client, let attempt): self.timeout(client, attempt: attempt)
         case .administer: self.administer()
         case .switchWorkstation(let host): self.switchWorkstation(host)
+        case .watchDisks: self.watchDisks()
         }
     }
 
