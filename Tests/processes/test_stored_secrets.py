@@ -545,8 +545,12 @@ class Lifetime(SecretsCase):
             return str(check["error"]) if "error" in check else model.requests[-1].headers["Authorization"]
 
         old = keys("list")["keys"][0]["id"]
+        token = self.fetch(self.admin, "POST", "/v1/tokens", {"agent": agent, "session": "x"}).json["token"]
         keys("use", keys("install")["key"])
+        self.fetch(token, "GET", f"/v1/agents/{agent}/sessions/other", status=404)
         keys("remove", old)
+        # The node keeps the old key for its secrets, but someone who has stolen it could make such a token.
+        self.fetch(token, "GET", f"/v1/agents/{agent}/sessions/other", status=401)
         self.mesh.keep_token(self.node)
         beta = self.mesh.join("beta")
         beta.wait_until("it has the agent", lambda: beta.request("GET", f"/v1/agents/{agent}").status == 200)

@@ -23,7 +23,9 @@ struct EncryptionService: MeshService {
         case .open:
             if self.key(of: value) == nil { await self.fetchKeys() }
             return self.open(value) ?? []
-        case .openKnown: return self.open(value) ?? []
+        case .openCurrent:
+            let id = EncryptionKey.id(of: value)
+            return self.network.encryptionKeys.first { $0.id == id }?.open(value) ?? []
         case .keys: return self.keys.flatMap(\.encoded)
         case nil: return []
         }

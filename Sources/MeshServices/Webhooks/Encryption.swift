@@ -5,7 +5,7 @@ internal import MeshEngine
 /// How runs reach the service of their node that encrypts stored credentials.
 package enum Encryption {
     /// The first byte of a request. An empty answer is a failure.
-    package enum Request: UInt8 { case encrypt, open, keys, openKnown }
+    package enum Request: UInt8 { case encrypt, open, keys, openCurrent }
 
     package static let service = "sealing"
 
@@ -16,9 +16,9 @@ package enum Encryption {
         return Base64.encode(sealed)
     }
 
-    /// Empty unless a key that this node has can open the bytes. Anyone may have sent them, so no other node is asked.
+    /// Empty unless a key of the keyring opens the bytes. Anyone may have made them, also with a key that was removed.
     package static func open(_ sealed: [UInt8], in mesh: any MeshClient) async throws -> [UInt8] {
-        try await self.ask(.openKnown, sealed, in: mesh)
+        try await self.ask(.openCurrent, sealed, in: mesh)
     }
 
     /// Opens what `seal` has returned. Empty unless a reachable member has its key.
