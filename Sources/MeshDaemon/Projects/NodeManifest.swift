@@ -67,6 +67,15 @@ struct NodeManifest {
         return changed
     }
 
+    /// A new version of the project changes none of its dependencies.
+    var withoutVersion: NodeManifest {
+        var changed = self
+        changed.fields["version"] = nil
+        changed.npmLock?["version"] = nil
+        changed.changeNpmLock(root: { root in root.filter { $0.key != "version" } }, package: Self.sdk) { _ in nil }
+        return changed
+    }
+
     func write() throws {
         for (name, object) in [("package.json", Optional(self.fields)), (self.lock ?? "", self.npmLock)] {
             guard let object, try object != Self.object(name, in: self.directory) else { continue }

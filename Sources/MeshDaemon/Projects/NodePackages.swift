@@ -76,6 +76,7 @@ struct NodePackages {
     }
 
     private func sharedPlace(for manifest: NodeManifest, variables: [String: String]) async throws -> String {
+        let manifest = self.obeysSources ? manifest.withoutVersion : manifest
         let texts = self.sources(given: variables) + manifest.pnpmLines + (self.obeysSources ? self.pnpmSettings : [])
         let inputs: [JSONValue] =
             [.object(manifest.fields), .object(manifest.npmLock ?? [:])] + texts.map(JSONValue.string)
