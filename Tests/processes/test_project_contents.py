@@ -75,10 +75,12 @@ class Contents(ProjectCase):
         self.write({f"data/{number}": "" for number in range(5_000)})
         flags = "--env-file", self.project.parent / "live.env"
         shell = {"HOST": "staging", "NUMBER": "7", "LEVEL": "debug"}
-        self.refuse(self.run_deploy(self.project, *flags, **shell), 2, "BUILD uses ${NUMBER}", "--from-shell NUMBER")
+        said = self.succeed(self.run_deploy(self.project, *flags, **shell)).stderr
+        self.assertIn("BUILD uses ${NUMBER}, and gets this shell's value", said)
         self.refuse(self.run_deploy(self.project, *flags, "--from-shell", "NUMBER"), 2, "this shell does not set")
         self.refuse(self.run_deploy(self.project, *flags, "--from-shell", "HOST", **shell), 2, "leaves no ${HOST}")
         said = self.succeed(self.run_deploy(self.project, *flags, "--from-shell", "NUMBER", **shell)).stderr
+        self.assertNotIn("BUILD uses", said)
         self.assertIn("LOG uses ${LEVEL}, and gets its default", said)
         self.assertIn("for the secrets in DB_PWD, QUEUE_KEY.", said)
 
@@ -128,6 +130,10 @@ class Contents(ProjectCase):
         sibling = {"pyproject.toml": WORKSPACE, "libs/b/pyproject.toml": "project = {name = 'team.billing'}"}
         deep = {"libs/a/b/c/d/e/pyproject.toml": sibling["libs/b/pyproject.toml"]}
         root = {"package.json": '{"workspaces": ["*"]}'}
+        member = {"b/package.json": '{"name": "@team/billing"}'}
+        # Both locks are older than the dependency.
+        stale_uv = {"shop/uv.lock": "version = 1", "shop/uv.toml": f'index-url = "{INDEX}"'}
+        stale_npm = {"shop/package-lock.json": '{"packages": {"": {}}}', "shop/.npmrc": f"@team:registry={INDEX}"}
         sources = WORKSPACE + '[tool.uv.sources]\n"team-billing" = {git = "a"}'
         for number, (files, cause) in enumerate(
             [
@@ -136,7 +142,10 @@ class Contents(ProjectCase):
                 (python | {"pyproject.toml": f'{WORKSPACE}[[tool.uv.index]]\nurl = "{INDEX}"'}, "names the index"),
                 (python | {"shop/uv.toml": f'index-url = "{INDEX}"', "shop/.gitignore": "uv.toml"}, "names the index"),
                 (python | deep | {"pyproject.toml": WORKSPACE.replace("libs/*", "libs/**")}, "the workspace"),
-                (node | root | {"b/package.json": '{"name": "@team/billing"}'}, "billing comes from the workspace"),
+                (node | root | member, "billing comes from the workspace"),
+                (node | member | {"pnpm-workspace.yaml": "packages:\n  - 'b'\n  - shop"}, "comes from the workspace"),
+                (python | stale_uv | {"shop/.gitignore": "uv.toml"}, "uv.toml names the index"),
+                (node | stale_npm | {"shop/.gitignore": ".npmrc"}, ".npmrc names the index"),
                 (node | root | {".npmrc": f"@team:registry={INDEX}"}, "names the index"),
                 (node | {"shop/.yarnrc.yml": f'npmRegistryServer: "{INDEX}"'}, "names the index"),
                 ({"shop/pyproject.toml": f'{PYPROJECT}[[tool.pdm.source]]\nurl = "{INDEX}"'}, "does not read"),

@@ -1,4 +1,5 @@
 internal import FoundationEssentials
+internal import Logging
 internal import MeshAPI
 internal import MeshEngine
 internal import MeshRuntime
@@ -9,7 +10,7 @@ extension Daemon {
     func installProjects(_ engine: Engine, _ workers: WorkerRegistry) -> ProjectService {
         let installer = ReleaseInstaller(
             root: URL(filePath: self.directory.path).absoluteURL.path + "/deploys", mesh: self.runtime,
-            store: self.releases, guardian: self.guardian)
+            store: self.releases, guardian: self.guardian, logger: self.logger)
         DeployedPrograms.follow(installer)
         workers.hub.findCurrentReleases { [runtime = self.runtime] release in
             (try? Project(release.project, in: runtime.definitionSnapshot))?.current == release.version

@@ -10,33 +10,55 @@ struct NodeInstaller {
     let manifest: NodeManifest
     let variables: [String: String]
 
-    /// Returns the notes for the person who deploys.
-    func install() async throws -> [String] {
+    /// Returns the notes for the person who deploys. `isFallback` means that npm has replaced pnpm.
+    func install() async throws -> (notes: [String], isFallback: Bool) {
         guard let lock = self.manifest.lock else {
             try await self.run(["npm", "install"] + Self.npmOptions)
-            return ["npm installs package.json, without a lock"]
+            return (["npm installs package.json, without a lock"], false)
         }
         guard lock == NodeManifest.pnpmLock else {
-            return try await self.obey(
+            let notes = try await self.obey(
                 lock, with: "npm", ["npm", "ci"] + Self.npmOptions, staleIf: "npm help ci",
                 then: ["npm", "install"] + Self.npmOptions)
+            return (notes, false)
         }
-        guard let pnpm = try await self.pnpm() else {
-            try await self.run(["npm", "install"] + Self.npmOptions)
-            return [
-                "npm installs package.json",
-                Installation.warning
-                    + "\(lock) is not obeyed, since the node has no pnpm and its registry gave none; install pnpm there",
-            ]
-        }
+        guard let pnpm = try await self.pnpm() else { return (try await self.replacePnpm(), true) }
         let command = [
             pnpm, "install", "--prod", "--store-dir", self.installation.temporary + "/store",
             "--config.manage-package-manager-versions=false", "--config.update-notifier=false",
             "--config.confirm-modules-purge=false", "--reporter=append-only", "--use-stderr",
         ]
-        return try await self.obey(
+        let notes = try await self.obey(
             lock, with: "pnpm", command + ["--frozen-lockfile"], staleIf: "--no-frozen-lockfile",
             then: command + ["--no-frozen-lockfile"])
+        return (notes + self.warningsOfIgnoredBuilds, false)
+    }
+
+    private func replacePnpm() async throws -> [String] {
+        let cause = "the node has no pnpm and its registry gave none"
+        // npm would ask the registry for a sibling.
+        guard !self.manifest.pnpmLines.contains(where: { $0.contains("version: link:") }) else {
+            throw MeshError(
+                .handlerFailed, "\(NodeManifest.pnpmLock) links packages of the project, but \(cause)",
+                hint: "install pnpm there")
+        }
+        try await self.run(["npm", "install"] + Self.npmOptions)
+        return [
+            "npm installs package.json",
+            Installation.warning + "\(NodeManifest.pnpmLock) is not obeyed, since \(cause); install pnpm there",
+        ]
+    }
+
+    /// Since version 10, pnpm runs only the install scripts that the project allows. The file is JSON or YAML.
+    private var warningsOfIgnoredBuilds: [String] {
+        let lines = NodeManifest.lines("node_modules/.modules.yaml", in: self.installation.directory)
+        let entries = lines.drop { !$0.contains("ignoredBuilds") }.dropFirst().prefix { line in
+            line.hasPrefix("    \"") || line.hasPrefix("  - ")
+        }
+        let names: [String] = entries.map { entry in String(entry.dropFirst(4).filter { !"\"',".contains($0) }) }
+        guard !names.isEmpty else { return [] }
+        let list = names.joined(separator: ", ")
+        return [Installation.warning + "pnpm has not run the install scripts of \(list); run 'pnpm approve-builds'"]
     }
 
     private func obey(_ lock: String, with tool: String, _ exact: [String], staleIf sign: String, then loose: [String])
@@ -53,18 +75,24 @@ struct NodeInstaller {
         ]
     }
 
-    /// The node's own if it reads this lock, or else one from the registry.
+    /// The node's own if it has the major version that the project names or its lock needs, or else the registry's.
     private func pnpm() async throws -> String? {
         let format = self.manifest.pnpmLines.first?.drop { !$0.isNumber }.first
-        let majors = format == "5" ? ["7"] : format == "6" ? ["8"] : ["10", "9", "11"]
+        var majors = format == "5" ? ["7"] : format == "6" ? ["8"] : ["10", "9", "11"]
+        var package = "pnpm@" + majors[0]
+        if let named = self.manifest.fields["packageManager"]?.string, named.hasPrefix("pnpm@") {
+            package = String(named.prefix { $0 != "+" })
+            majors = [String(package.dropFirst("pnpm@".count).prefix { $0 != "." })]
+        }
         let own = try? await self.installation.run(["pnpm", "--version"], variables: [:], in: "/")
         if majors.contains(where: { own?.hasPrefix($0 + ".") == true }) { return "pnpm" }
-        let named = self.manifest.fields["packageManager"]?.string?.prefix { $0 != "+" }
-        let package = named.flatMap { $0.hasPrefix("pnpm@") ? String($0) : nil } ?? "pnpm@" + majors[0]
         let place = self.installation.temporary + "/pnpm"
-        let command = ["npm", "install", "--prefix", place, "--fetch-retries=0", package] + Self.quiet
+        let command = ["npm", "install", "--prefix", place, "--fetch-retries=1", package] + Self.quiet
         let failure = try await self.installation.attempt(command, variables: self.variables)
-        return failure == nil ? place + "/node_modules/.bin/pnpm" : nil
+        guard failure != nil else { return place + "/node_modules/.bin/pnpm" }
+        // Versions 9 to 11 share the lock's format.
+        let readsLock = format == "9" && ["9.", "10.", "11."].contains { own?.hasPrefix($0) == true }
+        return readsLock ? "pnpm" : nil
     }
 
     private func run(_ command: [String]) async throws {

@@ -7,6 +7,8 @@ internal import MeshWorkspaces
 struct NodePackages {
     private static let sdk = "meshnode"
     private static let foreignLocks = ["yarn.lock", "bun.lock", "bun.lockb", "deno.lock"]
+    /// In `node_modules`, with the major version of the Node that has installed it.
+    private static let nodeFile = "/.meshnode-node"
 
     let installation: Installation
     let obeysSources: Bool
@@ -29,18 +31,22 @@ struct NodePackages {
         guard let compiling = manifest.withCompiler else {
             return try await self.install(manifest, variables: variables)
         }
-        do { try await self.install(compiling, variables: variables) } catch is MeshError {
+        do { try await self.install(compiling, variables: variables) } catch let error as MeshError {
             // Most projects run without the compiler.
             try await self.install(manifest, variables: variables)
-            try self.installation.note([
-                Installation.warning + "typescript of devDependencies could not be installed, and enums and paths "
-                    + "need it; give the nodes a registry that has it"
-            ])
+            let cause = "\(error)".split(whereSeparator: \.isWhitespace).joined(separator: " ").prefix(300)
+            let text = "typescript of devDependencies is left out, and enums and paths need it; with it, \(cause)"
+            try self.installation.note([Installation.warning + text])
         }
     }
 
     private func install(_ manifest: NodeManifest, variables: [String: String]) async throws {
         try manifest.write()
+        let node = await self.installation.nodeVersion()
+        // Workers may be running here while the version's Python environment is repaired.
+        if NodeManifest.lines(Self.nodeFile, in: self.own) == [node], Inventory(directory: self.own).isIntact {
+            return try self.installation.note(NodeManifest.lines(Installation.notesFile, in: self.own))
+        }
         try self.installation.remove("node_modules")
         let isWorkspace = self.isWorkspace(manifest)
         guard !manifest.wanted.isEmpty || isWorkspace else { return }
@@ -48,16 +54,18 @@ struct NodePackages {
         let hasPaths = manifest.wanted.contains { ["file:", "link:", "."].contains(where: $0.source.hasPrefix) }
         let shared =
             isWorkspace || hasPaths || manifest.hasInstallScripts
-            ? nil : try await self.sharedPlace(for: manifest, variables: variables)
+            ? nil : self.sharedPlace(for: manifest, node: node, variables: variables)
         let files = FileManager.default
         if shared.map({ Inventory(directory: $0 + "/node_modules").isIntact }) != true {
-            let notes = try await NodeInstaller(
+            let (notes, isFallback) = try await NodeInstaller(
                 installation: self.installation, manifest: manifest, variables: self.withoutNodesRegistry(variables)
             ).install()
             try files.createDirectory(atPath: self.own, withIntermediateDirectories: true)
             try Inventory(directory: self.own).write()
             try Data(notes.joined(separator: "\n").utf8).write(to: URL(filePath: self.own + Installation.notesFile))
-            if let shared { try self.share(at: shared) }
+            try Data(node.utf8).write(to: URL(filePath: self.own + Self.nodeFile))
+            // The next deploy may find pnpm.
+            if let shared, !isFallback { try self.share(at: shared) }
         } else if let shared {
             try files.createSymbolicLink(atPath: self.own, withDestinationPath: shared + "/node_modules")
         }
@@ -75,13 +83,13 @@ struct NodePackages {
         try files.createSymbolicLink(atPath: self.own, withDestinationPath: shared)
     }
 
-    private func sharedPlace(for manifest: NodeManifest, variables: [String: String]) async throws -> String {
+    private func sharedPlace(for manifest: NodeManifest, node: String, variables: [String: String]) -> String {
         let manifest = self.obeysSources ? manifest.withoutVersion : manifest
         let texts = self.sources(given: variables) + manifest.pnpmLines + (self.obeysSources ? self.pnpmSettings : [])
         let inputs: [JSONValue] =
             [.object(manifest.fields), .object(manifest.npmLock ?? [:])] + texts.map(JSONValue.string)
         let earlier = self.installation.root + "/env/node-" + contentDigest(of: JSON.encode(JSONValue.array(inputs)))
-        let place = earlier + "-" + (await self.installation.nodeVersion())
+        let place = earlier + "-" + node
         // 0.5.0 has named it without Node's version. An upgrade of meshnode must not need the registry.
         if !self.obeysSources, (try? FileManager.default.moveItem(atPath: earlier, toPath: place)) != nil {
             try? Inventory(directory: place + "/node_modules").write()

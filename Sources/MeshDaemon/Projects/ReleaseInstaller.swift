@@ -1,4 +1,5 @@
 internal import FoundationEssentials
+internal import Logging
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
@@ -31,17 +32,19 @@ actor ReleaseInstaller: ReleaseHost {
     private let mesh: any MeshClient
     private let store: ReleaseStore
     private let guardian: OrphanGuard
+    private let logger: Logger
     private let changed = Signal(period: .seconds(1))
     private var states: [ReleaseID: State] = [:]
     /// When an installation was last found or marked complete.
     private var checked: [ReleaseID: ContinuousClock.Instant] = [:]
     private var plans: [ReleaseID: ReleasePlan] = [:]
 
-    init(root: String, mesh: any MeshClient, store: ReleaseStore, guardian: OrphanGuard) {
+    init(root: String, mesh: any MeshClient, store: ReleaseStore, guardian: OrphanGuard, logger: Logger) {
         self.root = root
         self.mesh = mesh
         self.store = store
         self.guardian = guardian
+        self.logger = logger
     }
 
     func prepare(_ exec: ActorDefinition.Exec, in subdirectory: String, of release: ReleaseID) async throws
@@ -92,7 +95,8 @@ actor ReleaseInstaller: ReleaseHost {
 
     /// What the installers have said, if the version is on this disk.
     func notes(of release: ReleaseID) -> [String] {
-        Installation(of: release, in: self.root, guardian: self.guardian).notes
+        let redactor = Secrets.redactor(of: release)
+        return Installation(of: release, in: self.root, guardian: self.guardian).notes.map { redactor.redact($0) }
     }
 
     func plan(of release: ReleaseID) async throws -> ReleasePlan {
@@ -167,6 +171,12 @@ actor ReleaseInstaller: ReleaseHost {
                 // They may name a private index.
                 let variables = (try? await self.variables(of: release)) ?? [:]
                 try await Secrets.within(release) { try await installation.install(plan, variables: variables) }
+                // No command is watching a repair, or a node that has joined later.
+                for note in self.notes(of: release) where note.hasPrefix(Installation.warning) {
+                    let text = String(note.dropFirst(Installation.warning.count))
+                    self.logger.warning(
+                        "installed with a warning", metadata: ["version": "\(release)", "note": "\(text)"])
+                }
                 return installation
             } catch let error as MeshError where error.isTemporary {
                 guard try await backoff.wait() else { throw error }

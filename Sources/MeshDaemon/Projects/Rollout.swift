@@ -73,7 +73,7 @@ private struct Rollout {
         let notes = InstallerNotes(answers)
         for answer in answers {
             switch answer.installation {
-            case .failed(let reason)?: return SwitchProgress(.failed, ["on \(answer.node): \(reason)"])
+            case .failed(let reason)?: return notes.added(to: SwitchProgress(.failed, ["on \(answer.node): \(reason)"]))
             case .installing?: progress.lines.append("\(answer.node): installing")
             case .installed?, nil: break
             }

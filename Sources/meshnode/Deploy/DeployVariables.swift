@@ -2,7 +2,7 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
 
-/// The file that `--env-file` names. It sees only those variables of the shell that `--from-shell` names.
+/// The file that `--env-file` names. It gets a value of the shell only on request, or if it has no other.
 struct DeployVariables {
     let path: String
     let fromShell: [String]
@@ -11,10 +11,10 @@ struct DeployVariables {
 
     func read() throws -> [String: String] {
         let shell = ProcessInfo.processInfo.environment.filter { !$0.value.isEmpty }
-        let file = EnvFile(
-            bytes: try readInput(self.path, limit: 256 << 10),
-            inherited: shell.filter { self.fromShell.contains($0.key) },
-            prefersOwn: true)
+        let bytes = try readInput(self.path, limit: 256 << 10)
+        let uses = EnvFile(bytes: bytes, inherited: [:], prefersOwn: true).outerUses
+        let taken = Set(self.fromShell + uses.filter { !$0.hasDefault }.map { $0.name })
+        let file = EnvFile(bytes: bytes, inherited: shell.filter { taken.contains($0.key) }, prefersOwn: true)
         if let problem = file.problems.first {
             throw CommandFailure("\(self.path): " + problem.replacing(" is skipped", with: ""), status: .usage)
         }
@@ -33,9 +33,9 @@ struct DeployVariables {
             switch (self.fromShell.contains(use.name), shell[use.name] != nil, use.hasDefault) {
             case (true, true, _), (_, false, true): break
             case (true, false, false): throw CommandFailure("\(subject), which this shell does not set", status: .usage)
-            case (false, true, false):
-                throw CommandFailure("\(subject), which only this shell sets", hint: fix, status: .usage)
-            case (false, true, true): warn("\(subject), and gets its default, not this shell's value; \(fix)")
+            case (false, true, _):
+                let value = taken.contains(use.name) ? "this shell's value" : "its default, not this shell's value"
+                warn("\(subject), and gets \(value); \(fix)")
             case (false, false, false): warn("\(subject), which is empty; \(fix)")
             }
         }

@@ -9,6 +9,7 @@ internal import MeshWorkspaces
 /// A node would ask its default index, which may have another package of the same name. The installer checks the rest.
 struct PackageSources {
     private static let publicHosts: Set<Substring> = ["pypi.org", "registry.npmjs.org", "registry.yarnpkg.com"]
+    private static let nodeLists = ["dependencies", "optionalDependencies", "peerDependencies"]
 
     /// An absolute path without links.
     let project: String
@@ -19,8 +20,9 @@ struct PackageSources {
     /// - Parameter hasWorkspace: whether the nodes get the lock of the uv workspace around the project.
     func check(hasWorkspace: Bool) throws {
         let isLocked = hasWorkspace || self.files.contains("uv.lock")
-        if !isLocked { try self.checkPython() }
-        if !self.files.contains("package-lock.json") { try self.checkNode() }
+        // The nodes resolve what a stale lock lacks.
+        if !hasWorkspace { try self.checkPython() }
+        try self.checkNode()
         if !isLocked { self.warnOfOuterLock(["uv.lock", "poetry.lock"], for: "pyproject.toml") }
         self.warnOfOuterLock(["package-lock.json", "pnpm-lock.yaml", "yarn.lock"], for: "package.json")
         let lists = self.files.filter { $0.contains("requirements") && $0.hasSuffix(".txt") }.map(self.deployed)
@@ -35,6 +37,12 @@ struct PackageSources {
 
     /// Whether the files above the project name a source of its Python packages.
     var needsWorkspace: Bool { (try? self.checkPython()) == nil }
+
+    /// Whether `requirements.txt` can be installed without the files above the project.
+    var hasCompleteList: Bool {
+        self.files.contains("requirements.txt") && !self.deployed("requirements.txt").contains("../")
+            && !self.needsWorkspace
+    }
 
     /// A lock above the project counts if it names the project's path, as that of a workspace does.
     private func warnOfOuterLock(_ locks: [String], for list: String) {
@@ -54,11 +62,13 @@ struct PackageSources {
 
     private func checkPython() throws {
         let own = TOMLValues(self.deployed("pyproject.toml"))
-        let listed = Self.lines(self.deployed("requirements.txt"))
+        let hasList = self.files.contains("requirements.txt") && !self.files.contains("uv.lock")
+        let listed = hasList ? Self.lines(self.deployed("requirements.txt")) : []
         let extras = listed.contains { $0.contains(".[") } ? own.texts("project.optional-dependencies") : []
-        let isListed = self.files.contains("requirements.txt") && !listed.contains { Self.namesProject($0) }
-        let lines = self.requirements("requirements.txt") + (isListed ? [] : own.texts("project.dependencies") + extras)
-        let names = Set(lines.compactMap(Self.pythonName)).subtracting(["meshnode"])
+        let isListed = hasList && !listed.contains { Self.namesProject($0) }
+        var lines = hasList ? self.requirements("requirements.txt") : []
+        if !isListed { lines += own.texts("project.dependencies") + extras }
+        let names = Set(lines.compactMap(Self.pythonName)).subtracting(self.lockedByUv + ["meshnode"])
         guard !names.isEmpty else { return }
         let named = ["pyproject.toml", "uv.toml", "requirements.txt"].map(self.deployed)
         for directory in self.directories {
@@ -86,22 +96,63 @@ struct PackageSources {
         }
     }
 
+    /// A lock may have megabytes, so only the lines with the packages' names are decoded.
+    private var lockedByUv: [String] {
+        guard self.files.contains("uv.lock") else { return [] }
+        let bytes = Array(FileManager.default.contents(atPath: self.project + "/uv.lock") ?? Data())
+        let start = Array("name = \"".utf8)
+        return bytes.split(separator: 0x0A).filter { $0.starts(with: start) }.map { line in
+            String(decoding: line.dropFirst(start.count).prefix { $0 != 0x22 }, as: UTF8.self)
+        }
+    }
+
+    /// The project's dependencies that npm's lock has as `package.json` asks for them.
+    private func lockedByNpm(among wanted: [JSONObject]) -> Set<String> {
+        guard let file = ["npm-shrinkwrap.json", "package-lock.json"].first(where: self.files.contains) else {
+            return []
+        }
+        let lock = Self.json(self.deployed(file))
+        guard let root = lock["packages"]?[""] else { return Set(lock["dependencies"]?.object?.keys ?? []) }
+        var names: Set<String> = []
+        for list in wanted {
+            for (name, version) in list where Self.nodeLists.contains(where: { root[$0]?[name] == version }) {
+                names.insert(name)
+            }
+        }
+        return names
+    }
+
+    /// The entries of `packages` in a `pnpm-workspace.yaml`, as a block or on one line.
+    private static func pnpmPatterns(in directory: String) -> [String] {
+        let lines = Self.lines(Self.text(directory + "/pnpm-workspace.yaml")).drop { !$0.hasPrefix("packages:") }
+        guard let first = lines.first else { return [] }
+        var entries = [first.dropFirst("packages:".count)]
+        for line in lines.dropFirst() where !line.isEmpty {
+            guard line.hasPrefix("-") else { break }
+            entries.append(line.dropFirst())
+        }
+        return entries.flatMap { (entry: Substring) -> [String] in
+            entry.prefix { $0 != "#" }.split { " \t[],\"'".contains($0) }.map(String.init)
+        }.filter { !$0.hasPrefix("!") }
+    }
+
     private func checkNode() throws {
         let manifest = Self.json(self.deployed("package.json"))
-        let lists = ["dependencies", "optionalDependencies", "peerDependencies"].compactMap { manifest[$0]?.object }
+        let lists = Self.nodeLists.compactMap { manifest[$0]?.object }
+        let locked = self.lockedByNpm(among: lists).union(["meshnode"])
         // A version with a colon or a slash names its own source.
         let names = lists.flatMap { $0.filter { !$0.value.text.contains { ":/".contains($0) } }.keys }
-            .filter { $0 != "meshnode" }
+            .filter { !locked.contains($0) }
         guard !names.isEmpty else { return }
         for directory in self.directories {
             let workspaces = Self.json(Self.text(directory + "/package.json"))["workspaces"]
             let patterns = (workspaces?.array ?? workspaces?["packages"]?.array ?? []).map(\.text)
-            let members = Self.expand(patterns, in: directory)
+            let members = Self.expand(patterns + Self.pnpmPatterns(in: directory), in: directory)
             let isMember = directory != self.project && members.contains(self.project)
             let siblings = members.compactMap { Self.json(Self.text($0 + "/package.json"))["name"]?.string }
             if isMember, let name = Set(names).intersection(siblings).min() {
                 throw self.failure(
-                    "\(name) comes from the workspace of \(directory)/package.json",
+                    "\(name) comes from the workspace in \(directory)",
                     fix:
                         "deploy the workspace's root, or put the result of 'npm pack' into the project and depend on it"
                 )
@@ -116,7 +167,7 @@ struct PackageSources {
                 }.compactMap { $0.split { " \t=\"'".contains($0) }.first { $0.contains("://") }.map(String.init) }
                 try self.require(
                     urls, of: file, in: [self.deployed(".npmrc")],
-                    fix: "deploy a package-lock.json, or an .npmrc that names it")
+                    fix: "deploy a package-lock.json that is up to date, or an .npmrc that names it")
             }
         }
     }

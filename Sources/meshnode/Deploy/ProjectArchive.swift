@@ -31,7 +31,9 @@ struct ProjectArchive {
         }
         try await self.add(directory, at: "", settings: settings) { _ in true }.report()
         let lists = TOMLValues(PackageSources.text(directory + "/pyproject.toml")).texts("project.dependencies")
-        let hasOwnList = self.files.contains("uv.lock") || self.files.contains("requirements.txt") && lists.isEmpty
+        let hasOwnList =
+            self.files.contains("uv.lock") || self.files.contains("requirements.txt") && lists.isEmpty
+            || PackageSources(project: directory, files: self.files, variables: [:]).hasCompleteList
         if self.files.contains("pyproject.toml"), !hasOwnList, let workspace = try await UvWorkspace.around(directory) {
             let top = UvWorkspace.directory
             self.bytes += TarHeader(path: top, kind: .directory, mode: 0o755, modified: 0).bytes
