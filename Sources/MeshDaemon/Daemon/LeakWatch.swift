@@ -6,14 +6,17 @@ internal import Synchronization
 /// Names the node's largest program while memory is low, and restarts a worker that has used the memory up.
 ///
 /// A node that lacks memory takes no work, so a leak stops just before the kernel would end it. A large worker is not
-/// necessarily the cause: it must have taken at least half of what has gone since memory was last plentiful.
+/// necessarily the cause: the workers must have taken at least half of what has gone since memory was last plentiful.
+/// They count together, because a leak is spread over the replicas.
 final class LeakWatch: Sendable {
     private struct Sample {
         var freeBytes: UInt64
         var programs: [ProgramSize]
         var time = ContinuousClock.now
 
-        /// The worker that has grown the most since `earlier`, if that explains the shortage.
+        var workerBytes: Int { self.programs.filter(\.isWorker).reduce(0) { $0 + Int($1.bytes) } }
+
+        /// The worker that has grown the most since `earlier`, if the workers' growth explains the shortage.
         func cause(since earlier: Sample) -> ProgramSize? {
             // A new process may have replaced one of the workers that have ended, as in a deploy.
             let running = Set(self.programs.map(\.process))
@@ -24,8 +27,9 @@ final class LeakWatch: Sendable {
                 return Int(program.bytes) - Int(before)
             }
             let loss = Int(earlier.freeBytes) - Int(self.freeBytes)
-            let worker = self.programs.filter(\.isWorker).max { growth(of: $0) < growth(of: $1) }
-            return worker.flatMap { loss > 0 && 2 * growth(of: $0) >= loss ? $0 : nil }
+            let taken: Int = self.workerBytes - earlier.workerBytes
+            guard loss > 0, 2 * taken >= loss else { return nil }
+            return self.programs.filter(\.isWorker).max { growth(of: $0) < growth(of: $1) }
         }
     }
 
@@ -90,7 +94,7 @@ final class LeakWatch: Sendable {
                 shortSince = nil
             } else if !isExplained {
                 isExplained = true
-                logger.notice("no worker is restarted, since none has grown enough to explain the lack of memory")
+                logger.notice("no worker is restarted, since their growth does not explain the lack of memory")
             }
         }
     }

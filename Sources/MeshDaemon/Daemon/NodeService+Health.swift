@@ -33,7 +33,9 @@ extension NodeService {
     func isDegraded(_ roster: Roster, _ survey: TroubleSurvey.Outcome) -> Bool {
         let servers = roster.members.filter(self.mayHoldReplicas)
         let isAnyFull = servers.contains { member in
-            member.state == .alive && member.capabilities.contains { $0.key == AdvertisedField.full }
+            // This node's own field is advertised only a moment later.
+            guard member.description.id != self.facts.id else { return !self.troubles.room.short.isEmpty }
+            return member.state == .alive && member.capabilities.contains { $0.key == AdvertisedField.full }
         }
         return !roster.missing.isEmpty || self.runtime.awaitsMembers || self.runtime.isWithoutQuorum
             || self.runtime.hasStoppedReplicas || self.shutOut != nil || !self.linkWarnings(of: servers).isEmpty
