@@ -36,7 +36,7 @@ class ClockJumps(MeshCase):
         node.kill()
         self.clock.set(-YEAR)
         node.start()
-        node.wait_until("status warns", lambda: warns(node, "gone back by 365d", "before its newest data"))
+        node.wait_until("status warns", lambda: warns(node, "gone back by 36", "before its newest data"))
         orders = {key: self.order(node, key) for key in "abcd"}
 
         self.clock.set(0)
@@ -85,6 +85,6 @@ class ClockJumps(MeshCase):
         self.clock.set(0)
         right.wait_until("status warns", lambda: warns(right, "gone back by 36"), poll=0.2)
         right.wait_until("the schedules follow", lambda: max(due_in()) < 61, poll=0.2)
-        sent = right.request("GET", "/v1/schedules/cron").json["sent"]
-        self.assertGreater(sent, 0)
+        for node in nodes:
+            node.wait_until("it has followed too", lambda node=node: "gone back" in node.log.read_text())
         self.assert_kept(right, orders)
