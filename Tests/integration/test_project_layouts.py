@@ -3,6 +3,7 @@
 The real uv, Poetry, npm and pnpm make the locks. The indexes then get newer versions, and the repository a commit.
 """
 
+import contextlib
 import json
 import os
 import shutil
@@ -150,7 +151,8 @@ class LayoutCase(ProjectCase):
             self.indexes = Indexes(Path(self.enterContext(tempfile.TemporaryDirectory())))
             self.addCleanup(self.indexes.close)
             self.git = self.indexes.commit("first")
-        return super().environment() | self.indexes.variables(*self.programs())
+        # The daemon is started from a shell in which conda is active.
+        return super().environment() | self.indexes.variables(*self.programs()) | {"CONDA_DEFAULT_ENV": "base"}
 
     def lay_out(self, files: dict[str, str], command: str = "") -> Path:
         """Returns a new project."""
@@ -236,6 +238,7 @@ class WithTools(LayoutCase):
             (uv, "uv lock", {".python-version": "3.99"}, "asks for 3.99"),
             (uv, "uv lock", {"pyproject.toml": uv.replace(">=3.10", ">=3.99")}, "requires Python >=3.99"),
             (poetry, "poetry lock", {"pyproject.toml": poetry.replace("'tax'", "'tax>0'")}, "poetry lock"),
+            (uv, "uv lock", {"pyproject.toml": uv + UV_INDEX.replace("team", "new")}, "from the project's index"),
             (uv, "", {"pdm.lock": ""}, "pdm.lock is not obeyed"),
         ):
             with self.subTest(warning):
@@ -261,6 +264,11 @@ class WithTools(LayoutCase):
         self.lay_out({"pyproject.toml": project("tax")}, "uv lock")
         bound = project("tax") + UV_INDEX.replace("URL", self.indexes.url) + '[tool.uv.sources]\ntax = {index = "team"}'
         self.fail_to_deploy({"pyproject.toml": bound}, "does not have tax from the source", "uv lock")
+        self.lay_out(
+            {"pyproject.toml": project("tax") + NO_PACKAGE + POETRY.replace("/team", "/public")}, "poetry lock"
+        )
+        moved = (self.project / "pyproject.toml").read_text().replace("/public", "/team")
+        self.fail_to_deploy({"pyproject.toml": moved}, "does not have tax from the source", "poetry lock")
 
 
 class WithoutTools(LayoutCase):
@@ -334,15 +342,39 @@ class Node(LayoutCase):
             found, said = self.deployed()
             self.assertEqual((found, "does not match package.json" in said), ({"billing": "1.1.0"}, True), said)
 
+    def test_a_script_that_pnpm_skips_is_named(self) -> None:
+        self.indexes.publish_for_node("billing", "1.1.0", scripts={"install": "true"})
+        self.indexes.publish_for_node("pnpm", "10.33.0", pnpm().resolve().parents[1], bin={"pnpm": "bin/pnpm.cjs"})
+        self.lay_out({"package.json": json.dumps(self.manifest)}, "pnpm install")
+        self.assertIn("has not run the install scripts of billing@1.1.0;", self.deployed()[1])
+
+    def test_a_new_version_number_installs_nothing(self) -> None:
+        self.lay_out({"package.json": json.dumps(self.manifest | {"version": "1.0.0"})}, "npm install")
+        found = self.deployed()[0]
+        self.indexes.tool(self.project, "npm", "version", "patch", "--no-git-tag-version")
+        for archive in self.indexes.root.glob("*.tgz"):
+            archive.unlink()
+        self.assertEqual(self.deployed()[0], found)
+
 
 class Repairs(LayoutCase):
     def restart_worker(self) -> None:
         """The node stays up."""
-        before = {each["id"] for each in self.get("/v1/workers")["workers"]}
-        for pid in self.mesh.processes():
-            if Path(f"/proc/{pid}/cwd").resolve().is_relative_to(self.node.data / "deploys/code"):
-                os.kill(pid, signal.SIGKILL)
-        wait_until("another has attached", lambda: {each["id"] for each in self.get("/v1/workers")["workers"]} - before)
+        code = self.node.data / "deploys/code"
+
+        def workers() -> set[int]:
+            found = set()
+            for pid in self.mesh.processes():
+                with contextlib.suppress(OSError):
+                    is_worker = b"worker" in Path(f"/proc/{pid}/cmdline").read_bytes()
+                    if is_worker and Path(f"/proc/{pid}/cwd").resolve().is_relative_to(code):
+                        found.add(pid)
+            return found
+
+        self.assertTrue(before := workers())
+        for pid in before:
+            os.kill(pid, signal.SIGKILL)
+        wait_until("another has started", lambda: workers() - before, 3 * PATIENCE)
 
     def test_a_damaged_python_environment_is_installed_again(self) -> None:
         self.lay_out({"requirements.txt": "tax"})

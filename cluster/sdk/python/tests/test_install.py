@@ -2,14 +2,17 @@
 
 import os
 import shutil
+import sys
 from pathlib import Path
 
 import pytest
 
 from meshnode._install import _tools
+from meshnode._install._environments import find_lock, replace
 from meshnode._install._interpreters import release, satisfies
 from meshnode._install._lists import with_extras
 from meshnode._install._locks import Pin, PoetryLock, UvLock
+from meshnode._install._support import excerpt, notes, read_toml
 from meshnode._install._unlocked import Dependencies
 
 PROJECT = '[project]\nname = "shop"\nversion = "1"\ndependencies = ["billing"]\n'
@@ -22,6 +25,7 @@ def node_without_uv(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "environ", {"PIP_NO_INDEX": "1"})
     monkeypatch.setattr(shutil, "which", lambda _: None)
     monkeypatch.setattr(_tools, "obtain", lambda *_: None)
+    notes.clear()
 
 
 @pytest.mark.parametrize(
@@ -98,3 +102,57 @@ def test_specifiers_of_pep_440_and_poetry(specifier: str, expected: str) -> None
 def test_no_index_is_asked_for_the_project_itself() -> None:
     extras = {"all": ["My_Shop[pdf, all]"], "pdf": ["reader"]}
     assert with_extras({"name": "my-shop", "optional-dependencies": extras}, ["all"]) == ["reader"]
+
+
+@pytest.mark.parametrize(
+    ("line", "entry", "locked", "expected"),
+    [
+        ("tax", '{index = "team"}', '{registry = "http://127.0.0.1:1/team/"}', True),
+        ("tax", '{index = "team"}', '{registry = "http://127.0.0.1:1/team2"}', False),
+        ("tax", '{index = "team", extra = "gpu"}', '{registry = "http://other"}', True),
+        ("tax", '{git = "git@host:a/tax.git", branch = "a/b"}', '{git = "ssh://git@host/a/tax?branch=a%2Fb#07"}', True),
+        ("tax", '{git = "https://host/tax", tag = "v2"}', '{git = "https://host/tax?tag=v1#07"}', False),
+        ("tax", '{path = "../libs/tax/"}', '{directory = "libs/tax"}', True),
+        ("tax", '{path = "tax-2.whl"}', '{path = "tax-1.whl"}', False),
+        ("tax", "{workspace = true}", '{registry = "http://other"}', False),
+        ("tax @ git+https://ann:pw@host/tax.git@v1#egg=tax", "[]", '{git = "https://host/tax.git?rev=v1#07"}', True),
+        ("tax @ http://team/tax-1+a.whl ; os_name != ''", "[]", '{url = "http://team/tax-1%2Ba.whl"}', True),
+        ("tax @ http://team/tax-1.whl", "[]", '{registry = "http://other"}', False),
+    ],
+)
+def test_a_lock_must_have_the_source_that_is_named(line: str, entry: str, locked: str, expected: bool) -> None:
+    Path("pyproject.toml").write_text(f"{PROJECT}[[tool.uv.index]]\n{TEAM}[tool.uv.sources]\ntax = {entry}")
+    own = 'name = "shop"\nsource = {virtual = "."}\ndependencies = [{name = "tax"}]'
+    Path("uv.lock").write_text(f'[[package]]\n{own}\n[[package]]\nname = "tax"\nsource = {locked}')
+    assert UvLock(Path(), read_toml(Path("pyproject.toml"))).has_source_of(line) == expected
+
+
+def test_requirements_beside_the_lock_of_poetry_are_installed_as_before() -> None:
+    for name in "pyproject.toml", "poetry.lock", "requirements.txt":
+        Path(name).touch()
+    assert (find_lock({}), "poetry.lock is not obeyed" in notes[0]) == (None, True)
+
+
+def test_a_further_index_of_the_node_gets_a_warning() -> None:
+    os.environ["PIP_EXTRA_INDEX_URL"] = "http://ann:pw@127.0.0.1:1/public"
+    Path("requirements.txt").write_text("--index-url http://127.0.0.1:1/team\ntax")
+    indexes = Dependencies([]).indexes
+    assert indexes
+    indexes.configure_pip()
+    assert "its index 127.0.0.1:1/public" in notes[0]
+
+
+def test_a_failed_repair_keeps_the_environment(tmp_path: Path) -> None:
+    (environment := tmp_path / "venv").mkdir()
+    (environment / "0").touch()
+    for number in 0, 1:
+        with pytest.raises(SystemExit):
+            replace(environment, lambda _: sys.exit("the index is down"))
+        assert os.listdir(environment) == [str(number)]
+        replace(environment, lambda place: (place / str(int(os.listdir(environment)[0]) + 1)).touch())
+        assert (os.listdir(environment), len(os.listdir(tmp_path))) == ([str(number + 1)], 2)
+
+
+def test_a_note_has_no_value_of_a_variable() -> None:
+    os.environ["DB_PWD"] = "swordfish"
+    assert excerpt("swordfish at http://ann:pw@team") == "$DB_PWD at http://team"

@@ -5,11 +5,13 @@ from __future__ import annotations
 import codecs
 import os
 import shutil
+import tempfile
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 from meshnode._install import _interpreters, _tools
-from meshnode._install._lists import declared, read_requirements, split_sdk
+from meshnode._install._lists import declared
 from meshnode._install._locked import LockedDependencies
 from meshnode._install._locks import POETRY_LOCK, PoetryLock, UvLock
 from meshnode._install._metadata import describe_project
@@ -38,20 +40,23 @@ FOREIGN_LOCKS = "Pipfile.lock", "pdm.lock", "pylock.toml", "requirements.lock", 
 def find_lock(settings: dict[str, Any]) -> UvLock | PoetryLock | None:
     for root in Path(), WORKSPACE:
         if (root / LOCK).exists():
-            return UvLock(root, settings)
-    if POETRY_LOCK.exists() and PYPROJECT.exists():
-        lock = PoetryLock(settings, declared(settings))
-        listed = split_sdk(read_requirements(REQUIREMENTS))[0] if REQUIREMENTS.exists() else []
-        names = {name_of(line) for line in listed} - {""}
-        if not (further := names - {each["name"] for each in lock.selected(lambda _: True)}):
+            lock = UvLock(root, settings)
+            # It is often an export of the lock.
+            text = REQUIREMENTS.read_text("utf-8-sig", "replace") if REQUIREMENTS.exists() else ""
+            names = set(map(name_of, text.splitlines())) - {"", "meshnode"}
+            if further := names - {each["name"] for each in lock.packages}:
+                warn(f"{REQUIREMENTS} is not used beside {LOCK}, which lacks {min(further)}; run 'uv add' for it")
             return lock
-        warn(f"{POETRY_LOCK} is not obeyed, since {REQUIREMENTS} also has {min(further)}; remove one of the files")
+    if POETRY_LOCK.exists() and PYPROJECT.exists():
+        if not REQUIREMENTS.exists():
+            return PoetryLock(settings, declared(settings))
+        warn(f"{POETRY_LOCK} is not obeyed beside {REQUIREMENTS}; remove that file, or keep it an export of the lock")
     for name in filter(os.path.exists, FOREIGN_LOCKS):
         warn(f"{name} is not obeyed; deploy a uv.lock or a poetry.lock, or export it to {REQUIREMENTS}")
     return None
 
 
-def plan(variables: list[str]) -> Dependencies | LockedDependencies:
+def plan(variables: list[str], tools: Path) -> Dependencies | LockedDependencies:
     # Poetry and pip do not read a file that begins with a byte order mark.
     for file in filter(Path.exists, (PYPROJECT, LOCK, POETRY_LOCK)):
         if (data := file.read_bytes()).startswith(codecs.BOM_UTF8):
@@ -59,7 +64,7 @@ def plan(variables: list[str]) -> Dependencies | LockedDependencies:
     settings = read_toml(PYPROJECT)
     lock = find_lock(settings)
     uv = _tools.present("uv") if isinstance(lock, UvLock) else None
-    python = _interpreters.choose(settings, lock.root if lock else Path(), uv)
+    python = _interpreters.choose(settings, lock.root if lock else Path(), uv, tools)
     if lock:
         return LockedDependencies(lock, settings, variables, python)
     dependencies = Dependencies(variables, python)
@@ -90,8 +95,25 @@ def is_intact(environment: Path) -> bool:
     return True
 
 
+def replace(environment: Path, install: Callable[[Path], None]) -> None:
+    """Workers may still run in a damaged environment, so it stays until another is complete."""
+    for other in environment.parent.glob("venv-*"):
+        if other.resolve() != environment.resolve():
+            shutil.rmtree(other, ignore_errors=True)
+    # An environment cannot be moved, so the usual name becomes a link.
+    old, new = environment.resolve(), Path(tempfile.mkdtemp(prefix="venv-", dir=environment.parent))
+    install(new)
+    if environment.is_symlink():
+        environment.unlink()
+    elif environment.exists():
+        old = environment.rename(f"{new}-old")
+    environment.symlink_to(new.name)
+    shutil.rmtree(old, ignore_errors=True)
+
+
 def prepare(environments: Path, variables: list[str] | None) -> None:
-    dependencies = Dependencies(None) if variables is None else plan(variables)
+    tools = environments.parent / "tools"
+    dependencies = Dependencies(None) if variables is None else plan(variables, tools)
     home = environments / f"python-{dependencies.digest()}"
     environment, mark, sdk = home / "venv", home / "installed", digest([], [SDK])
     said, count = home / "notes", len(notes)
@@ -102,8 +124,11 @@ def prepare(environments: Path, variables: list[str] | None) -> None:
         if not (marked and (environment / "bin/python").exists() and (is_older or is_intact(environment))):
             marked = None
             mark.unlink(missing_ok=True)
-            shutil.rmtree(environment, ignore_errors=True)
-            dependencies.install(environment, environments.parent / "tools")
+            if environment.is_symlink() or (environment / INVENTORY).exists():
+                replace(environment, lambda place: dependencies.install(place, tools))
+            else:
+                shutil.rmtree(environment, ignore_errors=True)
+                dependencies.install(environment, tools)
             said.write_text("\n".join(notes[count:]), "utf-8")
         # An upgrade of the node replaces the SDK, and leaves the other packages as they are.
         if marked != sdk:

@@ -8,7 +8,8 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from meshnode._install._support import address, name_of, private, read_toml
+from meshnode._install._support import address, name_of, private, read_toml, warn
+from meshnode._install._tools import pip_setting
 
 
 class Indexes:
@@ -46,7 +47,18 @@ class Indexes:
         """The indexes that uv asks before its default one. pip has no such order."""
         return self.uv_further + private(self._variables("UV_INDEX", "UV_EXTRA_INDEX_URL", "UV_FIND_LINKS"))
 
+    def _warn_of_rivals(self, urls: list[str]) -> None:
+        """The node's further indexes stay, since other packages may need them."""
+        if (own := self.addresses()) and (rivals := sorted(set(map(address, urls)) - set(own))):
+            warn(
+                f"the node also asks its index {rivals[0]}, whose packages can replace those of the project's index; "
+                "pin hashes, or deploy a uv.lock that is up to date"
+            )
+
     def configure_uv(self) -> None:
+        self._warn_of_rivals(
+            [url for name in ("UV_INDEX", "UV_EXTRA_INDEX_URL") for url in os.getenv(name, "").split()]
+        )
         for name, separator in ("EXTRA_INDEX_URL", " "), ("FIND_LINKS", ","):
             if f"PIP_{name}" in self.given and f"UV_{name}" not in self.given:
                 os.environ[f"UV_{name}"] = separator.join(self._variables(f"PIP_{name}"))
@@ -57,6 +69,7 @@ class Indexes:
         self._require(self.foreign, known, "name it with --index-url in a requirements.txt")
 
     def configure_pip(self) -> None:
+        self._warn_of_rivals(pip_setting("extra-index-url"))
         defaults = self._variables("PIP_INDEX_URL", "UV_DEFAULT_INDEX", "UV_INDEX_URL") + self.uv_default
         if defaults:
             self._set_default(defaults[0], "PIP_INDEX_URL")

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from meshnode._install._support import attempt, warn
+from meshnode._install._support import attempt, digest, excerpt, warn
 
 Version = tuple[int, ...]
 OLDEST = (3, 10)
-PROBE_SECONDS = 60
+PROBE_SECONDS, RETRY_SECONDS = 60, 3600
 
 
 class Python(NamedTuple):
@@ -49,8 +51,8 @@ def _holds(version: Version, operator: str, text: str) -> bool:
     return results.get(operator, is_equal)
 
 
-def installed() -> Iterator[Python]:
-    """Those in PATH, and those that pyenv and uv have installed."""
+def installed(*, needs_pip: bool) -> Iterator[Python]:
+    """Those in PATH, and those that pyenv and uv have installed. Debian has `ensurepip` in a separate package."""
     places = [Path(each) for each in os.get_exec_path()]
     home = Path(os.path.expanduser("~"))
     stores = [Path(os.environ.get("PYENV_ROOT", home / ".pyenv"), "versions"), home / ".local/share/uv/python"]
@@ -58,7 +60,7 @@ def installed() -> Iterator[Python]:
     places += [each for store in stores if os.access(store, os.R_OK) for each in sorted(store.glob("*/bin"))]
     paths = (path for place in places if os.access(place, os.R_OK) for path in sorted(place.glob("python3.*")))
     for path in dict.fromkeys(os.path.realpath(path) for path in paths if re.fullmatch(r"python3\.\d\d", path.name)):
-        script = "import sys; print(sys.version.split()[0], sys.executable)"
+        script = "import sys; print(sys.version.split()[0], sys.executable)" + "; import ensurepip" * needs_pip
         try:
             answer = subprocess.check_output(
                 [path, "-ISc", script], cwd="/", text=True, stderr=subprocess.DEVNULL, timeout=PROBE_SECONDS
@@ -69,8 +71,21 @@ def installed() -> Iterator[Python]:
         yield Python(executable, release(version))
 
 
-def choose(settings: dict[str, Any], root: Path, uv: str | None) -> Python:
-    """With `uv`, a Python that the node lacks is downloaded, unless uv's settings forbid that."""
+def _download(uv: str, request: str, tools: Path) -> bool:
+    """Only with the operator's own uv or consent. A node without a route to the download tries once in an hour."""
+    failed = tools / f"python-{digest([request], [])}.failed"
+    is_allowed = os.environ.get("UV_PYTHON_DOWNLOADS", "automatic" if shutil.which("uv") else "") == "automatic"
+    if not is_allowed or (failed.exists() and time.time() - failed.stat().st_mtime < RETRY_SECONDS):
+        return False
+    if failure := attempt(uv, "python", "install", "--no-bin", request):
+        tools.mkdir(parents=True, exist_ok=True)
+        failed.touch()
+        warn(f"uv could not download Python {request}: {excerpt(failure)}")
+    return not failure
+
+
+def choose(settings: dict[str, Any], root: Path, uv: str | None, tools: Path) -> Python:
+    """With `uv`, a Python that the node lacks may be downloaded."""
     poetry = settings.get("tool", {}).get("poetry", {}).get("dependencies", {})
     required = str(settings.get("project", {}).get("requires-python") or poetry.get("python", ""))
     files = [file for file in (Path(".python-version"), root / ".python-version") if file.is_file()]
@@ -83,16 +98,17 @@ def choose(settings: dict[str, Any], root: Path, uv: str | None) -> Python:
         return satisfies(version, required), version[:2][: len(pinned)] == pinned[:2], version[: len(pinned)] == pinned
 
     def best() -> Python:
-        others = sorted((each for each in installed() if each.version >= OLDEST), key=lambda each: each.version)
-        return max([OWN, *reversed(others)], key=rank)
+        others = [each for each in installed(needs_pip=not uv) if each.version >= OLDEST]
+        return max([OWN, *sorted(others, key=lambda each: each.version, reverse=True)], key=rank)
 
     python = OWN if all(rank(OWN)) else best()
-    if uv and not all(rank(python)[:2]) and not attempt(uv, "python", "install", "--no-bin", (words or [required])[0]):
+    if uv and not all(rank(python)[:2]) and _download(uv, (words or [required])[0], tools):
         python = best()
     if not all(rank(python)) or (words and not found):
         asked = f".python-version asks for {words[0]}" if rank(python)[0] else f"the project requires Python {required}"
         warn(
             f"{asked}, but it gets Python {'.'.join(map(str, python.version))}; "
-            "install that version on the node, as python3.N in the daemon's PATH, or change what the project asks for"
+            "install that version with its module venv on the node, as python3.N in the daemon's PATH, "
+            "or change what the project asks for"
         )
     return python

@@ -21,6 +21,7 @@ from meshnode._install._support import (
     PYPROJECT,
     address,
     digest,
+    excerpt,
     name_of,
     notes,
     read_toml,
@@ -48,6 +49,8 @@ class LockedDependencies:
         self.of_sdk = sdk_requirements(extras)
         self.possible = lock.selected(lambda _: True)
         self.places = [place for package in self.possible if (place := lock.place(package))]
+        # Also if the lock is installed already, since the project may name another source now.
+        self.missing = self._missing()
 
     def digest(self) -> str:
         given = [address(os.environ[name]) for name in self.variables if "INDEX" in name and name in os.environ]
@@ -60,7 +63,6 @@ class LockedDependencies:
         lock, name = self.lock, self.lock.file.name
         for place in self.places:
             refuse_outside(Path(name), place)
-        missing = self._missing()
         tool = _tools.obtain(lock.tool, tools)
         failure = lock.sync(tool, environment, self.python.path) if tool else None
         subject = name if lock.root == Path() else f"the workspace's {name}"
@@ -74,8 +76,8 @@ class LockedDependencies:
                 sys.exit(f"{subject} cannot be installed; {reason}" + f"\n{end}" * isinstance(end.code, str))
             notes.append(f"pip installs {subject}, with its versions and hashes")
             if failure:
-                warn(f"pip has replaced {lock.tool}, which says: {failure[-300:]}")
-        self._complete(environment, missing, tool if lock.tool == "uv" and not failure else None)
+                warn(f"pip has replaced {lock.tool}, which says: {excerpt(failure)}")
+        self._complete(environment, self.missing, tool if lock.tool == "uv" and not failure else None)
 
     def _missing(self) -> list[str]:
         """The requirements that the project has gained since its lock was made."""
@@ -84,9 +86,16 @@ class LockedDependencies:
         if isinstance(lock, PoetryLock):
             names |= {edge.name for edge in lock.roots} - {"meshnode"}
         gained = names - lock.names()
+        if isinstance(lock, UvLock):
+            gained |= {name_of(line) for line in self.own if not lock.has_extras_of(line)}
         unknown = gained - {name_of(line) for line in self.own if lock.root == Path() or not self._has_outer_index()}
-        if unbound := names & lock.unbound() | unknown:
+        if unbound := {name_of(line) for line in self.own or names if not lock.has_source_of(line)} | unknown:
             sys.exit(f"{lock.file.name} does not have {min(unbound)} from the source that the project names; {fix}")
+        for index in sorted(lock.unused_indexes()):
+            warn(
+                f"{lock.file.name} has no package from the project's index {index}; "
+                f"if that has one of them, delete the lock and {fix}"
+            )
         differing = gained | (lock.names() - names - {"meshnode"} if self.own else set())
         for line in self.own:
             versions = [

@@ -12,7 +12,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from meshnode._install._indexes import poetry_entries
-from meshnode._install._support import LOCK, PYPROJECT, attempt, name_of, private, read_toml
+from meshnode._install._origins import agrees, listed, named_sources
+from meshnode._install._support import LOCK, PYPROJECT, address, attempt, name_of, private, read_toml
 
 Package = dict[str, Any]
 Holds = Callable[[str], bool]
@@ -69,7 +70,9 @@ class UvLock:
         own = [each for each in self.packages if each["name"] == name and "registry" not in each["source"]]
         self.own: Package = next(iter(own + [each for each in self.packages if "." in each["source"].values()]), {})
         tables = [each.get("tool", {}).get("uv", {}) for each in (read_toml(root / PYPROJECT), settings)]
-        self.bound = {name_of(name) for table in tables for name in table.get("sources", {})}
+        self.sources = {name_of(key): each for table in tables for key, each in table.get("sources", {}).items()}
+        self.indexes = [each for table in tables for each in table.get("index", [])]
+        self.overridden = {name_of(line) for table in tables for line in table.get("override-dependencies", [])}
         self.members = set(read_toml(self.file).get("manifest", {}).get("members", []))
 
     def contents(self) -> list[Package]:
@@ -84,11 +87,30 @@ class UvLock:
         """The project's direct dependencies."""
         return {each["name"] for each in self._listed()}
 
-    def unbound(self) -> set[str]:
-        """The packages for which the project names a source that the lock does not know."""
-        known = {each["name"] for each in self._listed() if each.keys() - {"name", "specifier", "marker", "extras"}}
-        known |= {each["name"] for each in self.packages if self.place(each)} & self.names()
-        return (self.bound | self.members) - known
+    def has_source_of(self, line: str) -> bool:
+        """Whether it takes a requirement from the source that the project names."""
+        name = name_of(line)
+        packages = [each for each in self.packages if each["name"] == name]
+        if name in self.members and name not in self.sources:
+            return name in self.names()
+        entries = listed(self.sources.get(name))
+        if any(each.get("workspace") for each in entries):
+            return name in self.names() and any(map(self.place, packages))
+        if name not in self.names():
+            return not entries
+        locked = [each["source"] for each in packages] + [each for each in self._listed() if each["name"] == name]
+        return name in self.overridden or agrees(named_sources(line, entries, self.indexes), locked)
+
+    def has_extras_of(self, line: str) -> bool:
+        entries = [each for each in self._listed() if each["name"] == name_of(line)]
+        extras = {name_of(extra) for each in entries for extra in each.get("extras", each.get("extra", []))}
+        return extras.issuperset(map(name_of, _edge(line).extras))
+
+    def unused_indexes(self) -> set[str]:
+        """Those that the project asks for every package, and that serve none of the lock."""
+        asked = private(each.get("url") for each in self.indexes if not each.get("explicit"))
+        used = [each["source"]["registry"] for each in self.packages if "registry" in each["source"]]
+        return {address(url) for url in asked if "://" in url and used} - set(map(address, used))
 
     def selected(self, holds: Holds) -> list[Package]:
         def edges(package: Package, extra: str) -> list[Edge]:
@@ -166,11 +188,21 @@ class PoetryLock:
     def names(self) -> set[str]:
         return {edge.name for edge in self.roots} & {each["name"] for each in self.selected(lambda _: True)}
 
-    def unbound(self) -> set[str]:
-        entries = poetry_entries(self.settings)
-        bound = {name for name, entry in entries if entry.keys() & {"git", "path", "url", "source"}}
-        public = {name for name, entry in entries if entry.get("source", "").lower() == "pypi"}
-        return bound - public - {each["name"] for each in self.packages if "source" in each}
+    def has_source_of(self, line: str) -> bool:
+        name = name_of(line)
+        entries = [entry for key, entry in poetry_entries(self.settings) if key == name]
+        locked = [each.get("source", {}) for each in self.packages if each["name"] == name]
+        if not locked and (not entries or any(each.keys() & {"markers", "python"} for each in entries)):
+            return True
+        named = {address(each.get("url", "")) for each in self.settings.get("source", [])}
+        is_gone = named and any(each.get("type") == "legacy" and address(each["url"]) not in named for each in locked)
+        return not is_gone and agrees(named_sources(line, entries, self.settings.get("source", [])), locked)
+
+    def unused_indexes(self) -> set[str]:
+        sources = self.settings.get("source", [])
+        asked = private(each.get("url") for each in sources if each.get("priority", "primary") == "primary")
+        used = [each.get("source", {}).get("url", "") for each in self.packages]
+        return {address(url) for url in asked if used} - set(map(address, used))
 
     def selected(self, holds: Holds) -> list[Package]:
         if not all("groups" in each for each in self.packages):
@@ -204,6 +236,8 @@ class PoetryLock:
         self.file.write_text(changed.replace("\ndevelop = true\n", "\ndevelop = false\n"), "utf-8")
         settings = {"POETRY_INSTALLER_RE_RESOLVE": "false", "POETRY_KEYRING_ENABLED": "false"}
         settings |= {"VIRTUAL_ENV": str(environment), "POETRY_CACHE_DIR": os.environ.get("PIP_CACHE_DIR", ".cache")}
+        # Where conda's base environment is active, Poetry would ignore VIRTUAL_ENV and install elsewhere.
+        settings["CONDA_DEFAULT_ENV"] = ""
         try:
             return attempt(poetry, "install", "--only=main", "--no-root", "--no-interaction", "--no-ansi", **settings)
         finally:
@@ -223,5 +257,5 @@ class PoetryLock:
 
 def _edge(requirement: str) -> Edge:
     stem, _, marker = requirement.partition(";")
-    extras = re.findall(r"[\w.-]+", stem.partition("[")[2].partition("]")[0])
+    extras = re.findall(r"[\w.-]+", stem.partition("@")[0].partition("[")[2].partition("]")[0])
     return Edge(name_of(requirement), marker.strip(), extras, {})

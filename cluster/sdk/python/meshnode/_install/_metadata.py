@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from meshnode._install import _tools
-from meshnode._install._support import PYPROJECT, attempt, name_of, warn
+from meshnode._install._support import PYPROJECT, attempt, excerpt, name_of, warn
 
 # The node adds it to PYTHONPATH, and its `bin` to PATH.
 SITE = Path(".meshnode-site")
@@ -89,6 +89,6 @@ def _build(python: str) -> None:
             shutil.copytree(info, SITE / info.name)
     if failure:
         warn(
-            f"the project's own package has no metadata, since it does not build: {failure[-300:]}; give it a version "
-            f"in {PYPROJECT}, or set SETUPTOOLS_SCM_PRETEND_VERSION in --env-file"
+            f"the project's own package has no metadata, since it does not build: {excerpt(failure)}; "
+            f"give it a version in {PYPROJECT}, or set SETUPTOOLS_SCM_PRETEND_VERSION in --env-file"
         )

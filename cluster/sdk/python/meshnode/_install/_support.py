@@ -25,6 +25,14 @@ def warn(text: str) -> None:
     notes.append("warning: " + " ".join(text.split()))
 
 
+def excerpt(output: str) -> str:
+    """The end of a tool's output, without the values of variables, since other projects may share a note."""
+    for name, value in sorted(os.environ.items(), key=lambda pair: -len(pair[1])):
+        if len(value) >= 8:
+            output = output.replace(value, f"${name}")
+    return re.sub(r"://[^/\s]*@", "://", output)[-300:]
+
+
 def read_toml(file: Path) -> dict[str, Any]:
     if not file.exists():
         return {}

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from meshnode._install._interpreters import release, satisfies
-from meshnode._install._support import SDK, attempt, name_of, run
+from meshnode._install._support import SDK, address, attempt, digest, name_of, run
 
 PIP_INSTALL = "-I", "-m", "pip", "install", "--no-input", "--disable-pip-version-check"
 REQUIREMENTS = {"uv": "uv>=0.8", "poetry": "poetry>=2.1,<3"}
@@ -34,7 +34,9 @@ def present(name: str) -> str | None:
 
 
 def obtain(name: str, tools: Path) -> str | None:
-    program = present(name) or _fetch(name, tools / name)
+    # One project's index must not supply the tool of another project.
+    indexes = [address(url) for key in ("index-url", "extra-index-url", "find-links") for url in pip_setting(key)]
+    program = present(name) or _fetch(name, tools / f"{name}-{digest(indexes, [])}")
     if program and name == "uv" and not shutil.which(name):
         _give_uv_the_settings_of_pip()
     return program
@@ -53,26 +55,26 @@ def _fetch(name: str, home: Path) -> str | None:
     return None if failure else str(program)
 
 
-def _give_uv_the_settings_of_pip() -> None:
-    """On a node whose operator has not set uv up, it would bypass the index that pip was given."""
+def pip_setting(name: str) -> list[str]:
     parser = configparser.ConfigParser(interpolation=None, strict=False)
     files = ["/etc/xdg/pip/pip.conf", "/etc/pip.conf", "~/.pip/pip.conf", "~/.config/pip/pip.conf"]
     if (named := os.environ.get("PIP_CONFIG_FILE", "")) != os.devnull:
         with contextlib.suppress(configparser.Error):
             parser.read(map(os.path.expanduser, [*files, named]))
+    filed = parser.get("install", name, fallback=parser.get("global", name, fallback=""))
+    return os.environ.get("PIP_" + name.upper().replace("-", "_"), filed).split()
 
-    def setting(name: str) -> list[str]:
-        filed = parser.get("install", name, fallback=parser.get("global", name, fallback=""))
-        return os.environ.get("PIP_" + name.upper().replace("-", "_"), filed).split()
 
-    links = [each for each in setting("find-links") if "://" in each or os.path.exists(each)]
+def _give_uv_the_settings_of_pip() -> None:
+    """On a node whose operator has not set uv up, it would bypass the index that pip was given."""
+    links = [each for each in pip_setting("find-links") if "://" in each or os.path.exists(each)]
     values = {
-        "UV_DEFAULT_INDEX": "" if "UV_INDEX_URL" in os.environ else "".join(setting("index-url")),
-        "UV_EXTRA_INDEX_URL": " ".join(setting("extra-index-url")),
+        "UV_DEFAULT_INDEX": "" if "UV_INDEX_URL" in os.environ else "".join(pip_setting("index-url")),
+        "UV_EXTRA_INDEX_URL": " ".join(pip_setting("extra-index-url")),
         "UV_FIND_LINKS": ",".join(links),
-        "UV_INSECURE_HOST": " ".join(setting("trusted-host")),
-        "SSL_CERT_FILE": " ".join(setting("cert")),
-        "MESHNODE_NO_INDEX": "1" if "".join(setting("no-index")).lower() in ("1", "true", "yes", "on") else "",
+        "UV_INSECURE_HOST": " ".join(pip_setting("trusted-host")),
+        "SSL_CERT_FILE": " ".join(pip_setting("cert")),
+        "MESHNODE_NO_INDEX": "1" if "".join(pip_setting("no-index")).lower() in ("1", "true", "yes", "on") else "",
     }
     for name, value in values.items():
         if value:
