@@ -32,6 +32,15 @@ import Testing
         #expect(mesh.summary == ["a@n1 ready", "a@n1 ready"])
     }
 
+    @Test func aReplicaDoesNotReturnToANodeOnWhichItHasCrashed() throws {
+        var mesh = try self.crowded()
+        mesh.settle()
+        mesh.apply(.release(id: try #require(mesh.ledger.replicas.last).id, failure: "boom"))
+        mesh.settle()
+        mesh.settle(after: 60)
+        #expect(mesh.summary == ["a@n1 ready", "a@n1 ready"])
+    }
+
     @Test func modelsAndWorkersThatPreferTheirNodeStay() throws {
         let preferring = #", prefers: [{weight: 5, when: 'zone == "east"'}]"#
         for var mesh in [try self.crowded(preferring), try self.crowded(kind: "Model")] {

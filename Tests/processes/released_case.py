@@ -55,6 +55,8 @@ class ReleasedCase(MeshCase):
         self.assertEqual(self.node.stop(), 0)
         self.succeed(self.mesh.command("data", "verify", "--data", self.node.data))
         self.clock.set(self.saved["time"] + seconds_later)
+        # Otherwise the node would take a gap of days for a jump of its clock, and put off deleting.
+        (self.node.data / "time").unlink(missing_ok=True)
         self.node.start()
 
     def eventually_equal(self, read: Any, expected: Any) -> None:

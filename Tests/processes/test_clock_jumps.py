@@ -32,17 +32,30 @@ class ClockJumps(MeshCase):
     def test_a_node_that_boots_in_the_past_and_is_corrected_deletes_nothing(self):
         node = self.mesh.create("alpha", "--session-retention", "1h", environment=self.clock.environment)
         apply_flows([node], echo={"map": "input"}, nap={"sleep": "2s"})
+        weekly = {"to": "/meshnode/counter/ticks", "body": {"add": 1}, "every_ms": 7 * DAY * 1000}
+        plans = {"weekly": weekly, "daily": {"agent": "echo", "input": 1, "every_ms": DAY * 1000}}
+        for name, plan in plans.items():
+            self.assertEqual(node.request("PUT", f"/v1/schedules/{name}", json.dumps(plan)).status, 200)
+
+        def schedules():
+            return [node.request("GET", f"/v1/schedules/{name}").json for name in plans]
+
+        daily = schedules()[1]
         node.wait_until("it has saved the time", (node.data / "time").exists)
         node.kill()
         self.clock.set(-YEAR)
         node.start()
         node.wait_until("status warns", lambda: warns(node, "gone back by 36", "before its newest data"))
         orders = {key: self.order(node, key) for key in "abcd"}
+        node.wait_until("the schedules follow", lambda: all(s["next_ms"] < time.time() * 1000 for s in schedules()))
 
         self.clock.set(0)
         node.wait_until("status warns", lambda: warns(node, "jumped forward by 36"))
+        node.wait_until("the schedules return", lambda: all(s["next_ms"] > time.time() * 1000 for s in schedules()))
+        self.assertEqual([schedule["sent"] for schedule in schedules()], [0, 0])
+        self.assertEqual(schedules()[1]["next_ms"], daily["next_ms"])
         self.assert_kept(node, orders)
-        node.wait_until("it has saved the hold", (node.data / "time.hold").exists)
+        node.wait_until("it has saved the hold", lambda: int((node.data / "time.hold").read_text()) > 0)
         node.kill()
         node.start()
         self.assert_kept(node, orders)

@@ -14,6 +14,8 @@ final class ClockJumps: Sendable {
     private static let jumpMin: Int64 = 60_000
     /// A start cannot tell a clock that is ahead from a time without power, so it counts only a long gap as a jump.
     private static let gapMin = 2 * day
+    /// The least hold after such a gap. Renewing all of it would keep a machine that runs once a week from ever deleting.
+    private static let gapHoldMin: Int64 = 3_600_000
     /// The time is saved when it differs by so much from the saved one.
     private static let saveDistance: Int64 = 60_000
     /// The seconds of the latest jump, which are negative for a jump back.
@@ -39,7 +41,8 @@ final class ClockJumps: Sendable {
     init(directory: DataDirectory) {
         self.directory = directory
         (self.setbacks, self.setBack) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
-        let saved = directory.savedTime
+        // 0.5.0 saved no hold, and its time may be much older than its data.
+        let saved = directory.savedHold == nil ? nil : directory.savedTime
         let hold = min(directory.savedHold ?? 0, Self.day)
         self.state = Mutex(State(saved: saved, holdEnd: MeshTime.uptime + hold))
         // Until the members agree on a time, the node uses its own clock.
@@ -54,7 +57,8 @@ final class ClockJumps: Sendable {
         let jump = self.state.withLock { state in
             var jump = state.origin.map { origin - $0 } ?? state.saved.map { now - $0 } ?? 0
             if abs(jump) < Self.jumpMin || state.origin == nil && 0..<Self.gapMin ~= jump { jump = 0 }
-            let end = uptime + min(abs(jump), Self.day)
+            let isAnotherGap = state.origin == nil && jump > 0 && state.holdEnd > uptime
+            let end = isAnotherGap ? max(state.holdEnd, uptime + Self.gapHoldMin) : uptime + min(abs(jump), Self.day)
             if jump != 0 { state.jump = (jump, end) }
             if jump > 0 { state.holdEnd = max(state.holdEnd, end) }
             MeshTime.deletionHold = UInt64(clamping: state.holdEnd - uptime)
@@ -107,10 +111,9 @@ final class ClockJumps: Sendable {
                 "the mesh's clock has gone back by \(amount), to a time before its newest data",
                 fix: "if the time is wrong, synchronize the members' clocks with NTP; schedules follow by themselves")
         }
-        let hold = Human.duration(seconds: Double(min(seconds, self.day / 1_000)))
         return Warning(
             "the mesh's clock has jumped forward by \(amount), or its nodes were off for so long; "
-                + "nothing is deleted for its age during the \(hold) after that",
-            fix: "if the time is wrong, synchronize the members' clocks with NTP before then")
+                + "no run or session is deleted for its age while this warning lasts",
+            fix: "if the time is wrong, synchronize the members' clocks with NTP now")
     }
 }

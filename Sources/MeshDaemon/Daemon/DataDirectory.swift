@@ -146,7 +146,7 @@ package struct DataDirectory: Sendable {
     }
 
     func save(hold: Int64) throws {
-        if hold != self.savedHold ?? 0 { try FileIO.replace(self.file(.hold), with: Array("\(hold)\n".utf8)) }
+        if hold != self.savedHold { try FileIO.replace(self.file(.hold), with: Array("\(hold)\n".utf8)) }
     }
 
     func save(time: Int64) throws { try FileIO.replace(self.file(.time), with: Array("\(time)\n".utf8)) }

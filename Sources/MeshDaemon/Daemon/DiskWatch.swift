@@ -107,7 +107,7 @@ final class DiskWatch: Sendable {
         }
         if state == .away || before == .away { self.network.setSilent(state == .away) }
         // The log may be on the disk that hangs.
-        startThread { [logger = self.logger] in
+        _ = tryStartThread { [logger = self.logger] in
             switch state {
             case .working: logger.notice("the disk works again")
             case .stalled: logger.error("the disk hangs: a write does not end", metadata: ["hint": "\(Self.fix)"])

@@ -52,7 +52,7 @@ extension NodeService {
     func machineWarnings(of members: [Member]) -> [Warning] {
         // A node that has left its work to the others says so among its refusals.
         guard self.disk.refusal == nil else { return [] }
-        return DiskWatch.warnings(among: members)
+        return DiskWatch.warnings(among: members.filter { $0.state != .dead || self.mayHoldReplicas($0) })
             + self.jumps.warnings(among: members.filter(self.mayHoldReplicas), local: self.facts.id)
     }
 

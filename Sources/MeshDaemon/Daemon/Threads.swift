@@ -7,7 +7,7 @@ package func startThread(_ body: @escaping @Sendable () -> Void) {
 }
 
 /// False if the limit on processes, which counts threads too, is reached.
-private func tryStartThread(_ body: @escaping @Sendable () -> Void) -> Bool {
+func tryStartThread(_ body: @escaping @Sendable () -> Void) -> Bool {
     final class Box: Sendable {
         let body: @Sendable () -> Void
         init(_ body: @escaping @Sendable () -> Void) { self.body = body }

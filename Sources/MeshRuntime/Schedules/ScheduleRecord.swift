@@ -14,6 +14,7 @@ struct ScheduleRecord {
     private static let progressKey = "progress"
     private static let zoneKey = "zone"
     private static let pausedKey = "paused"
+    private static let abandonedKey = "abandoned"
 
     let name: String
     /// The time of the turn, in milliseconds since 1970.
@@ -21,7 +22,7 @@ struct ScheduleRecord {
     /// JSON, as it was set; nil if nothing is.
     private(set) var plan: [UInt8]?
     /// `Schedule.text`; empty for a one-time schedule.
-    private(set) var rhythm = ""
+    var rhythm = ""
     /// When it is due, in milliseconds since 1970, as far as this knows: the leader decides.
     var next: UInt64 = 0
     /// Messages that were sent, or runs that were started.
@@ -33,6 +34,8 @@ struct ScheduleRecord {
     var zone: [UInt8]?
     /// The timer of a repeating schedule goes on meanwhile, which keeps its rhythm. A new plan stays paused.
     private(set) var isPaused = false
+    /// The due time that it gave up when it followed a jump back of the mesh's time.
+    var abandoned: UInt64?
 
     var sendings: [TurnAnswer.Sending] = []
     private(set) var timers: [TurnAnswer.Timer] = []
@@ -45,6 +48,7 @@ struct ScheduleRecord {
         self.plan = plan
         self.zone = state[Self.zoneKey]
         self.isPaused = state[Self.pausedKey] != nil
+        self.abandoned = state[Self.abandonedKey].flatMap { UInt64(String(decoding: $0, as: UTF8.self)) }
         do {
             var reader = WireReader(counts.raw)
             self.next = try reader.read()
@@ -69,6 +73,7 @@ struct ScheduleRecord {
         let values = [
             (Self.planKey, self.plan), (Self.countsKey, counts), (Self.zoneKey, self.zone),
             (Self.progressKey, self.progress.map { JSON.encode($0) }),
+            (Self.abandonedKey, self.abandoned.map { Array("\($0)".utf8) }),
         ]
         let paused: [UInt8]? = self.isPaused && self.plan != nil ? Array("true".utf8) : nil
         for (key, value) in values + [(Self.pausedKey, paused)] where state[key] != value { state[key] = value }
@@ -105,28 +110,6 @@ struct ScheduleRecord {
         return true
     }
 
-    /// Brings the next due time of a repeating schedule back from the future, unless it would skip only one due time.
-    /// That one has just been handled, and a small correction of the clocks must not repeat it.
-    mutating func followClock(zones: TimeZones) {
-        guard let text = self.plan, let plan = try? SchedulePlan(text), var schedule = Schedule(self.rhythm) else {
-            return
-        }
-        let file = plan.timezone.flatMap { try? zones.zone(named: $0) } ?? self.zone.flatMap { ZoneFile($0) }
-        let offsets = file?.offsets(from: self.wall)
-        switch schedule {
-        case .every(let interval, _): schedule = .every(milliseconds: interval, anchor: self.wall + interval)
-        case .cron(let cron, _): schedule = .cron(cron, offsets ?? .utc)
-        case .once: return
-        }
-        guard let first = schedule.next(after: self.wall), let second = schedule.next(after: first), second < self.next
-        else { return }
-        self.rhythm = schedule.text
-        self.next = first
-        guard let progress = self.progress else { return self.arm(Self.timer, plan.rhythm, self.mark) }
-        self.expect(first, in: offsets)
-        if !progress.waiting.isEmpty { self.advance() }
-    }
-
     mutating func pause() {
         if !self.isPaused, !self.rhythm.isEmpty, var progress = self.progress {
             progress.waiting = []
@@ -154,6 +137,7 @@ struct ScheduleRecord {
         self.plan = nil
         self.progress = nil
         self.zone = nil
+        self.abandoned = nil
         self.rhythm = ""
         self.next = 0
         self.sent = 0
@@ -176,6 +160,7 @@ struct ScheduleRecord {
     mutating func due(_ mark: [UInt8], zones: TimeZones) {
         guard let text = self.plan, mark == self.mark, let plan = try? SchedulePlan(text) else { return }
         if self.isPaused, self.rhythm.isEmpty { return }
+        if self.returnToAbandonedTime(of: plan, zones: zones) { return }
         guard self.progress == nil, case .actor(let sending) = plan.target else {
             return self.takeDueTimes(of: plan, zones: zones)
         }

@@ -13,10 +13,13 @@ extension Round {
             return live.contains { $0.id > crowded.id && byNode[$0.node]?.count == 1 } ? crowded : nil
         }
         let offers = self.offers(for: deployment).offers
-        // The one that `place` would take.
-        guard let best = offers.first(where: { $0.choose(in: self.ledger) != nil }), byNode[best.site.id] == nil,
-            !best.hasFailed, best.preference >= offers.first(where: { $0.site.id == crowded.node })?.preference ?? 0
+        // `best` is the one that `place` would take.
+        guard let present = offers.first(where: { $0.site.id == crowded.node }),
+            let best = offers.first(where: { $0.choose(in: self.ledger) != nil }), byNode[best.site.id] == nil,
+            best.preference >= present.preference, best.preference > 0 || !best.site.takesOnlyAskedWork
         else { return nil }
-        return crowded
+        // A replica that fails there after its start would be moved back and forth.
+        let failures = self.ledger.failures(of: deployment, at: self.survey.now)
+        return failures.contains { $0.node == best.site.id } ? nil : crowded
     }
 }
