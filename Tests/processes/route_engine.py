@@ -60,6 +60,9 @@ class Handler(BaseHTTPRequestHandler):
             got = {"path": self.path, "sha256": hashlib.sha256(body).hexdigest(), "model": request.get("model")}
             got |= {"type": self.headers["Content-Type"], "headers": sorted(map(str.lower, self.headers))}
             answer = {"got": got, "text": "Hi", "usage": USAGE.get(self.path)}
+            if self.path == "/v1/rerank":
+                lengths = enumerate(map(len, request.get("documents", [])))
+                answer["results"] = [{"index": index, "relevance_score": length} for index, length in lengths]
             self.respond(200, "application/json", json.dumps(answer).encode())
 
     def chunks(self, request: dict[str, Any]) -> list[bytes]:

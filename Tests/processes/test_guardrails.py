@@ -75,6 +75,31 @@ class Supplied(AgentCase):
                 contents = [each["content"] for each in self.server.requests[0].body["messages"]]
                 self.assertEqual(contents, ["chess", "[FILTERED]", "hello"])
 
+    def test_a_content_filters_classifier_judges_a_text_as_a_whole(self) -> None:
+        def classify(request):
+            (text,) = json.loads(request.contents("user")[0]).values()
+            return ["no list" if "odd" in text else json.dumps(["calls me a fool"] if "fool" in text else [])]
+
+        rule = {"type": "content_filter", "classifier": self.agent(self.model(classify)), "forbidden_keywords": ["tin"]}
+        agent = self.guarded(rule, replies=(echo,))
+        self.assertEqual(self.ask(agent, "a tin can")["output"], "re: a [FILTERED] can")
+        self.assertEqual(self.ask(agent, "odd", status="failed")["error"]["code"], "guardrail_failed")
+        self.assertEqual(self.ask(agent, "you fool", status="failed")["error"]["code"], "guardrail_blocked")
+        self.assertEqual(len(self.server.requests), 1)
+
+        del rule["forbidden_keywords"]
+        self.complete(self.guarded(rule), message("user", "fool"), message("assistant", "No."), message("user", "hi"))
+        contents = [each["content"] for each in self.server.requests[0].body["messages"]]
+        self.assertEqual(contents, ["[FILTERED]", "No.", "hi"])
+        run = self.ask(self.guarded({**rule, "action": "warn"}), "you fool")
+        self.assertIn("the input contains blocked content", json.dumps(run))
+
+        run = self.ask(self.agent(self.model(["you ", "fool"]), guardrails={"output": [rule]}), status="failed")
+        self.assertEqual(run["error"]["code"], "guardrail_blocked")
+        self.assertNotIn(
+            "fool", json.dumps(run) + self.node.request("GET", f"/v1/runs/{run['id']}/events").body.decode()
+        )
+
     def test_a_length_limit_holds_for_each_message(self) -> None:
         agent = self.guarded({"type": "max_length", "max_chars": 5})
         self.complete(agent, *(message(role, "1234567") for role in ("system", "user", "assistant", "user")))

@@ -93,6 +93,14 @@ class Served(ServingCase, AccessCase):
 
     # Routes
 
+    def test_a_pipeline_reranks_with_a_served_model(self) -> None:
+        self.start_model()
+        docs, reranking = self.name, {"provider": "mesh", "model": self.name, "top_k": 1}
+        self.apply_as(None, "RAGPipeline", docs, {"embeddings": self.embeddings(), "reranking": reranking})
+        for source, text in ("a", "frogs"), ("b", "this engine prefers the longest text"):
+            self.ingest(docs, source, text)
+        self.assertEqual([each["source"] for each in self.search(docs, "frogs")], ["b"])
+
     def test_each_route_passes_unchanged_and_its_usage_is_counted(self) -> None:
         self.start_model()
         keys = {path: self.key() for path in (*TOKENS, COUNTING)}

@@ -2,6 +2,7 @@
 
 One pipeline holds the answers of Python's FAQ without their headings, generated orders, and generated error codes.
 The questions are those headings, model-written paraphrases of some, and templates with an identifier.
+A sample of them is asked again with cross-encoder/ms-marco-MiniLM-L6-v2 as the reranker, which needs a conda client.
 """
 
 import argparse
@@ -9,16 +10,21 @@ import functools
 import random
 import re
 import runpy
+import statistics
 import sys
+import time
 from collections.abc import Callable
 from pathlib import Path
 
-from meshlocal import Mesh
-from real_model import cached, run
+from meshlocal import Mesh, Node
+from real_model import HOST, PROGRAMS, cached, free_port, python_with_transformers, run, server_process
 from search import define, post, serve_embeddings
 
 HERE = Path(__file__).resolve().parent
 MODES = ("vectors", "words", "hybrid")
+RERANKER = "cross-encoder/ms-marco-MiniLM-L6-v2"
+# A reranked search takes about a second of CPU time.
+RERANKED = {"order numbers": 15, "error codes": 15, "FAQ headings": 44, "paraphrases": 44}
 Questions = dict[str, list[tuple[str, str]]]
 """By kind. A passage is right if its source or its text contains the second string."""
 
@@ -36,9 +42,12 @@ def prose(faq: Path) -> tuple[dict[str, str], Questions]:
         for heading, text in zip(parts[1::2], parts[2::2], strict=True):
             if heading.endswith("?"):
                 answers[heading] = re.sub(r"(?m)^\.\. _.*", "", text)  # A label names the next question.
+    # A search also reads a document's name, so the heading cannot be its source.
+    sources = {heading: f"doc-{number:016x}" for number, heading in enumerate(answers)}
     pairs = [line.split(" | ") for line in (HERE / "retrieval_paraphrases.txt").read_text().splitlines()[1:]]
-    paraphrases = [(text, next(each for each in answers if part in each)) for part, text in pairs]
-    return answers, {"FAQ headings": [(each, each) for each in answers], "paraphrases": paraphrases}
+    paraphrases = [(text, next(sources[each] for each in answers if part in each)) for part, text in pairs]
+    documents = {sources[heading]: text for heading, text in answers.items()}
+    return documents, {"FAQ headings": list(sources.items()), "paraphrases": paraphrases}
 
 
 def identifiers() -> tuple[dict[str, str], Questions]:
@@ -68,22 +77,45 @@ def load_model() -> Callable[[str], list[float]]:
     return functools.cache(lambda text: embedder.embed([embedder.tokenize(text)])[0].tolist())
 
 
+def rank(node: Node, query: str, wanted: str) -> int:
+    """The position of the first right passage among five results, from 1. It is 0 if there is none."""
+    results = post(node, "/v1/rag/query", pipeline="bench", query=query, top_k=5)["results"]
+    return next((at for at, each in enumerate(results, 1) if wanted in each["source"] + each["content"]), 0)
+
+
+def measure_reranking(node: Node, embeddings: dict[str, str], questions: Questions) -> None:
+    python, port = python_with_transformers(), free_port()
+    if python is None:
+        print("reranking is not measured, because no conda client is in PATH")
+        return
+    sample = {kind: random.Random(1).sample(questions[kind], count) for kind, count in RERANKED.items()}
+    reranker = {"endpoint": f"http://{HOST}:{port}", "model": RERANKER}
+    with server_process([str(python), str(PROGRAMS / "serve_reranker.py"), RERANKER, str(port)], port, "/"):
+        for label, reranking in ("hybrid", None), ("reranked", reranker):
+            define(node, embeddings=embeddings, reranking=reranking)
+            seconds = []
+            for kind, pairs in sample.items():
+                ranks = []
+                for pair in pairs:
+                    start = time.perf_counter()
+                    ranks.append(rank(node, *pair))
+                    seconds.append(time.perf_counter() - start)
+                print(f"{label}, {len(pairs)} {kind}: {ranks.count(1)} first, {sum(map(bool, ranks))} among five")
+            print(f"{label}: the median search takes {statistics.median(seconds):.2f} s")
+
+
 def measure(mesh: Mesh, documents: dict[str, str], questions: Questions) -> dict[str, dict[str, float]]:
     node, embeddings = mesh.create("alpha"), serve_embeddings(load_model())
     mesh.wait_replicas()
     define(node, embeddings=embeddings)
     stored = [post(node, "/v1/rag/ingest", pipeline="bench", source=s, document=text) for s, text in documents.items()]
     print(f"{sum(each['chunks'] for each in stored)} passages")
-
-    def finds(query: str, wanted: str) -> bool:
-        results = post(node, "/v1/rag/query", pipeline="bench", query=query, top_k=5)["results"]
-        return any(wanted in each["source"] + each["content"] for each in results)
-
     recall: dict[str, dict[str, float]] = {kind: {} for kind in questions}
     for mode in MODES:
         define(node, embeddings=embeddings, retrieval={"mode": mode})
         for kind, pairs in questions.items():
-            recall[kind][mode] = sum(finds(*pair) for pair in pairs) / len(pairs)
+            recall[kind][mode] = sum(rank(node, *pair) > 0 for pair in pairs) / len(pairs)
+    measure_reranking(node, embeddings, questions)
     return recall
 
 

@@ -26,6 +26,7 @@ CACHE = Path(os.environ.get("MESHNODE_CACHE") or USER_CACHE / "meshnode") / "mod
 HOST = "127.0.0.1"
 INSTALL_SECONDS = 3600
 LOAD_SECONDS = 600
+CONDA_FLAGS = ["--quiet", "--yes", "--override-channels", "--channel", "conda-forge"]
 
 
 @dataclass(frozen=True)
@@ -90,17 +91,32 @@ def python_with(name: str, *packages: str) -> Path:
     return cached(name, install) / "bin/python3"
 
 
+def conda_client() -> str | None:
+    return next(filter(None, map(shutil.which, ["micromamba", "mamba", "conda"])), None)
+
+
+def python_with_transformers() -> Path | None:
+    """With the SDK's dependencies. None without a conda client, since PyPI's PyTorch brings gigabytes of CUDA."""
+    if (client := conda_client()) is None:
+        return None
+
+    def install(directory: Path, _: Path) -> None:
+        packages = ["python=3.12", "pytorch-cpu=2.13.0", "transformers=5.17.0", "aiohttp", "pydantic"]
+        say(f"installing {', '.join(packages)} from conda-forge into {directory}")
+        run(client, "create", *CONDA_FLAGS, "--prefix", directory, *packages)
+
+    return cached("transformers-5.17.0", install) / "bin/python3"
+
+
 def from_conda(package: str, version: str, program: str, build: str = "cpu*") -> str | None:
     """A program from conda-forge, or None if there is no conda client."""
-    client = next(filter(None, map(shutil.which, ["micromamba", "mamba", "conda"])), None)
-    if client is None:
+    if (client := conda_client()) is None:
         return None
 
     def install(directory: Path, scratch: Path) -> None:
         say(f"installing {package} {version} from conda-forge into {directory}")
-        flags = ["--quiet", "--yes", "--override-channels", "--channel", "conda-forge"]
         wanted = f"{package}={version}={build}"
-        run(client, "create", *flags, "--prefix", directory, wanted, CONDA_PKGS_DIRS=str(scratch))
+        run(client, "create", *CONDA_FLAGS, "--prefix", directory, wanted, CONDA_PKGS_DIRS=str(scratch))
 
     return str(cached(f"{package}-{version}", install) / "bin" / program)
 
