@@ -164,7 +164,8 @@ package struct BulkCommands: CallerService {
         try await forEach(ids, atOnce: Self.retriesAtOnce) { id -> (id: String, preview: RetryPreview?) in
             guard ContinuousClock.now < deadline else { return (id, nil) }
             let request = RetryRequest(acceptsChanges: command.acceptsChanges)
-            return (id, try? await self.service.retries.preview(id, request))
+            let preview = try? await self.service.retries.preview(id, request)
+            return (id, preview)
         } then: {
             all.merge($0.preview)
             if $0.preview?.needsPerson == true, unsettled.count < Self.unsettledMax { unsettled.append($0.id) }
