@@ -3,7 +3,6 @@
 The real uv, Poetry, npm and pnpm make the locks. The indexes then get newer versions, and the repository a commit.
 """
 
-import contextlib
 import json
 import os
 import shutil
@@ -360,21 +359,15 @@ class Node(LayoutCase):
 class Repairs(LayoutCase):
     def restart_worker(self) -> None:
         """The node stays up."""
-        code = self.node.data / "deploys/code"
 
-        def workers() -> set[int]:
-            found = set()
-            for pid in self.mesh.processes():
-                with contextlib.suppress(OSError):
-                    is_worker = b"worker" in Path(f"/proc/{pid}/cmdline").read_bytes()
-                    if is_worker and Path(f"/proc/{pid}/cwd").resolve().is_relative_to(code):
-                        found.add(pid)
-            return found
+        def attached() -> set[str]:
+            return {each["instance"] for each in self.get("/v1/workers")["workers"]}
 
-        self.assertTrue(before := workers())
-        for pid in before:
-            os.kill(pid, signal.SIGKILL)
-        wait_until("another has started", lambda: workers() - before, 3 * PATIENCE)
+        before = attached()
+        for pid in self.mesh.processes():
+            if Path(f"/proc/{pid}/cwd").resolve().is_relative_to(self.node.data / "deploys/code"):
+                os.kill(pid, signal.SIGKILL)
+        wait_until("another has attached", lambda: attached() - before, 3 * PATIENCE)
 
     def test_a_damaged_python_environment_is_installed_again(self) -> None:
         self.lay_out({"requirements.txt": "tax"})
