@@ -96,9 +96,10 @@ class Supplied(AgentCase):
 
         run = self.ask(self.agent(self.model(["you ", "fool"]), guardrails={"output": [rule]}), status="failed")
         self.assertEqual(run["error"]["code"], "guardrail_blocked")
-        self.assertNotIn(
-            "fool", json.dumps(run) + self.node.request("GET", f"/v1/runs/{run['id']}/events").body.decode()
-        )
+        for part in "", "/events", "/steps":
+            response = self.node.request("GET", f"/v1/runs/{run['id']}{part}")
+            self.assertEqual(response.status, 200)
+            self.assertNotIn("fool", response.body.decode())
 
     def test_a_length_limit_holds_for_each_message(self) -> None:
         agent = self.guarded({"type": "max_length", "max_chars": 5})

@@ -86,7 +86,11 @@ private struct StepGuard {
             for rule in self.rules where rule.action != .warn {
                 detectors += try rule.detectors(with: rule.classifier == step.name ? found ?? [] : [])
             }
-            if found == nil || self.holdsAnswers && step.key.hasPrefix("guardrail/output/") { detail.input = .null }
+            let readsHeldAnswer = self.holdsAnswers && step.key.hasPrefix("guardrail/output/")
+            if found == nil || readsHeldAnswer { detail.input = .null }
+            // A content filter's classifier may quote what it objects to, and no detector removes that.
+            let mayQuote = self.rules.contains { $0.type == "content_filter" && $0.classifier == step.name }
+            if readsHeldAnswer, mayQuote { detail.output = .null }
         } else if step.kind == "model", var output = detail.output.object {
             var limit = self.limit
             if let text = output["text"]?.string, !limit.isUnlimited {
