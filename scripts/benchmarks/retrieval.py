@@ -23,7 +23,7 @@ from search import define, post, serve_embeddings
 HERE = Path(__file__).resolve().parent
 MODES = ("vectors", "words", "hybrid")
 RERANKER = "cross-encoder/ms-marco-MiniLM-L6-v2"
-# A reranked search takes about a second of CPU time.
+# A reranked search takes seconds, so only a sample is asked.
 RERANKED = {"order numbers": 15, "error codes": 15, "FAQ headings": 44, "paraphrases": 44}
 Questions = dict[str, list[tuple[str, str]]]
 """By kind. A passage is right if its source or its text contains the second string."""
