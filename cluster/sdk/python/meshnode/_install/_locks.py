@@ -56,6 +56,8 @@ def reachable(
 
 def git_pin(name: str, url: str, commit: str, subdirectory: str | None) -> Pin:
     url = url if "://" in url else "ssh://" + url.replace(":", "/", 1)
+    # The pip of Debian 12 takes no URL without a host.
+    url = url.replace("file:///", "file://localhost/", 1)
     return Pin(f"{name} @ git+{url}@{commit}" + (f"#subdirectory={subdirectory}" if subdirectory else ""), [])
 
 
