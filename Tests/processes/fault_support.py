@@ -17,8 +17,8 @@ DAY = 86_400
 class WrongClock:
     """The system clock of the nodes that get `environment`. It can be set while they run."""
 
-    def __init__(self, mesh: Mesh, ahead: float = 0) -> None:
-        library, self.file = mesh.folder / "clock.so", mesh.folder / "clock"
+    def __init__(self, mesh: Mesh, ahead: float = 0, name: str = "") -> None:
+        library, self.file = mesh.folder / f"clock{name}.so", mesh.folder / f"clock{name}"
         source = ROOT / "Tests" / "faults" / "chaos_clock.c"
         subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
         self.environment = {"LD_PRELOAD": str(library), "CHAOS_CLOCK": str(self.file)}

@@ -1,4 +1,4 @@
-"""A data directory on an ext4 file system of its own, whose writes can be made to hang. Needs root and a loop device."""
+"""A data directory on an ext4 file system whose writes can be made to hang. Needs root and a loop device."""
 
 import os
 import pathlib
@@ -7,7 +7,7 @@ import unittest
 
 from disks import SmallDisk, unavailable
 
-# The holder thaws the file system when its input ends, so that a test that dies leaves no process that cannot be killed.
+# The holder thaws the file system when its input ends, so a test that dies leaves no process that cannot be killed.
 HOLDER = 'mount -o loop "$0" "$1" && chmod 700 "$1" && echo mounted && cat >/dev/null; fsfreeze --unfreeze "$1"'
 
 
