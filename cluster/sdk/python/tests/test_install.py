@@ -1,6 +1,7 @@
 """What the installer of deployed projects decides before it runs pip."""
 
 import os
+import re
 import shutil
 import sys
 from pathlib import Path
@@ -9,8 +10,9 @@ import pytest
 
 from meshnode._install import _tools
 from meshnode._install._environments import find_lock, replace
-from meshnode._install._interpreters import release, satisfies
+from meshnode._install._interpreters import Python, release, satisfies
 from meshnode._install._lists import with_extras
+from meshnode._install._locked import LockedDependencies
 from meshnode._install._locks import Pin, PoetryLock, UvLock
 from meshnode._install._support import excerpt, notes, read_toml
 from meshnode._install._unlocked import Dependencies
@@ -125,6 +127,25 @@ def test_a_lock_must_have_the_source_that_is_named(line: str, entry: str, locked
     own = 'name = "shop"\nsource = {virtual = "."}\ndependencies = [{name = "tax"}]'
     Path("uv.lock").write_text(f'[[package]]\n{own}\n[[package]]\nname = "tax"\nsource = {locked}')
     assert UvLock(Path(), read_toml(Path("pyproject.toml"))).has_source_of(line) == expected
+
+
+@pytest.mark.parametrize(
+    ("needs", "differing"), [(["Tax>=1", "meshnode"], ""), (["tax", "pdf"], "pdf"), (["tax>=2"], "tax")]
+)
+def test_a_lock_that_is_stale_for_a_sibling_gets_a_warning(needs: list[str], differing: str) -> None:
+    Path("lib").mkdir()
+    Path("lib/pyproject.toml").write_text(f'[project]\nname = "billing"\ndependencies = {needs}')
+    Path("pyproject.toml").write_text(PROJECT + "[tool.uv.sources]\nbilling = {workspace = true}")
+    Path("uv.lock").write_text(
+        """package = [
+            {name = "shop", source = {virtual = "."}, dependencies = [{name = "billing"}]},
+            {name = "billing", source = {editable = "lib"}, dependencies = [{name = "tax"}]},
+            {name = "tax", version = "1.0", source = {registry = "http://team"}},
+        ]"""
+    )
+    settings = read_toml(Path("pyproject.toml"))
+    assert LockedDependencies(UvLock(Path(), settings), settings, [], Python(sys.executable, (3, 11))).missing == []
+    assert re.findall(r"does not match lib/pyproject.toml in (\w+),", "\n".join(notes)) == differing.split()
 
 
 def test_requirements_beside_the_lock_of_poetry_are_installed_as_before() -> None:

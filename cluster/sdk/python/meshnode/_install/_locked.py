@@ -15,7 +15,7 @@ from meshnode._install import _tools
 from meshnode._install._indexes import Indexes
 from meshnode._install._interpreters import Python, release, satisfies
 from meshnode._install._lists import declared, sdk_requirements, split_sdk
-from meshnode._install._locks import Package, PoetryLock, UvLock
+from meshnode._install._locks import Package, PoetryLock, UvLock, requirements_of
 from meshnode._install._metadata import write_metadata
 from meshnode._install._support import (
     PYPROJECT,
@@ -51,6 +51,8 @@ class LockedDependencies:
         self.places = [place for package in self.possible if (place := lock.place(package))]
         # Also if the lock is installed already, since the project may name another source now.
         self.missing = self._missing()
+        if isinstance(lock, UvLock):
+            self._check_siblings(lock)
 
     def digest(self) -> str:
         given = [address(os.environ[name]) for name in self.variables if "INDEX" in name and name in os.environ]
@@ -97,16 +99,30 @@ class LockedDependencies:
                 f"if that has one of them, delete the lock and {fix}"
             )
         differing = gained | (lock.names() - names - {"meshnode"} if self.own else set())
-        for line in self.own:
-            versions = [
-                each["version"] for each in self.possible if each["name"] == name_of(line) and "version" in each
-            ]
-            specifier = re.sub(r"^[\w.-]+\s*(\[.*?\])?|[;@].*", "", line)
-            if versions and ";" not in line and not any(satisfies(release(each), specifier) for each in versions):
-                differing.add(name_of(line))
+        differing |= {name_of(line) for line in self.own if self._has_other_version(line)}
         if differing:
             warn(f"{lock.file.name} does not match {PYPROJECT} in {', '.join(sorted(differing))}; {fix}")
         return [line for line in self.own if name_of(line) in gained]
+
+    def _has_other_version(self, line: str) -> bool:
+        versions = [each["version"] for each in self.possible if each["name"] == name_of(line) and "version" in each]
+        specifier = re.sub(r"^[\w.-]+\s*(\[.*?\])?|[;@].*", "", line)
+        return bool(versions) and ";" not in line and not any(satisfies(release(each), specifier) for each in versions)
+
+    def _check_siblings(self, lock: UvLock) -> None:
+        """Only warns. What a sibling has gained may come from a source of its own, so no index is asked for it."""
+        for package in self.possible:
+            place = package["source"].get("editable") or package["source"].get("directory")
+            if not place or place.startswith(("/", "..")):
+                continue
+            lines, _ = split_sdk(read_toml(lock.root / place / PYPROJECT).get("project", {}).get("dependencies", []))
+            differing = {name_of(line) for line in lines} - {each["name"] for each in requirements_of(package)}
+            differing |= {name_of(line) for line in lines if self._has_other_version(line)} - lock.overridden
+            if names := ", ".join(sorted(differing - {package["name"]})):
+                warn(
+                    f"{lock.file.name} does not match {place}/{PYPROJECT} in {names}, "
+                    "and the node installs only what the lock has; run 'uv lock'"
+                )
 
     def _has_outer_index(self) -> bool:
         root = self.lock.root

@@ -61,6 +61,12 @@ def git_pin(name: str, url: str, commit: str, subdirectory: str | None) -> Pin:
     return Pin(f"{name} @ git+{url}@{commit}" + (f"#subdirectory={subdirectory}" if subdirectory else ""), [])
 
 
+def requirements_of(package: Package) -> list[dict[str, Any]]:
+    """What a package of uv's lock required when the lock was made, without its extras."""
+    entries = package.get("metadata", {}).get("requires-dist", package.get("dependencies", []))
+    return [each for each in entries if "extra ==" not in each.get("marker", "")]
+
+
 class UvLock:
     tool = "uv"
 
@@ -82,8 +88,7 @@ class UvLock:
         return [each | {"version": ""} if each is self.own else each for each in self.packages]
 
     def _listed(self) -> list[dict[str, Any]]:
-        entries = self.own.get("metadata", {}).get("requires-dist", self.own.get("dependencies", []))
-        return [each for each in entries if "extra ==" not in each.get("marker", "")]
+        return requirements_of(self.own)
 
     def names(self) -> set[str]:
         """The project's direct dependencies."""
