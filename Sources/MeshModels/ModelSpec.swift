@@ -110,8 +110,7 @@ struct ModelCandidate: Sendable, Decodable {
             ?? fields.choice("source", among: names, unsupported: Providers.unsupported) ?? "openai_compat"
         guard var provider = Providers.all[self.providerName] else { preconditionFailure("an unlisted provider") }
         var defaultModel = provider.defaultModel
-        // A gateway may offer only the model that was the default when the definition was written.
-        if defaultModel == SuggestedModels.openAI, let server = try fields.optional("endpoint", as: Endpoint.self),
+        if self.providerName == "openai_compat", let server = try fields.optional("endpoint", as: Endpoint.self),
             !".\(server.host)".hasSuffix(".api.openai.com")
         {
             defaultModel = SuggestedModels.compatibleDefault

@@ -251,11 +251,11 @@ class OutsideServices(MemoryCase):
                 check = self.node.command("rag", "query", self.pipeline(embeddings=model), "hello")
                 self.assertEqual(listed(check.stderr), expected)
 
-    def test_a_gateway_keeps_its_default_model(self) -> None:
-        for provider in "openai", "openai_compat":
+    def test_only_openais_default_model_has_changed(self) -> None:
+        for provider, expected in {"openai": "gpt-6-luna", "openai_compat": "gpt-4o-mini"}.items():
             model = self.model(["Hello."])
             self.ask(self.agent(model, primary={"provider": provider, "model": None}))
-            self.assertEqual(model.requests[0].body["model"], "gpt-4o-mini")
+            self.assertEqual(model.requests[0].body["model"], expected)
 
 
 if __name__ == "__main__":
