@@ -76,6 +76,11 @@ class Declared(HardwareCase):
             self.assertRegex(text, r"(?m)^NAME .* GPUS +CAPABILITIES\nalpha .* - +-\nbeta .* 1 Z9 +-$")
         self.assertIn("20.0/24.0GiB", self.succeed(alpha.command("capabilities")).stdout)
 
+    def test_a_gpu_without_an_index_gets_a_warning(self):
+        node = self.mesh.create("alpha", "--nvml", "none", "--capability=gpu.model=Z9", "--capability=gpu.count=1")
+        [warning] = [text for text in node.status()["node"]["warnings"] if "declares no GPU" in text]
+        self.assertIn("gpu.0.model", warning)
+
 
 class Driver(HardwareCase):
     def test_gpus_appear_change_fail_hang_and_disappear_for_all_to_see(self):

@@ -27,6 +27,15 @@ extension Daemon {
         }
     }
 
+    /// Expressions leave out a GPU's index, so people leave it out of a declaration too.
+    func warnOfGPUsWithoutIndex() {
+        for key in self.configuration.capabilities.map(\.key) where key.hasPrefix("gpu.") && !Fact.isProbed(key) {
+            let warning = "the capability \(key) declares no GPU; give it an index, as in gpu.0.\(key.dropFirst(4))"
+            self.logger.warning("\(warning)")
+            self.state.warn(warning)
+        }
+    }
+
     /// Nothing is not told: in a mass join every field of every node competes with the news of who is there.
     private var ownFields: [Label] {
         let load = self.runtime.load

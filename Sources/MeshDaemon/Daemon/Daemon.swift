@@ -211,6 +211,7 @@ package struct Daemon: Sendable {
         self.runtime.install(MeshExtension(services: [logErasure]))
         let memoryRoutes = MemoryRoutes(agents, tools, eraseLogs: logErasure.eraseEverywhere)
         self.warnIfForeign(self.mesh.given)
+        self.warnOfGPUsWithoutIndex()
         try await self.boots.recover()
         try await self.runtime.recover()
         self.boots.refuse(self.runtime.evictions)
