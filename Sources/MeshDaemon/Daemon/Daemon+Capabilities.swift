@@ -29,7 +29,8 @@ extension Daemon {
 
     /// Expressions leave out a GPU's index, so people leave it out of a declaration too.
     func warnOfGPUsWithoutIndex() {
-        for key in self.configuration.capabilities.map(\.key) where key.hasPrefix("gpu.") && !Fact.isProbed(key) {
+        let ofDevices: Set = ["gpu.model", "gpu.uuid", "gpu.memory.total", "gpu.memory.free"]
+        for key in self.configuration.capabilities.map(\.key) where ofDevices.contains(key) {
             let warning = "the capability \(key) declares no GPU; give it an index, as in gpu.0.\(key.dropFirst(4))"
             self.logger.warning("\(warning)")
             self.state.warn(warning)
