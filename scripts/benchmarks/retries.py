@@ -9,11 +9,10 @@ import subprocess
 import sys
 from typing import Any
 
-from operating import ask
-from process_costs import cpu_seconds
-
 from agent_client import start_run
 from meshlocal import MARK, Failure, Mesh, Node, Spawned, wait_until
+from operating import ask
+from process_costs import cpu_seconds
 
 SIZES, RATIO_MAX = (1_000, 10_000), 12
 SHAPES = {

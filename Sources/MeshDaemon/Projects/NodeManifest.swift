@@ -72,7 +72,8 @@ struct NodeManifest {
         var changed = self
         changed.fields["version"] = nil
         changed.npmLock?["version"] = nil
-        changed.changeNpmLock(root: { root in root.filter { $0.key != "version" } }, package: Self.sdk) { _ in nil }
+        let withoutVersion: (JSONObject) -> JSONObject = { root in root.filter { $0.key != "version" } }
+        changed.changeNpmLock(root: withoutVersion, package: Self.sdk) { _ in nil }
         return changed
     }
 
