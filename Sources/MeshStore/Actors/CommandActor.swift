@@ -44,6 +44,7 @@ extension CommandActor {
         _ envelope: Envelope, path: ActorPath, at wall: UInt64, state: inout ActorState
     ) throws(MeshError) -> TurnAnswer {
         var turn = ActorTurn(path: path, now: wall, state: state)
+        turn.isTimer = envelope.kind == .timer
         if envelope.kind == .reply || envelope.kind == .failure {
             turn.entries = [envelope.message.body]
             try self.answered(envelope.reference, in: &turn)
@@ -71,6 +72,8 @@ package struct ActorTurn {
     /// The lines that followed the command, or the body of an answer.
     package var entries: [[UInt8]] = []
     package var answer = TurnAnswer([])
+    /// A timer has sent the command.
+    fileprivate var isTimer = false
 
     package init(path: ActorPath, now: UInt64, state: ActorState = ActorState()) {
         self.path = path
@@ -115,6 +118,7 @@ package struct ActorTurn {
     package mutating func postponeAfterJump(_ name: String, notDueBefore due: UInt64 = 0, _ command: some Encodable)
         -> Bool
     {
+        guard self.isTimer else { return false }
         let wait = max(MeshTime.deletionHold, due > self.now + 60_000 ? due - self.now : 0)
         if wait > 0 { self.setTimer(name, after: wait, command) }
         return wait > 0
