@@ -44,7 +44,11 @@ struct RetryTests {
     }
 
     private func doubt(of run: String) async throws -> RetryPreview.Unsettled {
-        try await eventually("the run stalls") { try await !WithNode.client.previewRetry(run).unsettled.isEmpty }
+        // A run that still executes has no preview.
+        try await eventually("the run stalls") {
+            let preview = try? await WithNode.client.previewRetry(run)
+            return preview?.unsettled.isEmpty == false
+        }
         return try #require(try await WithNode.client.previewRetry(run).unsettled.first)
     }
 
