@@ -1,3 +1,4 @@
+import MeshCore
 import Testing
 
 @testable import MeshServing
