@@ -16,7 +16,9 @@ class Guides(AgentCase):
     def read(self, page, model=None, expected=()):
         chat = model or self.model(echo)
         for name, server in {"qwen3.5:4b": chat, "gpt-6-luna": chat, "nomic-embed-text": self.webhook(embed)}.items():
-            scripted = f'provider: openai_compat, endpoint: "{server.url}/v1", model: "{name}"'
+            # Under OpenAI's name the messages would have cache breakpoints, which the stand-ins do not read.
+            alias = name.replace("gpt-", "scripted-")
+            scripted = f'provider: openai_compat, endpoint: "{server.url}/v1", model: "{alias}"'
             page = re.sub(f'provider: (ollama|openai), model: "?{name}"?', scripted, page)
         self.assertNotRegex(page, r"provider: (ollama|openai)\b")
         type_page(self, page, self.node, self.mesh.folder / self._testMethodName, expected)
