@@ -38,7 +38,7 @@ struct Doubt: Codable, Sendable {
             return "its child has expired after it had taken effect, and a new start could repeat or lose an effect"
         }
         let others = self.count == 1 ? "an effect" : "one of \(self.count) effects"
-        guard self.start.facts?.isHidden != true else {
+        guard !StepTable.hidesInput(self.start) else {
             return "it shows no input, and could be \(others) of an earlier run"
         }
         let reason = "it could be \(others) of an earlier run with another input"
