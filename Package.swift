@@ -119,7 +119,8 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 }
 
 let sandboxScripts: [Resource] =
-    ["job", "launcher", "limits", "mounts", "network", "supervisor"].map { .embedInCode("Supervisor/sandbox_\($0).py") }
+    ["job", "launcher", "limits", "mounts", "network", "supervisor", "user"]
+    .map { .embedInCode("Supervisor/sandbox_\($0).py") }
     + [.embedInCode("list_libraries.py")]
 
 /// What users get, and the tests that a fuzzing build leaves out.

@@ -8,6 +8,7 @@ enum SupervisorProgram {
     private static let modules: [(name: String, source: [UInt8])] = [
         ("sandbox_job", PackageResources.sandbox_job_py),
         ("sandbox_network", PackageResources.sandbox_network_py),
+        ("sandbox_user", PackageResources.sandbox_user_py),
         ("sandbox_mounts", PackageResources.sandbox_mounts_py),
         ("sandbox_launcher", PackageResources.sandbox_launcher_py),
         ("sandbox_limits", PackageResources.sandbox_limits_py),

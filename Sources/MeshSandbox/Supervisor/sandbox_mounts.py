@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import glob
-import json
 import os
-import re
 import stat
 from fnmatch import fnmatch
 
@@ -16,17 +14,14 @@ from sandbox_job import (
     IS_CALL,
     JOB,
     PIPES,
-    SANDBOX_ID,
-    SCRATCH_PATHS,
     SCRATCH_TMP,
     Refusal,
     passed_file,
 )
 from sandbox_network import network_files
+from sandbox_user import user_files
 
 IN_MEMORY_BYTES = max(68 << 20, JOB["memory"] // 2)
-# Each directory in which a repository may ignore scratch paths costs two descriptors.
-REPOSITORY_DEPTH_MAX = 3
 SYSTEM = [
     f"{top}/{name}"
     for top in ("", "/usr", "/usr/local")
@@ -40,11 +35,8 @@ ETC = """alternatives ld.so.cache ld.so.conf ld.so.conf.d os-release debian_vers
 # These match a pattern above, and may have the password of a proxy, of remote management or of a directory service.
 PRIVATE_NAMES = ["net.properties", "management", "*ldap*"]
 GENERATED = {
-    "/etc/passwd": f"sandbox:x:{SANDBOX_ID}:{SANDBOX_ID}::/tmp:/bin/sh\n",
-    "/etc/group": f"sandbox:x:{SANDBOX_ID}:\n",
     "/etc/hosts": "127.0.0.1 localhost sandbox\n",
     # The node's own versions of these files may have credentials.
-    "/etc/gitconfig": "[user]\n\tname = Agent\n\temail = agent@sandbox.invalid\n",
     "/etc/maven/settings.xml": "<settings/>\n",
     "/etc/ssl/openssl.cnf": "[req]\ndistinguished_name = name\n[name]\n",
     # Chromium's own sandbox would need namespaces.
@@ -119,24 +111,6 @@ def clear_mount_points() -> None:
                 os.unlink(place)
 
 
-def scratch_exclusions() -> dict[str, str]:
-    """The files that make git ignore the scratch paths, in whichever directory above them the repository is."""
-    patterns: dict[str, str] = {}
-    for path in sorted(SCRATCH_PATHS):
-        names = [re.sub(r"[][\\ ]", r"\\\g<0>", name) for name in path.split("/")]
-        for count in range(1, min(len(names), REPOSITORY_DEPTH_MAX + 2)):
-            top = "/".join(names[:count])
-            patterns[top] = patterns.get(top, "") + "/" + "/".join(names[count:]) + "\n"
-    files = {"/etc/gitconfig": GENERATED["/etc/gitconfig"]}
-    for number, (top, text) in enumerate(patterns.items()):
-        name = f"/etc/git-scratch/{number}"
-        condition = json.dumps(f"gitdir:/{top}/.git", ensure_ascii=False)
-        files["/etc/gitconfig"] += f"[includeIf {condition}]\n\tpath = {name}.config\n"
-        files[name + ".config"] = f"[core]\n\texcludesFile = {name}.ignore\n"
-        files[name + ".ignore"] = text
-    return files
-
-
 def mounts(hidden: list[str], tree: str | None, script: bytes, has_proc: bool) -> list[object]:
     words = kernel_mounts(has_proc)
     for path in IN_MEMORY:
@@ -149,7 +123,7 @@ def mounts(hidden: list[str], tree: str | None, script: bytes, has_proc: bool) -
         if JOB["skills"]:
             words += ["--ro-bind", tree + "/skills", "/skills"]
     # They come first, so that a path in `read` can take their place.
-    generated = {path: text.encode() for path, text in {**GENERATED, **scratch_exclusions()}.items()}
+    generated = {path: text.encode() for path, text in {**GENERATED, **user_files()}.items()}
     for path, data in {**generated, **NETWORK_FILES}.items():
         words += ["--file", passed_file(data), path]
     for path, text in FALLBACK_PROGRAMS.items():
