@@ -14,7 +14,7 @@ GIT_SETTINGS = "[user]\n\tname = Agent\n\temail = agent@sandbox.invalid\n"
 
 
 def git_files() -> dict[str, str]:
-    """With the settings, the files that make git ignore the scratch paths, in whichever directory above them the repository is."""
+    """The settings. They make git ignore the scratch paths, in whichever directory above them the repository is."""
     patterns: dict[str, str] = {}
     for path in sorted(SCRATCH_PATHS):
         names = [re.sub(r"[][\\ ]", r"\\\g<0>", name) for name in path.split("/")]
