@@ -26,6 +26,8 @@ struct TroubleSurvey: MeshService {
         var partitions: [Note]
         /// Nil from a member without a replica of the meta group, and from 0.5.
         var servers: [Server]?
+        /// Whether the first note of `partitions` is about the member's own damaged replicas. Nil from 0.5.
+        var hasStoppedReplicas: Bool?
     }
 
     private struct Server: Codable, Sendable {
@@ -96,7 +98,8 @@ struct TroubleSurvey: MeshService {
         return JSON.encode(
             Report(
                 runs: runs, own: self.ownWarnings.map(Note.init), partitions: partitions.map(Note.init),
-                servers: self.runtime.expectedServers?.map(Server.init)))
+                servers: self.runtime.expectedServers?.map(Server.init),
+                hasStoppedReplicas: self.runtime.hasStoppedReplicas))
     }
 
     /// Nil without TLS.
@@ -133,8 +136,10 @@ struct TroubleSurvey: MeshService {
         for case (let member, let report?) in reports {
             runs.add(report.runs)
             guard member.id != self.runtime.localNode else { continue }
-            others += report.own.map { $0.warning(on: member.name) }
-            partitions += report.partitions.map { $0.warning(on: member.name) }
+            // Damage is a cause that only its member knows, while all see the partitions that lack a leader.
+            let damage = report.partitions.prefix(report.hasStoppedReplicas == true ? 1 : 0)
+            others += (report.own + damage).map { $0.warning(on: member.name) }
+            partitions += report.partitions.dropFirst(damage.count).map { $0.warning(on: member.name) }
         }
         // A node that has no replica of those partitions would say nothing.
         let isUnavailableHere = self.runtime.warnings.contains(where: \.isGrave)
@@ -142,7 +147,7 @@ struct TroubleSurvey: MeshService {
         return Outcome(
             runs: self.warnings(of: runs), members: Array(others.prefix(Self.warningsMax)),
             servers: reports.lazy.compactMap { $0.1?.servers }.first?.compactMap(\.expected),
-            hasUnavailablePartitions: isUnavailableHere || !partitions.isEmpty)
+            hasUnavailablePartitions: isUnavailableHere || reports.contains { $0.1?.partitions.isEmpty == false })
     }
 
     private func warnings(of report: RunTroubles.Report) -> [Warning] {
