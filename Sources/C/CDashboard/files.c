@@ -67,6 +67,8 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../../Sources/MeshGateway/Dashboard/Files/evaluate.css" suffix(,)
 0}}, {"evaluate.js", (const unsigned char[]){
 #embed "../../../Sources/MeshGateway/Dashboard/Files/evaluate.js" suffix(,)
+0}}, {"fields.js", (const unsigned char[]){
+#embed "../../../Sources/MeshGateway/Dashboard/Files/fields.js" suffix(,)
 0}}, {"files.js", (const unsigned char[]){
 #embed "../../../Sources/MeshGateway/Dashboard/Files/files.js" suffix(,)
 0}}, {"form.js", (const unsigned char[]){
@@ -121,6 +123,8 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../../Sources/MeshGateway/Dashboard/Files/steplist.js" suffix(,)
 0}}, {"story.css", (const unsigned char[]){
 #embed "../../../Sources/MeshGateway/Dashboard/Files/story.css" suffix(,)
+0}}, {"ticket.js", (const unsigned char[]){
+#embed "../../../Sources/MeshGateway/Dashboard/Files/ticket.js" suffix(,)
 0}}, {"trace.js", (const unsigned char[]){
 #embed "../../../Sources/MeshGateway/Dashboard/Files/trace.js" suffix(,)
 0}}, {"transcript.js", (const unsigned char[]){

@@ -1,6 +1,6 @@
 // Numbers, times and values as text.
 
-const CHARACTERS_MAX = 100_000;
+export const CHARACTERS_MAX = 100_000;
 
 export const number = (value) => (value == null ? "–" : value.toLocaleString("en"));
 export const counted = (count, noun) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;

@@ -2,8 +2,10 @@
 
 import { STEPS_MAX, api, credentials, listRuns, poll, url } from "./api.js";
 import { h, keyed, patch } from "./dom.js";
+import { readablePrompt } from "./fields.js";
 import { field, simplified } from "./form.js";
 import * as format from "./format.js";
+import { ticketLine, withTicket } from "./ticket.js";
 import { empty, heading, loading, problemArea, toast } from "./widgets.js";
 
 const RUNS_MAX = 100;
@@ -23,13 +25,15 @@ export async function openQuestions(signal) {
   return { items: [...byKey.values()], hasMore };
 }
 
-function questionForm({ question, run }, linksToRun) {
+function questionForm({ question, run }, isInInbox, signal) {
   const isApproval = simplified(question.schema).type === "boolean";
   const takesApproval = isApproval || question.schema?.anyOf?.some((choice) => choice.type === "boolean");
   const answer = isApproval ? null : field(question.schema, "Answer");
   const person = credentials.login?.name;
   const [by, comment] = [h("input", { value: person ?? localStorage.by, readonly: Boolean(person), autocomplete: "name" }), h("input")];
   const [problems, report] = problemArea();
+  const ticket = h("div.stack");
+  if (isInInbox) withTicket(run, signal).then((whole) => patch(ticket, ticketLine(whole)));
   let isSending = false;
 
   async function send(input) {
@@ -59,8 +63,9 @@ function questionForm({ question, run }, linksToRun) {
         run.agent !== question.agent && ` in ${run.agent}`),
       h("span.row.muted",
         question.deadline && `Expires ${new Date(question.deadline).toLocaleString([], { dateStyle: "medium", timeStyle: "short" })}`,
-        linksToRun && h("a", { href: url`#/runs/${run.id}` }, `Run ${format.shortID(run.id)}`))),
-    h("p.prompt.prose", format.text(question.prompt)),
+        isInInbox && (run.questions_only ? h("span", `Run ${format.shortID(run.id)}`)
+          : h("a", { href: url`#/runs/${run.id}` }, `Run ${format.shortID(run.id)}`)))),
+    ticket, readablePrompt(question.prompt),
     answer?.element, problems,
     h("div.answer",
       h("label.field", h("span", "Your name", !person && h("span.muted", " (optional)")), by),
@@ -81,7 +86,7 @@ export function inboxPage({ signal }) {
   const [problems, report] = problemArea(note);
   const refresh = poll(signal, 2000, async () => {
     const { items, hasMore } = await openQuestions(signal);
-    keyed(forms, items, (item) => keyOf(item.question), (item) => questionForm(item, true));
+    keyed(forms, items, (item) => keyOf(item.question), (item) => questionForm(item, true, signal));
     patch(note, hasMore && h("p.muted", `These are the questions of the newest ${RUNS_MAX} runs. Older ones appear as you answer.`),
       !items.length && h("div.card", empty("inbox", "No open questions",
         "A run appears here when a tool needs approval, or when an agent or a flow asks a person.")));

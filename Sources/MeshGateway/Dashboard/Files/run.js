@@ -20,6 +20,7 @@ import { progress } from "./progress.js";
 import { Records } from "./records.js";
 import { StepViews, sourceList, traceback } from "./step.js";
 import { StepList } from "./steplist.js";
+import { ticketLine } from "./ticket.js";
 import { Trace } from "./trace.js";
 import { Transcript } from "./transcript.js";
 import { keyOf } from "./tree.js";
@@ -91,6 +92,18 @@ function provenance(run) {
   return entries.some(([, fact]) => fact) && h("section.card.padded", facts(entries));
 }
 
+/** An empty owner names the admin token and channels. Without one, the page would open the caller's own session. */
+const sessionLink = ({ agent, session, owner }, caller) =>
+  link(url`#/sessions/${agent}/${session}` + ((owner ?? null) === (caller?.id ?? null) ? "" : url`?owner=${owner}`), session);
+
+/** For a caller who may answer the run's questions, and can open nothing that the whole page links to. */
+const questionsSummary = (run) => [
+  h("p.small", link("#/inbox", "Inbox"), h("span.muted", " / "), h("span.mono.muted", run.id)),
+  heading([run.agent, runBadge(run)], ["Started ", time(run.created), ". You can see only its questions to you."]),
+  ticketLine(run),
+  run.questions.length === 0 && h("p.card.padded.muted", "It has no open question for you."),
+];
+
 function summary(run, agent, act, caller, trace, stalledChild) {
   function button(title, action) {
     const isRefused = !mayChange(caller) && ["fork", "retry", "settle", "cancel"].includes(action);
@@ -103,7 +116,7 @@ function summary(run, agent, act, caller, trace, stalledChild) {
       h("span.mono.muted", run.id)),
     heading([h("a.plain", { href: url`#/agents/${run.agent}`, title: "Open agent" }, run.agent), runBadge(run), failedLink(run)],
       ["Started ", time(run.created),
-        run.session && [" in session ", link(withQuery(url`#/sessions/${run.agent}/${run.session}`, { owner: run.owner }), run.session)],
+        run.session && [" in session ", sessionLink(run, caller)],
         !run.question && !run.stalled && run.waiting_for && ` · waiting for ${format.clip(run.waiting_for, 300)}`],
       isEditable(agent) && mayChange(caller) && h("a.button", { href: url`#/builder/${run.agent}?run=${run.id}` }, "Edit agent"),
       run.ended && !run.rows && button("Save as case", "save"),
@@ -113,6 +126,7 @@ function summary(run, agent, act, caller, trace, stalledChild) {
       actions.canRetry(run) && button("Retry", "retry"),
       stalledChild?.stalled.unsettled && button("Settle", "settle"),
       !run.ended && button("Cancel run", "cancel")),
+    ticketLine(run),
     run.stalled && stallNotice(run),
     stalledChild && notice("bad", "It waits for a stalled child", [runLink(stalledChild.id), `: ${stalledChild.stalled.reason}.`]),
     (run.status === "failed" || run.error?.code === "undo_failed") && problem(run.error),
@@ -229,6 +243,10 @@ export function runPage({ name: id, rest, query, caller, signal }) {
 
   function render() {
     if (!run || signal.aborted) return;
+    if (run.questions_only) {
+      patch(top, questionsSummary(run));
+      return showQuestions(questions, run);
+    }
     const [isTold, steps, page] = [isStory(), trace.steps(id), trace.pageOf(id)];
     transcript.element.hidden = !isTold;
     story.classList.toggle("has-transcript", isTold);
@@ -264,6 +282,10 @@ export function runPage({ name: id, rest, query, caller, signal }) {
     let view = await trace.read(id, signal);
     // Events name a run by its whole id, and the address may have a prefix.
     if (view.id !== id) return location.replace(withQuery(url`#/runs/${view.id}`, Object.fromEntries(query)));
+    if (view.questions_only) {
+      run = view;
+      return render();
+    }
     // A long run opens at the step in the address. Otherwise it opens at its end, unless it has completed.
     const isSought = isSeeking && !query.has("of");
     if (!run && trace.pageOf(id) && !query.has("page") && (isSought || view.status === "completed")) {
@@ -281,14 +303,14 @@ export function runPage({ name: id, rest, query, caller, signal }) {
     graph = !run.rows && await graphOf(agent, signal);
     render();
   }, report);
-  const refreshChildren = poll(signal, 3000, () => run && trace.isPolled
+  const refreshChildren = poll(signal, 3000, () => run && !run.questions_only && trace.isPolled
     && trace.refresh(new Set([...(isStory() ? transcript : waterfall).unfoldedRuns, oldestOpenChild(run)].filter(Boolean)), signal).then(render));
   const refreshStalls = poll(signal, 3000, async () => {
-    const { runs } = run && !run.ended && oldestOpenChild(run) ? await listRuns({ stalled: "true" }, 100, signal) : { runs: [] };
+    const { runs } = run && !run.ended && !run.questions_only && oldestOpenChild(run) ? await listRuns({ stalled: "true" }, 100, signal) : { runs: [] };
     stalledChild = runs.find((each) => each.stalled && (each.parent === id || trace.runs.has(each.parent)));
   });
   const refreshRecords = poll(signal, 700, async () => {
-    for (const each of run && isStory() ? transcript.shownRuns : []) await records.update(each, signal, renderSoon);
+    for (const each of run && !run.questions_only && isStory() ? transcript.shownRuns : []) await records.update(each, signal, renderSoon);
   }, reportRecords);
   const [renderSoon, refreshSoon] = [throttled(render, 100), throttled(refresh, 400)];
 

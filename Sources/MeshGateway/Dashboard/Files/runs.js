@@ -4,8 +4,10 @@ import { api, listRuns, poll, remember, url, withQuery } from "./api.js";
 import { endedText, failedLink, progressText } from "./children.js";
 import { labeled, mayChange, select } from "./controls.js";
 import { h, patch } from "./dom.js";
+import { visible } from "./fields.js";
 import * as format from "./format.js";
 import { Selection } from "./selection.js";
+import { TicketTitles } from "./ticket.js";
 import { empty, heading, labelPairs, loading, notice, problemArea, runBadge, stateName, table, tabs, tag, time } from "./widgets.js";
 
 const PAGE_SIZES = [25, 50, 100];
@@ -23,11 +25,12 @@ function result(run) {
   return run.output != null && h("p.clip.small.muted", line(run.output));
 }
 
-const COLUMNS = [
+const columns = (titles) => [
   ["Run", (run) => h("a.cover", { href: url`#/runs/${run.id}` }, h("strong.clip", run.agent),
     h("span.mono.muted.small", format.shortID(run.id), run.parent ? " · child" : run.forked_from && " · fork"))],
   ["Status", (run) => [runBadge(run), h("p", failedLink(run))]],
   ["Input and result", (run) => [
+    titles.of(run) && h("p.clip", h("strong", visible(titles.of(run)))),
     h("p.clip", run.rows ? format.counted(run.rows, "row") : run.input === null ? "–" : line(run.input)), result(run),
     h("div.row", labelPairs(run).slice(0, 3).map((pair) => tag(format.clip(pair, 32)))),
   ], "fill"],
@@ -104,6 +107,7 @@ export function runsPage({ query, caller, signal }) {
   const [list, outcome, clearing] = [h("div.card.run-list"), h("div.stack"), h("div.row")];
   const [problems, report] = problemArea(list);
   const selection = new Selection({ filter: () => parameters(filter), redraw: render, reload: () => reload(), signal, mayChange: mayChange(caller) });
+  const titles = new TicketTitles(render, signal);
   const state = (cursor) => ({ ...filter, limit: size !== PAGE_SIZES[0] && size, after: cursor });
   const isFiltered = () => Object.values(filter).flat().some(Boolean);
 
@@ -142,7 +146,7 @@ export function runsPage({ query, caller, signal }) {
     const { runs, next } = page;
     const columns = [
       [selection.checkbox(runs, "Select this page"), (run) => selection.checkbox([run], `Select run ${format.shortID(run.id)}`), "picker"],
-      ...COLUMNS.filter(([, , , isUsed]) => !isUsed || runs.some(isUsed)),
+      ...columns(titles).filter(([, , , isUsed]) => !isUsed || runs.some(isUsed)),
     ];
     const hasMore = Boolean(next || after);
     patch(list, (runs.length > 0 || hasMore) && selection.bar(runs, hasMore),

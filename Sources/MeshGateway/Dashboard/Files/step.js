@@ -4,6 +4,7 @@ import { absent, api, url } from "./api.js";
 import { patches } from "./diff.js";
 import { h } from "./dom.js";
 import { download } from "./download.js";
+import { fields, isObject, readablePrompt } from "./fields.js";
 import * as format from "./format.js";
 import { readAnswer, readRequest } from "./prompt.js";
 import { statusOfError } from "./trace.js";
@@ -11,6 +12,7 @@ import { keyOf } from "./tree.js";
 import { badge, facts, icon, loading, notice, problem, tabs, value } from "./widgets.js";
 
 const MESSAGES_SHOWN = 12;
+const LONG_TEXT = 1000;
 const SDK_FRAME = /^ {2}File "[^"]*\/(meshnode\/_|asyncio\/|concurrent\/futures\/)/;
 const DECISIONS = { pass: ["good", "Passed"], warn: ["warn", "Warned"], redact: ["warn", "Redacted"], block: ["bad", "Blocked"] };
 
@@ -57,16 +59,13 @@ export function traceback(text) {
     : h("pre", frames.join("")))));
 }
 
-/** An argument of several lines, such as code, stands by itself, since JSON would put it on one line. */
+/** Of arguments that are too large to lay out as fields, each long text stands by itself and says where it is cut. */
 export function readableArguments(input) {
-  const entries = input?.constructor === Object ? Object.entries(input) : [];
-  const isLong = ([name, part]) => typeof part === "string" && (name === "code" || part.includes("\n"));
-  if (!entries.some(isLong)) return value(input);
-  const short = entries.filter((entry) => !isLong(entry));
-  return [
-    short.length > 0 && value(Object.fromEntries(short)),
-    entries.filter(isLong).map(([name, text]) => [h("p.small.muted", name), code(text)]),
-  ];
+  if (!isObject(input)) return value(input);
+  if (JSON.stringify(input).length <= format.CHARACTERS_MAX) return h("div.value.arguments", { tabindex: 0 }, fields(input));
+  const isLong = ([, part]) => typeof part === "string" && part.length > LONG_TEXT;
+  const [long, short] = [Object.entries(input).filter(isLong), Object.entries(input).filter((entry) => !isLong(entry))];
+  return [short.length > 0 && value(Object.fromEntries(short)), long.map(([name, text]) => [h("p.small.muted", name), code(text)])];
 }
 
 function readableOutput({ kind, output }) {
@@ -125,9 +124,10 @@ export class StepViews {
     const [inputTitle, outputTitle] = { model: ["Prompt", "Answer"], tool: ["Arguments", "Result"], guardrail: ["Input", "Decision"] }[step.kind]
       ?? ["Input", "Output"];
     const input = detail.input ?? this.records.input(step) ?? this.trace.runs.get(step.child)?.input;
+    const prompt = !this.#isRaw && step.question?.prompt;
     return [
       h("div.halves",
-        (input != null || step.kind !== "guardrail") && section(inputTitle, input == null ? missing("input") : show(input, step.kind === "model" ? readableRequest : readableArguments)),
+        prompt ? section("Question", readablePrompt(prompt)) : (input != null || step.kind !== "guardrail") && section(inputTitle, input == null ? missing("input") : show(input, step.kind === "model" ? readableRequest : readableArguments)),
         section(outputTitle, detail.output != null ? show(detail.output, () => readableOutput(detail))
           : streamed ? value(streamed) : missing("output"))),
       detail.output != null && streamed && step.kind !== "model" && folded("Streamed text", value(streamed)),
