@@ -65,6 +65,8 @@ package enum MeshFeature: String {
     // Need protocol 12.
     case stepTables = "settlements and match_by_input"
     case packageSources
+    case webhookTemplates = "webhook channels with input or base"
+    case ignoredFiles
     case reranking = "RAG pipelines that rerank"
     case contentClassifiers = "content filters with a classifier"
     case markedVariables = "lists of secret and plain variables"
@@ -86,6 +88,7 @@ extension MeshClient {
         switch feature {
         case .stepTables, .packageSources, .markedVariables: self.usesSixthRunFormat
         case .reranking, .contentClassifiers: self.usesSixthRunFormat
+        case .webhookTemplates, .ignoredFiles: self.usesSixthRunFormat
         case .skillCategories: self.usesFifthRunFormat
         case .uninvitedNames, .scratchSpace, .sandboxSettings: self.usesFifthRunFormat
         case .bases: self.usesFifthRunFormat

@@ -91,11 +91,17 @@ public struct RunView: Boxable, Codable, Sendable {
     public var waitingBehind: [String]?
     /// Only if one page of its steps was asked for.
     public var page: Page?
+    /// Only of a ticket's run. A listing may lack it.
+    package var ticket: RunTicket?
+    /// Only if the caller may read no more of the run than its questions.
+    package var questionsOnly: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
         case questions, owner, truncated, sources, files, version, labels, priority, user, stalled, undoing, rows
         case warnings, unpriced, discards, latest, progress, children, withheld, joined, page, deploy
+        case ticket
+        case questionsOnly = "questions_only"
         case waitingBehind = "waiting_behind"
         case unreceivedSignals = "unreceived_signals"
         case forkedFrom = "forked_from"
@@ -134,6 +140,8 @@ public struct RunView: Boxable, Codable, Sendable {
         view.labels = self.labels
         view.priority = self.priority
         view.user = self.user
+        view.ticket = self.ticket
+        view.questionsOnly = true
         return view
     }
 }

@@ -35,12 +35,18 @@ package struct RecordedFiles {
             for file in step.end?.findings?.attachments?.files ?? [] { latest[file.name] = step.start.key }
         }
         let changing = Set(changes.map(\.step.start.key))
+        let all = self.history.findings.flatMap { key, findings in
+            let ignored = Set(findings.workspace?.ignored ?? [])
+            return (findings.attachments?.files ?? []).enumerated()
+                .filter { !changing.contains(key) || latest[$0.element.name] == key }
+                .map { (file: $0.element, step: key, isIgnored: ignored.contains($0.offset)) }
+        }
+        // If not all fit, the newest stay, and those that git ignores get the room that is left.
+        let limited = all.indices.reversed().filter { changing.contains(all[$0].step) }
         var room = ListedFiles()
-        return self.history.findings.reversed().flatMap { key, findings in
-            (findings.attachments?.files ?? []).reversed().filter {
-                !changing.contains(key) || latest[$0.name] == key && room.take($0.size)
-            }.map { (file: $0, step: Optional(key)) }
-        }.reversed()
+        let ranked = limited.filter { !all[$0].isIgnored } + limited.filter { all[$0].isIgnored }
+        let omitted = Set(ranked.filter { !room.take(all[$0].file.size) })
+        return all.indices.filter { !omitted.contains($0) }.map { (file: all[$0].file, step: all[$0].step) }
     }
 
     /// A step includes those inside it, so a model's step stands for its tool calls too.

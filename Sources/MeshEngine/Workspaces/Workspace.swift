@@ -49,8 +49,6 @@ package struct Workspace: Sendable {
 
     /// A run asks this often whether its store has room.
     private static let changesPerCheck = 256
-    /// The size limit for the list of files in one step's entry.
-    private static let listBytesMax = 256 << 10
 
     let attempt: Attempt
     let shared: Shared
@@ -174,7 +172,8 @@ package struct Workspace: Sendable {
             changes = try await state.loose.changes(leaving: draft, since: before, mediaType: self.mediaType, actors)
         } else if !changed.isEmpty || start != nil || after.snapshot.scratch != before.snapshot.scratch {
             if state.changes % Self.changesPerCheck == 0 { try await self.checkRoom(in: after.snapshot.store) }
-            let files = try await self.listing(written, in: draft)
+            let (files, ignored) = try await StepFiles(written, in: draft).listing(
+                marksIgnored: actors.mesh.supports(.ignoredFiles), mediaType: self.mediaType)
             let names = Set(files.map(\.name))
             let rewritten = Set(written)
             let removed = changed.filter { path in
@@ -185,32 +184,10 @@ package struct Workspace: Sendable {
             changes.findings = Findings(attachments: files.isEmpty ? nil : Attachments(files: files))
             changes.findings?.workspace = WorkspaceChange(
                 start: start?.snapshot, before: before.snapshot, after: after.snapshot, packs: packs.sorted(),
-                removed: removed.isEmpty ? nil : removed.suffix(FileTable.countMax).map(\.text))
+                removed: removed.isEmpty ? nil : removed.suffix(FileTable.countMax).map(\.text), ignored: ignored)
         }
         result.files = changes
         return (result, written)
-    }
-
-    /// They stay where they are, since the run holds their packs. Those nearest to the top come first if not all fit.
-    private func listing(_ written: [WorkPath], in draft: SnapshotDraft) async throws -> [ChatFile] {
-        var room = ListedFiles()
-        var bytes = 0
-        var chosen = [(path: WorkPath, entry: FileEntry)]()
-        let candidates = written.filter { !$0.isOfGit && !$0.isSavedOutput }
-            .map { (depth: $0.text.names.count, path: $0) }
-        for (_, path) in candidates.sorted(by: { ($0.depth, $0.path) < ($1.depth, $1.path) }) {
-            guard let entry = draft[path], entry.size > 0, bytes < Self.listBytesMax, room.take(entry.size) else {
-                continue
-            }
-            bytes += path.text.utf8.count + entry.reference.utf8.count
-            chosen.append((path, entry))
-        }
-        var files: [ChatFile] = []
-        for (path, entry) in chosen.sorted(by: { $0.path < $1.path }) {
-            let type = self.mediaType(path.text, try await draft.reader.read(entry, bytesMax: 1))
-            files.append(ChatFile(name: path.text, mediaType: type, size: entry.size, blob: entry.reference))
-        }
-        return files
     }
 
     private func checkRoom(in store: String) async throws {

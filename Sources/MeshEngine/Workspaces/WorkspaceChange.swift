@@ -13,8 +13,10 @@ package struct WorkspaceChange: Codable, Sendable {
     var packs: [String]
     /// The names that leave the run's `files`.
     var removed: [String]?
+    /// The positions, among the step's files, of those that git ignores. Only a step that writes much has them.
+    var ignored: [Int]?
 
-    private enum CodingKeys: String, CodingKey { case start, before, after, packs, removed }
+    private enum CodingKeys: String, CodingKey { case start, before, after, packs, removed, ignored }
 }
 
 extension StepKind {

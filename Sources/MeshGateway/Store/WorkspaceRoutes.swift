@@ -64,10 +64,13 @@ public struct WorkspaceRoutes: RouteGroup {
                 .get, root + path, label: "workspace", teams: .scoped, access: .read, query: scope + query,
                 on: self.engine, handler: handler)
         }
-        add("", ["path", "from", "limit"]) { request in
+        add("", ["path", "from", "limit", "changed"]) { request in
             let limit = try request.number("limit", in: 1...10_000) ?? 1_000
-            let view = try await find(request, false)
-            return .json(try view.list(within: Self.path(in: request), from: request.value("from") ?? "", limit: limit))
+            let isChanged = try request.flag("changed")
+            let view = try await find(request, isChanged)
+            let (top, first) = (try Self.path(in: request), request.value("from") ?? "")
+            guard isChanged else { return .json(try view.list(within: top, from: first, limit: limit)) }
+            return .json(try await view.listChanged(within: top, from: first, limit: limit))
         }
         add("/diff", ["path", "from", "ignored", "brief"]) { request in
             let diff = try await find(request, true).diff(

@@ -168,6 +168,7 @@ extension Questions {
         if !answerers.contains(where: { $0.caller.sees(namespace: run.record.tags?.namespace) }) {
             view.labels = [:]
             view.user = nil
+            view.ticket = nil
         }
         return view
     }

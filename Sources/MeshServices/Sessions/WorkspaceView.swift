@@ -16,6 +16,8 @@ package struct WorkspaceView: Sendable {
             /// RFC 3339.
             package var modified: String
             package var target: String?
+            /// Only in a list of changes: `added`, `modified` or `deleted`.
+            package var change: String?
         }
 
         package var files: [Entry]
@@ -103,12 +105,30 @@ package struct WorkspaceView: Sendable {
 
     package func list(within top: WorkPath?, from first: String, limit: Int) throws -> Listing {
         try self.checkExists(top)
-        let rest = self.manifest.entries(within: top).drop { $0.path.text.utf8.lexicographicallyPrecedes(first.utf8) }
+        return self.page(of: self.manifest.entries(within: top), from: first, limit: limit) { _ in nil }
+    }
+
+    /// The files and links that the diff has. A deleted one is listed as it was.
+    package func listChanged(within top: WorkPath?, from first: String, limit: Int) async throws -> Listing {
+        let earlier = try await Manifest(loading: self.earlier, using: self.actors)
+        if let top, earlier[top] == nil { try self.checkExists(top) }
+        let files = try await ChangedFiles(
+            from: earlier, to: self.manifest, within: top, includesIgnored: false, reading: PackReader(self.actors)
+        ).files
+        let changes = Dictionary(uniqueKeysWithValues: files.map { ($0.path, $0.change) })
+        let entries = files.compactMap { file in (file.new ?? file.old).map { (path: file.path, entry: $0) } }
+        return self.page(of: entries, from: first, limit: limit) { changes[$0] }
+    }
+
+    private func page(
+        of entries: [(path: WorkPath, entry: FileEntry)], from first: String, limit: Int, change: (WorkPath) -> String?
+    ) -> Listing {
+        let rest = entries.drop { $0.path.text.utf8.lexicographicallyPrecedes(first.utf8) }
         let files = rest.prefix(limit).map { path, entry in
             Listing.Entry(
                 path: path.text, type: entry.isDirectory ? "directory" : entry.target == nil ? "file" : "link",
                 size: entry.size, mode: String(entry.mode, radix: 8), modified: wallTime(entry.milliseconds),
-                target: entry.target)
+                target: entry.target, change: change(path))
         }
         return Listing(files: files, next: rest.dropFirst(limit).first?.path.text, openRun: self.openRun)
     }
@@ -161,8 +181,7 @@ package struct WorkspaceView: Sendable {
             }
             let patch = try await Patch.text(
                 of: file.path, from: file.old, to: file.new, detail: detail, reading: reader)
-            let change = file.old == nil ? "added" : file.new == nil ? "deleted" : "modified"
-            diff.changes.append(Diff.Change(path: file.path.text, change: change, patch: patch))
+            diff.changes.append(Diff.Change(path: file.path.text, change: file.change, patch: patch))
             bytes += patch.utf8.count
         }
         return diff
@@ -178,4 +197,8 @@ package struct WorkspaceView: Sendable {
         }
         return Array(position.utf8.dropFirst(prefix.count))
     }
+}
+
+extension ChangedFiles.File {
+    fileprivate var change: String { self.old == nil ? "added" : self.new == nil ? "deleted" : "modified" }
 }
