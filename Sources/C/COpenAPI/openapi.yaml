@@ -54,6 +54,7 @@ paths:
       operationId: getAgent
       tags: [Runs]
       summary: Read an agent's description and schemas.
+      parameters: [{name: session, in: query, schema: {type: string}, description: "Adds `channel_session` if this name is that of a channel's session, and the caller has another owner."}]
       responses: {'200': {description: OK, headers: &keyPrefix {Meshnode-Key-Prefix: {$ref: '#/components/headers/KeyPrefix'}, Meshnode-Session-Key-Prefix: {$ref: '#/components/headers/SessionKeyPrefix'}}, content: {application/json: {schema: {$ref: '#/components/schemas/Agent'}}}}, default: *error}
   /v1/agents/{name}/run:
     parameters: [{$ref: '#/components/parameters/Name'}]
@@ -70,6 +71,7 @@ paths:
         - {$ref: '#/components/parameters/ProviderName'}
         - {$ref: '#/components/parameters/ProviderKey'}
         - {name: Prefer, in: header, schema: {type: string}, description: '`respond-async` answers as soon as the run is durable.'}
+        - {name: owner, in: query, schema: {type: string}, description: "For an admin: continues this owner's session, which must exist. The empty name stands for the admin token and channels."}
       requestBody:
         required: true
         content:
@@ -1584,7 +1586,8 @@ paths:
       tags: [Channels]
       summary: Receive messages, a signed event, or a click on a button in Slack.
       description: The type is webhook, slack or whatsapp. The status is `failed` for a repeated event whose run has failed.
-      parameters: [{name: X-Hub-Signature-256, in: header, schema: {type: string}, description: sha256= and the HMAC of the body.}]
+      parameters: [{name: X-Hub-Signature-256, in: header, schema: {type: string}, description: sha256= and the HMAC of the body.},
+                   {name: X-Gitlab-Token, in: header, schema: {type: string}, description: "GitLab's secret token, for the type webhook."}]
       requestBody: {required: true, content: {application/json: {schema: {type: object}}, application/x-www-form-urlencoded: {schema: {type: object}}}}
       responses:
         '200':
@@ -1593,7 +1596,8 @@ paths:
             application/json:
               schema:
                 type: object
-                properties: {status: {type: string}, runs: {$ref: '#/components/schemas/Names'}, run: {type: string}, output: {}, challenge: {type: string}, hint: {type: string}}
+                properties: {status: {type: string}, runs: {$ref: '#/components/schemas/Names'}, run: {type: string}, output: {}, challenge: {type: string}, hint: {type: string},
+                  reason: {type: string, description: Why no run has started.}, warnings: {type: array, items: {type: string}}}
         default: *error
   /v1/channels/whatsapp/webhook:
     get:
@@ -1619,7 +1623,8 @@ paths:
               schema:
                 type: object
                 required: [status]
-                properties: {status: {type: string}, runs: {$ref: '#/components/schemas/Names'}, run: {type: string}, output: {}}
+                properties: {status: {type: string}, runs: {$ref: '#/components/schemas/Names'}, run: {type: string}, output: {},
+                  reason: {type: string, description: Why no run has started.}, warnings: {type: array, items: {type: string}}}
         default: *error
   /v1/kv:
     parameters: [{name: namespace, in: query, schema: {type: string}}]
@@ -1815,6 +1820,7 @@ paths:
         - {$ref: '#/components/parameters/Owner'}
         - {$ref: '#/components/parameters/WorkspacePath'}
         - {$ref: '#/components/parameters/WorkspaceFrom'}
+        - {$ref: '#/components/parameters/WorkspaceChanged'}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000}, description: 'The default is 1,000.'}
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkspaceListing'}}}}, default: *error}
     put:
@@ -1917,6 +1923,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/WorkspacePath'}
         - {$ref: '#/components/parameters/WorkspaceFrom'}
+        - {$ref: '#/components/parameters/WorkspaceChanged'}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000}, description: 'The default is 1,000.'}
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkspaceListing'}}}}, default: *error}
     put:
@@ -1988,6 +1995,7 @@ paths:
         - {$ref: '#/components/parameters/WorkspaceStep'}
         - {$ref: '#/components/parameters/WorkspacePath'}
         - {$ref: '#/components/parameters/WorkspaceFrom'}
+        - {$ref: '#/components/parameters/WorkspaceChanged'}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000}, description: 'The default is 1,000.'}
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkspaceListing'}}}}, default: *error}
   /v1/runs/{id}/workspace/file:
@@ -3441,6 +3449,7 @@ components:
     WorkspacePath: {name: path, in: query, schema: {type: string}, description: A directory or a file. The default is the whole workspace.}
     DiffIgnored: {name: ignored, in: query, schema: {type: boolean}, description: Includes the files that git ignores.}
     DiffBrief: {name: brief, in: query, schema: {type: boolean}, description: 'For display: a binary file, or one of more than 1 MiB, is only named.'}
+    WorkspaceChanged: {name: changed, in: query, schema: {type: boolean}, description: 'Only the files and links that the diff has, with their `change`.'}
     WorkspaceFrom: {name: from, in: query, schema: {type: string}, description: The `next` of the previous page.}
     WorkspaceStep: {name: step, in: query, schema: {type: string}, description: 'The key of a step that has ended, for the files after it.'}
     FilesStep: {name: step, in: query, schema: {type: string}, description: "With `run`, the key of a step: the own files are the run's workspace after it."}
@@ -3651,6 +3660,8 @@ components:
          user: {type: [string, 'null']}, forked_from: {type: [string, 'null']}, retried_as: {type: string},
          continued_as: {type: string}, continued_from: {type: string}, undoing: {type: boolean}, rows: {type: integer},
          joined: {type: string, description: "The run that has taken its message. It ends with that run's status and output, and has no usage."},
+         ticket: {type: object, required: [title], properties: {title: {type: string}, url: {type: string}}, description: "Of a ticket's run. A listing may lack it."},
+         questions_only: {type: boolean, description: The caller may read no more of the run than its questions.},
          withheld: {type: boolean, description: The guardrails of a run above it keep its values from this caller.},
          discards: {type: array, items: {type: string}, description: The completed steps that a retry does not keep. Only in its answer.},
          stalled: {type: [object, 'null'], required: [step, reason], properties: {step: {type: [string, 'null']}, reason: {type: string},
@@ -3826,7 +3837,8 @@ components:
             properties:
               {path: {type: string}, type: {enum: [file, directory, link]}, size: {type: integer},
                mode: {type: string, description: In octal digits.}, modified: {type: string, format: date-time},
-               target: {type: string, description: Of a link.}}
+               target: {type: string, description: Of a link.},
+               change: {enum: [added, modified, deleted], description: 'Only with `changed`. A deleted file is listed as it was.'}}
         next: {type: string}
         open_run: {type: string, description: The session's run whose changes it does not have yet.}
     WorkspaceDiff:
@@ -3943,7 +3955,9 @@ components:
          labels: {$ref: '#/components/schemas/Labels'}, version: {type: [string, 'null']}, input_schema: {}, output_schema: {},
          chunk_schema: {}, streaming: {type: boolean}, invocable: {type: boolean}, tags: {$ref: '#/components/schemas/Names'},
          tools: {$ref: '#/components/schemas/Names'}, workers: {type: [integer, 'null']}, mcp: {type: boolean},
-         record_steps: {type: boolean}, paused: {type: boolean, description: Its queue is paused.}}
+         record_steps: {type: boolean}, paused: {type: boolean, description: Its queue is paused.},
+         channel_session: {type: object, required: [type], properties: {type: {type: string, description: Of the channel.},
+           owner: {type: string, description: 'Missing if the caller may not read the session, which then need not exist.'}}}}
     Session:
       type: object
       required: [agent, session, title, messages, running, waiting, next]

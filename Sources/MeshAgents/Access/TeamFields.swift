@@ -176,7 +176,7 @@ indirect enum TeamFields: Sendable {
         "client_id scope audience resource issuer token_url", ["client_secret": .withoutVariables])
 
     private static let channelFields = fields(
-        "type rate_limit events when session user labels",
+        "type rate_limit events when session user labels input base",
         [
             "config": .fields(
                 "reply_url api_url replies senders",

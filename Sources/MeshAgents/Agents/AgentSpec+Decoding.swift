@@ -60,6 +60,7 @@ extension AgentSpec: Decodable {
         self.permissions = try ToolPermissions(spec.section("permissions"))
         self.memory = try MemorySpec(in: spec)
         self.channels = try spec.optional("channels", as: [Tolerated<Channel>].self)?.compactMap(\.value) ?? []
+        if !self.tools.contains(where: \.usesWorkspace) { try self.channels.refuseBases(in: spec) }
         // The sessions of a channel belong to different people.
         if !self.channels.isEmpty, self.memory.semantic?.isPerSession == nil {
             self.memory.semantic?.isPerSession = true

@@ -9,11 +9,13 @@ internal import MeshStore
 /// The receiving side of an agent's channels of one type. Its callers have no token, so its errors reveal nothing.
 public struct ChannelInbox: Sendable {
     package enum Receipt {
-        case started([String])
+        case started([String], warnings: [String])
+        /// No run has started, for this reason.
+        case skipped(String)
         /// The event has come before, and its run has failed.
         case failed(String)
         /// The caller gets the run's answer as the response to its request.
-        case awaited(String)
+        case awaited(String, warnings: [String])
         /// Slack's check of the URL.
         case challenge(String)
     }
@@ -25,9 +27,9 @@ public struct ChannelInbox: Sendable {
         hint: "set the channel's variables for every node, or check its secrets with 'meshnode secrets list'")
 
     let agent: String
-    /// Not empty. A request belongs to the first whose secret has signed it.
+    /// Not empty. A request is offered, in order, to those whose secret has signed it.
     let channels: [Channel]
-    private let sessionPrefix: String
+    let sessionPrefix: String
     private(set) var service: AgentService
 
     /// Without a name, the agent is the only one that has a channel of this type. Teams' channels do not count.
@@ -97,93 +99,37 @@ public struct ChannelInbox: Sendable {
 
     /// Refuses a request that no secret can have signed, so that its body need not be read.
     package func checkIsSigned(_ header: (String) -> String?) throws {
-        if WebhookSignature(header) == nil { _ = try self.authenticate([], by: nil) }
+        if WebhookSignature.all(in: header).isEmpty { _ = try self.authenticate([], by: []) }
     }
 
     /// Starts a run for an event, or for each message. One that arrives again has the same run.
     package func receive(_ body: [UInt8], header: (String) -> String?, tools: ToolEnvironment) async throws -> Receipt {
         await SecretVault.fetchKeys(for: self.channels.flatMap(\.storedSecrets))
-        let (signature, index) = try self.authenticate(body, by: WebhookSignature(header))
-        var inbox = self
-        inbox.service.caller = self.channels[index].caller
-        return try await inbox.receive(body, signature, at: index, header: header, http: tools.http)
+        let (signed, unread) = try self.authenticate(body, by: WebhookSignature.all(in: header))
+        do { try AgentLimits.checkUnparsed(body, as: "the body") } catch {
+            throw MeshError(.tooLarge, error.message, hint: error.hint)
+        }
+        let json = EventBody.json(of: body, type: header("Content-Type"))
+        if signed[0].signature.scheme == .slack, let json {
+            if json["type"] == "url_verification" { return .challenge(json["challenge"]?.text ?? "") }
+            if json["ssl_check"] != nil { return .skipped("Slack's check of the certificate is no event") }
+            if SlackEvent(body: json).isOwn { return .skipped("the event comes from the Slack app itself") }
+        }
+        let delivery = ChannelDelivery(inbox: self, signed: signed, unread: unread, json: json, http: tools.http)
+        return try await delivery.receive(header: header)
     }
 
     /// Takes what has come over the Socket Mode connection of a Slack channel. Returns once its effect is durable.
     func receive(fromSocket payload: JSONValue, at index: Int, http: OutboundClient) async throws {
         guard let api = self.channels[index].slack else { return }
+        _ = try await SlackInbox(inbox: self.acting(as: index), index: index, api: api, http: http).receive(payload)
+    }
+
+    /// Its runs and sessions are those of this channel's caller.
+    func acting(as index: Int) -> ChannelInbox {
         var inbox = self
         inbox.service.caller = self.channels[index].caller
-        _ = try await SlackInbox(inbox: inbox, index: index, api: api, http: http).receive(payload)
-    }
-
-    private func receive(
-        _ body: [UInt8], _ signature: WebhookSignature, at index: Int, header: (String) -> String?, http: OutboundClient
-    )
-        async throws -> Receipt
-    {
-        do { try AgentLimits.checkUnparsed(body, as: "the body") } catch {
-            throw MeshError(.tooLarge, error.message, hint: error.hint)
-        }
-        let channel = self.channels[index]
-        let json = EventBody.json(of: body, type: header("Content-Type"))
-        if signature.scheme == .slack, let json {
-            if json["type"] == "url_verification" { return .challenge(json["challenge"]?.text ?? "") }
-            // Slack checks the certificate of a command's URL with a request that is no event.
-            if json["ssl_check"] != nil || SlackEvent(body: json).isOwn { return .started([]) }
-        }
-        if let api = channel.slack {
-            guard signature.scheme == .slack, let json else {
-                throw MeshError(.invalidArgument, "this channel takes only the requests of Slack")
-            }
-            return .started(try await SlackInbox(inbox: self, index: index, api: api, http: http).receive(json))
-        }
-        // GitHub's scheme does not sign the delivery id, so that must not turn a message into an event.
-        if channel.kind == .webhook,
-            signature.scheme != .github || signature.id != nil && (try? channel.messages(in: json)) == nil
-        {
-            return try await self.receive(event: json, named: header("X-GitHub-Event"), signature, at: index)
-        }
-        var runs: [String] = []
-        for message in try channel.messages(in: json) {
-            var given = self.start(.string(message.text), id: message.id, from: message.sender, at: index)
-            given.session = self.sessionPrefix + message.sender + (message.session.map { ":" + $0 } ?? "")
-            given.user = self.service.user(message.sender)
-            let fields = ["id": message.id, "sender": message.sender, "text": message.text].mapValues(JSONValue.string)
-            guard
-                let start = try channel.rules.applying(
-                    to: given, event: (channel.kind == .webhook ? json : nil) ?? .object(fields)),
-                try await self.admits(start, from: message.sender, channel.limit ?? Self.messageLimit)
-            else { continue }
-            runs.append(try await self.service.start(start))
-        }
-        guard !runs.isEmpty else { return .started([]) }
-        return channel.kind == .webhook && channel.replyURL == nil ? .awaited(runs[0]) : .started(runs)
-    }
-
-    private func receive(event: JSONValue?, named name: String?, _ signature: WebhookSignature, at index: Int)
-        async throws -> Receipt
-    {
-        guard let event else {
-            throw MeshError(
-                .invalidArgument, "the event is neither JSON nor a form", hint: "let the sender post application/json")
-        }
-        let isSlack = signature.scheme == .slack
-        let sender = signature.scheme.rawValue
-        let own = isSlack ? event["event_id"] ?? event["trigger_id"] : event["id"]
-        let id = signature.id ?? own?.string ?? digest(event.json)
-        let type = isSlack ? (event["event"] ?? event)["type"] ?? event["command"] : event["type"]
-        let given = self.start(
-            event, id: id, from: sender, event: signature.scheme == .github ? name : type?.string, at: index)
-        if let run = try await self.earlierRun(of: given) {
-            let latest = try await self.service.latest(of: run)
-            return try await self.service.find(latest, detail: .none)?.status == .failed
-                ? .failed(latest) : .started([run])
-        }
-        guard var start = try self.channels[index].rules.applying(to: given, event: event) else { return .started([]) }
-        start.isNeverResent = true
-        _ = try await self.admits(start, from: sender, self.channels[index].limit)
-        return .started([try await self.service.start(start)])
+        return inbox
     }
 
     /// The body of a redelivery may differ, which a start would refuse.
@@ -192,26 +138,32 @@ public struct ChannelInbox: Sendable {
         return try await self.service.record(of: run) == nil ? nil : run
     }
 
-    private func authenticate(_ body: [UInt8], by signature: WebhookSignature?) throws -> (WebhookSignature, Int) {
+    /// Returns the channels that have signed the request, at least one, and those whose secret this node lacks.
+    private func authenticate(_ body: [UInt8], by signatures: [WebhookSignature]) throws
+        -> (signed: [ChannelDelivery.Signed], unread: [Int])
+    {
         let secrets = self.channels.map { try? $0.secret?.read().revealSecret() }
-        guard let signature,
-            let index = secrets.firstIndex(where: { $0.map { signature.matches(body, secret: $0) } ?? false })
-        else {
-            let isLacking = zip(self.channels, secrets).contains { $0.secret != nil && $1 == nil }
-            guard !isLacking else { throw Self.lackingSecret }
-            throw MeshError(
-                .unauthenticated, "the signature is missing or wrong",
-                hint: "check that the sender has the channel's secret; "
-                    + "X-Hub-Signature-256 is 'sha256=' and the HMAC-SHA256 of the body, in hexadecimal; "
-                    + "an event may have Stripe-Signature, X-Slack-Signature, webhook-signature or svix-signature instead"
-            )
+        let unread = self.channels.indices.filter { self.channels[$0].secret != nil && secrets[$0] == nil }
+        let offered = signatures.filter { $0.scheme != .gitlab || self.channels[0].kind == .webhook }
+        var signed: [ChannelDelivery.Signed] = []
+        var isStale = false
+        for case (let index, let secret?) in secrets.enumerated() {
+            let matching = offered.filter { $0.matches(body, secret: secret) }
+            if let fresh = matching.first(where: \.isFresh) { signed.append((index, fresh)) }
+            isStale = isStale || !matching.isEmpty
         }
-        guard signature.isFresh else {
+        guard signed.isEmpty else { return (signed, unread) }
+        guard !isStale else {
             throw MeshError(
                 .unauthenticated, "the signature's timestamp is not within five minutes of this node's clock",
                 hint: "sign each delivery with the current time in seconds")
         }
-        return (signature, index)
+        guard unread.isEmpty else { throw Self.lackingSecret }
+        throw MeshError(
+            .unauthenticated, "the signature is missing or wrong",
+            hint: "check that the sender has the channel's secret; "
+                + "X-Hub-Signature-256 is 'sha256=' and the HMAC-SHA256 of the body, in hexadecimal; an event may have "
+                + "Stripe-Signature, X-Slack-Signature, webhook-signature, svix-signature or X-Gitlab-Token instead")
     }
 
     func start(_ input: JSONValue, id: String, from sender: String, event: String? = nil, at index: Int)
@@ -223,11 +175,13 @@ public struct ChannelInbox: Sendable {
         return RunStart(agent: self.agent, input: input, variables: ["channel": .object(origin)], idempotencyKey: key)
     }
 
-    func admits(_ start: RunStart, from sender: String, _ limit: RateLimit?) async throws -> Bool {
+    /// - Parameter rank: the channel's place among those with its secret, each of which counts by itself.
+    func admits(_ start: RunStart, from sender: String, _ limit: RateLimit?, rank: Int = 0) async throws -> Bool {
         let kind = self.channels[0].kind
+        let counter = kind.rawValue + (rank == 0 ? "" : "/\(rank)")
         do {
             try await limit?.admit(
-                start.idempotencyKey ?? "", to: "the sender", name: digest(self.agent, kind.rawValue, sender),
+                start.idempotencyKey ?? "", to: "the sender", name: digest(self.agent, counter, sender),
                 using: self.service.actors)
             return true
         } catch let error as AgentError {

@@ -2,9 +2,9 @@ internal import CSodium
 internal import MeshAPI
 internal import MeshCore
 
-/// The signatures in a request's headers, in the scheme of its sender. Every scheme uses HMAC-SHA256.
+/// The signatures in a request's headers, in the scheme of its sender. All but GitLab's token use HMAC-SHA256.
 package struct WebhookSignature {
-    enum Scheme: String { case github, stripe, slack, standard }
+    enum Scheme: String { case github, stripe, slack, standard, gitlab }
 
     private static let toleranceSeconds: UInt64 = 300
 
@@ -15,8 +15,21 @@ package struct WebhookSignature {
     /// A sender that is changing its secret sends several.
     private let offered: [Substring]
 
+    /// GitLab may send a signature and a token, each with a secret of its own.
+    static func all(in header: (String) -> String?) -> [WebhookSignature] {
+        [Self(header), Self(tokenIn: header)].compactMap(\.self)
+    }
+
+    private init?(tokenIn header: (String) -> String?) {
+        guard let token = header("X-Gitlab-Token"), !token.isEmpty else { return nil }
+        self.scheme = .gitlab
+        // The time of a comparison would reveal the secret's length.
+        self.offered = [Self.hex(of: [], secret: token)[...]]
+        self.id = [header("Idempotency-Key"), header("webhook-id")].compactMap(\.self).first { !$0.isEmpty }
+    }
+
     /// Nil for a request without a signature.
-    init?(_ header: (String) -> String?) {
+    private init?(_ header: (String) -> String?) {
         if let signature = header("X-Hub-Signature-256") {
             self.scheme = .github
             self.offered = [signature[...]]
@@ -44,16 +57,17 @@ package struct WebhookSignature {
             case .stripe: "v1=" + Self.hex(of: "\(self.timestamp).".utf8 + body, secret: secret)
             case .slack: "v0=" + Self.hex(of: "v0:\(self.timestamp):".utf8 + body, secret: secret)
             case .standard: Self.standard(of: "\(self.id ?? "").\(self.timestamp).".utf8 + body, secret: secret)
+            case .gitlab: Self.hex(of: [], secret: secret)
             }
         guard let expected else { return false }
         return self.offered.contains { Channel.isEqual(String($0), expected) }
     }
 
-    /// GitHub signs no time.
+    /// GitHub signs no time, and GitLab's token signs nothing.
     var isFresh: Bool {
         let now = wallClock() / 1_000
         let time = UInt64(self.timestamp) ?? 0
-        return self.scheme == .github || max(now, time) - min(now, time) <= Self.toleranceSeconds
+        return [.github, .gitlab].contains(self.scheme) || max(now, time) - min(now, time) <= Self.toleranceSeconds
     }
 
     /// The value of `webhook-signature`. Nil unless the secret is base64, with or without `whsec_` and padding.

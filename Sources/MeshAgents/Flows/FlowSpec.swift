@@ -77,6 +77,7 @@ public struct FlowSpec: Sendable, Decodable {
         self.retention = try Retention(spec)
         self.undoesOnFailure = try spec.optional("undo_on_failure") ?? false
         self.channels = try spec.optional("channels") ?? []
+        try self.channels.refuseBases(in: spec)
         self.contract.mcp = try spec.optional("mcp")
         self.contract.recordsSteps = try spec.optional("record_steps")
         // `definition` reads these into the placement.

@@ -29,6 +29,14 @@ extension AgentService {
         return service
     }
 
+    /// For runs of another owner, whose usage the limits of this caller's key must not be measured against.
+    package var withoutOwnBudget: AgentService {
+        var service = self
+        service.caller.tokensPerDay = nil
+        service.caller.userTokensPerDay = nil
+        return service
+    }
+
     /// The agent's definition, with an error that names no agent outside the caller's patterns.
     package func definition(of name: String) throws -> (agent: Agent, stored: StoredAgent) {
         try self.permissions.checkMayUse(name)

@@ -49,6 +49,12 @@ enum NewerFields {
         return self.first(of: self.paths[kind], in: document)
     }
 
+    static func hasWebhookTemplates(_ document: JSONValue) -> Bool {
+        ((document["spec"] ?? document)["channels"]?.array ?? []).contains { channel in
+            channel["type"] == "webhook" && channel["input"] ?? channel["base"] != nil
+        }
+    }
+
     static func hasScratch(_ document: JSONValue) -> Bool {
         self.first(of: ["tools.*.config.scratch", "tools.*.sandbox.scratch"], in: document) != nil
     }
@@ -117,6 +123,11 @@ extension MeshClient {
                     throw error
                 }
             }
+        }
+        if !self.supports(.webhookTemplates),
+            definitions.contains(where: { NewerFields.hasWebhookTemplates($0.json ?? .null) })
+        {
+            try await self.awaitSupport(of: .webhookTemplates)
         }
         if !self.supports(.slackOptions), definitions.contains(where: \.hasSlackOptions) {
             try await self.awaitSupport(of: .slackOptions)

@@ -22,6 +22,8 @@ final class RouteAudit: Sendable {
         case store(AuditEntry.Action)
         /// If the message may change a schedule or another system actor.
         case message
+        /// If an admin names another owner.
+        case forOwner
     }
 
     private static let table: [(rule: Rule, routes: String)] = [
@@ -65,6 +67,7 @@ final class RouteAudit: Sendable {
         (.ofAdmins(.dataDeleted), "POST /v1/agents/{name}/sessions/{session}/rewind"),
         (.ofAdmins(.dataDeleted), "DELETE /v1/memory/{name}/history/{session}, DELETE /v1/memory/{name}/episodic"),
         (.ofAdmins(.dataDeleted), "DELETE /v1/memory/{name}/semantic"),
+        (.forOwner, "POST /v1/agents/{name}/run"),
         (.always(.toolExecuted), "POST /v1/tools/execute"),
         (.always(.eventRaised), "POST /v1/events"),
     ]
@@ -115,6 +118,7 @@ final class RouteAudit: Sendable {
         case .elsewhere, .changesNothing: return nil
         case .always(let action): return action
         case .ofAdmins(let action): return request.caller.role == .admin ? action : nil
+        case .forOwner: return request.caller.role == .admin && request.query["owner"] != nil ? .adminRequest : nil
         case .message:
             guard let path = try? ActorPath(request["**"]), path.isReserved,
                 let kind = path.segments.dropFirst().first, !Self.plainActors.contains(kind)

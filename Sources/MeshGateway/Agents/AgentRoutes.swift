@@ -1,6 +1,7 @@
 package import HTTPTypes
 package import HummingbirdCore
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 public import MeshEngine
 internal import MeshRuns
@@ -19,23 +20,62 @@ public struct AgentRoutes: RouteGroup {
         ) {
             try self.list($0)
         }
-        routes.add(.get, "/v1/agents/{name}", label: "agents", teams: .scoped, access: .read, on: self.engine) {
+        routes.add(
+            .get, "/v1/agents/{name}", label: "agents", teams: .scoped, access: .read, query: ["session"],
+            on: self.engine
+        ) {
             let service = $0.agents(self.engine)
-            var response = Response.json(try service.agent($0["name"]))
+            var response = try await Self.describe($0["name"], session: $0.value("session"), for: service)
             Self.suggestKeys(for: $0["name"], of: service, in: &response)
             return response
         }
         routes.add(
-            .post, "/v1/agents/{name}/run", label: "run", teams: .scoped, access: .invoke, options: .largeBody,
+            .post, "/v1/agents/{name}/run", label: "run", teams: .scoped, access: .invoke, query: ["owner"],
+            options: .largeBody,
             on: self.engine
         ) {
-            let service = $0.agents(self.engine)
+            var service = $0.agents(self.engine)
             var call = try RunCall($0, for: service)
             if let scope = service.caller.browser { try call.confine(to: scope) }
+            if let owner = $0.value("owner") {
+                service = try await Self.continuing(&call.start, of: owner, as: service)
+            }
             var response = try await Self.run(call, service)
             if call.start.idempotencyKey != nil { Self.suggestKeys(for: $0["name"], of: service, in: &response) }
             return response
         }
+    }
+
+    private static func describe(_ agent: String, session: String?, for service: AgentService) async throws -> Response
+    {
+        let contract = try service.agent(agent)
+        guard let session, let found = try await ChannelSession.find(session, of: agent, for: service),
+            var fields = try JSON.decode(JSONValue.self, from: JSON.encode(contract)).object
+        else { return .json(contract) }
+        fields["channel_session"] = try JSON.decode(JSONValue.self, from: JSON.encode(found))
+        return .json(JSONValue.object(fields))
+    }
+
+    /// The service with which an admin adds a run to another owner's session. The admin's budget still applies.
+    private static func continuing(_ start: inout RunStart, of owner: String, as service: AgentService) async throws
+        -> AgentService
+    {
+        guard owner != service.caller.id ?? "" else { return service }
+        guard service.caller.role == .admin, service.caller.browser == nil else {
+            throw AccessError(
+                .forbidden, "only an admin may continue another owner's session", hint: "leave out 'owner'")
+        }
+        guard let session = start.session else {
+            throw MeshError(.invalidArgument, "'owner' applies to a session", hint: "name one, or leave it out")
+        }
+        let owners = try service.viewing(owner).withoutOwnBudget
+        guard try await owners.hasSession(session, of: start.agent) else {
+            throw MeshError(
+                .notFound, "the agent '\(start.agent)' has no session '\(session)' of the owner '\(owner.prefix(200))'",
+                hint: "'meshnode sessions list' shows the sessions and their owners")
+        }
+        start.payer = Payer(service.caller)
+        return owners
     }
 
     private static func suggestKeys(for agent: String, of service: AgentService, in response: inout Response) {

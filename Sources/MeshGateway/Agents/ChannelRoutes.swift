@@ -59,17 +59,23 @@ public struct ChannelRoutes: RouteGroup {
         try inbox.checkIsSigned(header)
         switch try await inbox.receive(self.bodies.read(request), header: header, tools: self.tools) {
         case .challenge(let challenge): return .json(["challenge": .string(challenge)] as JSONValue)
-        case .started(let runs):
-            return .json(["status": "ok", "runs": .array(runs.map(JSONValue.string))] as JSONValue)
+        case .started(let runs, let warnings):
+            return Self.answer(["status": "ok", "runs": .array(runs.map(JSONValue.string))], warnings)
+        case .skipped(let reason): return .json(["status": "ok", "runs": [], "reason": .string(reason)] as JSONValue)
         case .failed(let run):
             let hint =
                 "this event has come before, and its run has failed; 'meshnode runs retry \(run)' handles it again"
             return .json(["status": "failed", "runs": [.string(run)], "hint": .string(hint)] as JSONValue)
-        case .awaited(let id):
+        case .awaited(let id, let warnings):
             let run = try await self.service.endOrQuestion(of: id).view
-            return .json(
-                ["run": .string(id), "status": .string(run.status.rawValue), "output": run.output ?? .null] as JSONValue
-            )
+            return Self.answer(
+                ["run": .string(id), "status": .string(run.status.rawValue), "output": run.output ?? .null], warnings)
         }
+    }
+
+    private static func answer(_ fields: JSONObject, _ warnings: [String]) -> Response {
+        var fields = fields
+        if !warnings.isEmpty { fields["warnings"] = .array(warnings.map(JSONValue.string)) }
+        return .json(JSONValue.object(fields))
     }
 }

@@ -42,7 +42,9 @@ extension RunClient {
 
     /// A session without its messages.
     func state(of session: String, agent: String) async -> SessionView? {
-        let path = "/v1/agents/\(percentEncoded(agent))/sessions/\(percentEncoded(session))?after=\(Int32.max)"
+        let path =
+            "/v1/agents/\(percentEncoded(agent))/sessions/\(percentEncoded(session))"
+            + query(["after": String(Int32.max), "owner": self.owner])
         return try? await self.ask { try await $0.decoded(SessionView.self, path).value }
     }
 

@@ -19,10 +19,13 @@ struct RunClient: Sendable {
     static let outageMax = Duration.seconds(60)
     private static let postTimeout = Duration.seconds(45)
 
+    /// The owner of the sessions that it names. Nil is the caller.
+    let owner: String?
     private let failover: Failover
     private let prefixes = KeyPrefixes()
 
-    init(addresses: [NodeAddress]) {
+    init(addresses: [NodeAddress], owner: String? = nil) {
+        self.owner = owner
         self.failover = Failover(addresses.map { NodeAPI($0) }) { cause, node in
             let error = cause is NodeFailure ? node.failure(cause) : cause
             return (error, (error as? CommandFailure)?.setback)
@@ -46,7 +49,8 @@ struct RunClient: Sendable {
     func start(_ agent: String, body: JSONValue, key: String?) async throws -> (run: RunView, json: [UInt8]) {
         let key = key ?? self.newKey(for: agent, session: body["session"]?.string)
         let headers = [("Prefer", "respond-async"), ("Idempotency-Key", key)]
-        let answer = try await self.post(JSON.encode(body), to: "/v1/agents/\(percentEncoded(agent))/run", headers)
+        let path = "/v1/agents/\(percentEncoded(agent))/run" + query(["owner": self.owner])
+        let answer = try await self.post(JSON.encode(body), to: path, headers)
         self.prefixes.note(answer, about: agent)
         return (try JSON.decode(from: answer.body), answer.body)
     }

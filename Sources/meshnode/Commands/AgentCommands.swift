@@ -13,6 +13,10 @@ struct AgentOptions: ParsableArguments {
 
     @Argument(help: "The name of the agent.", completion: .agents) var agent: String
     @Option(help: ArgumentHelp("The conversation to continue, or to begin.", valueName: "NAME")) var session: String?
+    @Option(
+        help: ArgumentHelp(
+            "For an admin: the owner of the session to continue. '' names that of a channel.", valueName: "NAME"))
+    var owner: String?
     @Option(help: ArgumentHelp("A variable for the agent's prompt; may be given several times.", valueName: "K=V"))
     var context: [String] = []
     @Option(help: ArgumentHelp("A label to find the run by; may be given several times.", valueName: "NAME=VALUE"))
@@ -31,7 +35,14 @@ struct AgentOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The secret that signs those posts, in base64.", valueName: "PATH"), completion: .file())
     var webhookSecretFile: String?
 
-    func validate() throws { _ = try runLabels(self.label) }
+    func validate() throws {
+        _ = try runLabels(self.label)
+        guard self.session != nil || self.owner == nil else { throw ValidationError("--owner needs --session") }
+    }
+
+    func warnOfChannel(through runs: RunClient) async throws {
+        try await runs.ask { await $0.warnOfChannel(session: self.session, of: self.agent, owner: self.owner) }
+    }
 
     func body(_ input: JSONValue, session: String?, files: [String] = [], delay: String? = nil) throws -> JSONValue {
         var variables: [String: JSONValue] = [:]
@@ -100,12 +111,13 @@ struct RunCommand: DataDirectoryCommand {
     func run() async throws {
         var output = self.output
         if self.json { output.format = .json }
-        let runs = RunClient(addresses: try self.addresses())
+        let runs = RunClient(addresses: try self.addresses(), owner: self.call.owner)
         if let path = self.batch.each { return try await self.run(each: path, runs, output: output) }
         var input = try self.checkedInput()
         let contract = try await runs.contract(of: self.call.agent)
         if self.input == nil { input = try input?.string.map(contract.input) ?? self.missingInput(for: contract) }
         let body = try self.call.body(input ?? .null, session: self.call.session, files: self.files, delay: self.delay)
+        try await self.call.warnOfChannel(through: runs)
         let (started, json) = try await runs.start(self.call.agent, body: body, key: self.idempotencyKey)
         guard !self.detach else { return try output.show(json) { printLine(printable(started.id)) } }
         if let wait = started.waitingFor, self.delay != nil || wait == RunView.pauseText {
@@ -189,13 +201,14 @@ struct ChatCommand: DataDirectoryCommand {
     @Flag(help: "Neither read nor write the file of earlier messages.") var noHistory = false
 
     func run() async throws {
-        let runs = RunClient(addresses: try self.addresses())
+        let runs = RunClient(addresses: try self.addresses(), owner: self.call.owner)
         let session = self.call.session ?? "chat-" + UUID().uuidString.prefix(8).lowercased()
         let contract = try await runs.contract(of: self.call.agent)
         let isTyped = isatty(STDIN_FILENO) == 1
         warn(
             raw: printable("[session \(session)" + (isTyped ? "; Ctrl-D ends the chat, --session continues it]" : "]")))
         contract.warnOfPause()
+        try await self.call.warnOfChannel(through: runs)
         let prompt = MessagePrompt(keepsHistory: !self.noHistory)
         let steering = self.steering(session, of: contract, runs, prompt)
         var hasFailed = false

@@ -41,6 +41,7 @@ struct FilesBaseCommand: DataDirectoryCommand {
                 printLine(printable("deleted the base \(name) of \(self.agent)"))
             }
         }
+        try await self.warnOfChannel(session: self.session, of: self.agent, owner: self.owner)
         let base = try await self.withNode {
             try await $0.decoded(
                 BaseView.self, route + query(["owner": self.owner]), method: "POST",

@@ -96,6 +96,7 @@ struct FilesPutCommand: DataDirectoryCommand {
     func run() async throws {
         let archive = try withLocalFiles { try LocalArchive(of: self.source) }
         guard let session = self.session else { return try await self.put(archive, asBase: self.base ?? "") }
+        try await self.warnOfChannel(session: self.session, of: self.agent, owner: self.owner)
         let root = "/v1/agents/\(percentEncoded(self.agent))/sessions/\(percentEncoded(session))/workspace"
         func route(isDryRun: Bool, revision: String? = nil) -> String {
             root
@@ -164,6 +165,8 @@ struct FilesGetCommand: DataDirectoryCommand {
     @OptionGroup var selection: WorkspaceSelection
 
     func run() async throws {
+        try await self.warnOfChannel(
+            session: self.selection.session, of: self.selection.agent, owner: self.selection.owner)
         let route = self.selection.root + "/archive" + self.selection.parameters()
         let done = try await self.withNode { node in
             try await node.reading(route) { response in
@@ -212,6 +215,8 @@ struct FilesListCommand: DataDirectoryCommand {
     @OptionGroup var selection: WorkspaceSelection
 
     func run() async throws {
+        try await self.warnOfChannel(
+            session: self.selection.session, of: self.selection.agent, owner: self.selection.owner)
         let root = self.selection.root
         var files = [WorkspaceView.Listing.Entry]()
         var next = String?.none
@@ -254,6 +259,8 @@ struct FilesDiffCommand: DataDirectoryCommand {
     @Flag(help: "Include the files that git ignores.") var ignored = false
 
     func run() async throws {
+        try await self.warnOfChannel(
+            session: self.selection.session, of: self.selection.agent, owner: self.selection.owner)
         var diff = try await self.withNode { node in
             var diff = try await self.page(from: nil, of: node)
             while let next = diff.next {

@@ -77,6 +77,8 @@ struct SessionsShowCommand: DataDirectoryCommand {
     @OptionGroup var selection: SessionSelection
 
     func run() async throws {
+        try await self.warnOfChannel(
+            session: self.selection.session, of: self.selection.agent, owner: self.selection.owner)
         var view = [String: JSONValue]()
         var messages = [JSONValue]()
         try await self.withNode { node in
@@ -109,6 +111,8 @@ struct SessionsRewindCommand: DataDirectoryCommand {
     @Flag(help: "Leave the session's files as they are now.") var keepFiles = false
 
     func run() async throws {
+        try await self.warnOfChannel(
+            session: self.selection.session, of: self.selection.agent, owner: self.selection.owner)
         var body: [String: JSONValue] = ["before": .string(self.before)]
         if let lastSeen = self.lastSeen { body["last_seen"] = .string(lastSeen) }
         if self.keepFiles { body["keep_files"] = true }
@@ -129,6 +133,8 @@ struct SessionsDeleteCommand: DataDirectoryCommand {
     @Flag(help: "Keep its runs, and what they have added to the semantic memory.") var keepRuns = false
 
     func run() async throws {
+        try await self.warnOfChannel(
+            session: self.selection.session, of: self.selection.agent, owner: self.selection.owner)
         let agent = self.selection.agent
         let session = self.selection.session
         let path = self.selection.path + query(["owner": self.selection.owner, "runs": self.keepRuns ? nil : "true"])
