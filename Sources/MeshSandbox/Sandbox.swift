@@ -29,6 +29,7 @@ package struct Sandbox: Sendable {
         /// The free bytes that must remain on the tree's disk.
         package var reserve = 0
         var network: SandboxProxy.Plan?
+        private let programs = GitPrograms.files
         private let disk = Manifest.bytesMax
         private let count = Manifest.countMax
         private let scratchBytes = ScratchSpace.bytesMax
@@ -53,7 +54,7 @@ package struct Sandbox: Sendable {
     package private(set) var processes = 256
     package private(set) var read: [String] = []
     package private(set) var scratch: ScratchSpace?
-    package private(set) var network: SandboxNetwork?
+    package var network: SandboxNetwork?
 
     package init(limits fields: FieldReader?) throws {
         guard let fields else { return }

@@ -58,7 +58,10 @@ package struct SandboxCall: Sendable {
         do { proxy = try SandboxProxy(network, journal: journal) } catch { throw Self.refusal("\(error)") }
         var call = self
         call.job.network = proxy.plan
-        return try await proxy.serve { try await call.supervise(input: input, guardian: guardian) }
+        call.job.environment.merge(network.variables) { $1 }
+        let result = try await proxy.serve { try await call.supervise(input: input, guardian: guardian) }
+        proxy.explainFailedConnections(in: result.lastWords)
+        return result
     }
 
     private func supervise(input: [UInt8], guardian: OrphanGuard?) async throws -> Result {

@@ -40,6 +40,8 @@ package enum Credentials {
     package static func isName(_ name: String) -> Bool {
         let parts = self.words(of: name)
         guard let last = parts.last, !self.qualifiers.contains(last) else { return false }
+        // It holds the name of one of git's settings.
+        if name.hasPrefix("GIT_CONFIG_KEY_") { return false }
         if parts.count > 1, last == "key", self.plainKeys.contains(parts[parts.count - 2]),
             !self.isName(parts.dropLast().joined(separator: "_"))
         {

@@ -170,7 +170,7 @@ indirect enum TeamFields: Sendable {
             "config": .fields("pipeline filter ttl max_response_bytes scratch", ["network": .each(.networkRule)]),
         ])
 
-    private static let networkRule = fields("write push", ["url": .publicURL, "headers": .withoutVariables])
+    private static let networkRule = fields("write push ticket", ["url": .publicURL, "headers": .withoutVariables])
 
     private static let oauth = fields(
         "client_id scope audience resource issuer token_url", ["client_secret": .withoutVariables])

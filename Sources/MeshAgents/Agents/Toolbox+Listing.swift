@@ -42,7 +42,8 @@ extension Toolbox {
                 }
                 if !entry.description.isEmpty { tool.description = entry.description }
                 toolbox.tools.append(tool)
-            case .sandboxed(let confined) where confined.program == nil:
+            case .sandboxed(var confined) where confined.program == nil:
+                confined.sandbox.network = try confined.sandbox.network?.bound(to: run.session, ticket: nil)
                 var tool = entry
                 tool.description += " " + confined.limits(timeout: entry.timeout)
                 tool.description += await SandboxLibraries.description(of: confined.confinement).map { " " + $0 } ?? ""

@@ -115,7 +115,12 @@ struct Toolbox: Boxable, Sendable {
                     return try await ToolSecrets.$ofTeam.withValue(.init(redactor: run.teamsRedactor)) {
                         try await StepFindings.recording(step, in: run) { try await body(step) }
                     }
-                } catch let error as AgentError { throw error.warningOfEffect }
+                } catch let error as AgentError {
+                    if case .builtin = tool.action, error.isKeyOfModelRefused {
+                        await RefusedCredential.report("the key of the tool \(tool.name)", by: "a model's server")
+                    }
+                    throw error.warningOfEffect
+                }
             }.value
         }
         func workspaceStep(_ body: (RunStep, Workspace) async throws -> StepResult<String>) async throws -> String {
@@ -142,7 +147,9 @@ struct Toolbox: Boxable, Sendable {
             }
         case .sandboxed(let confined):
             return try await workspaceStep { step, workspace in
-                try await confined.call(
+                var confined = try await self.bound(confined, to: run)
+                confined.watchesGuidance = self.followsGuidance
+                return try await confined.call(
                     arguments, timeout: tool.timeout, as: step, in: workspace, skills: self.skills, owner: run.owner,
                     using: self.environment)
             }
@@ -275,5 +282,14 @@ struct Toolbox: Boxable, Sendable {
                 hint: "pass values through | tojson")
         }
         return context
+    }
+}
+
+extension AgentError {
+    /// The requests for embeddings and rankings have one code for all of their failures.
+    fileprivate var isKeyOfModelRefused: Bool {
+        let isOfSearch = self.has(.embeddingFailed) || self.has(.rerankingFailed)
+        return self.has(.modelAuthenticationFailed)
+            || isOfSearch && [": HTTP 401", ": HTTP 403"].contains { self.message.contains($0) }
     }
 }

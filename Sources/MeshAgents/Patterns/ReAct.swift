@@ -28,6 +28,11 @@ extension Pattern {
                 try await self.result(of: call, for: reply.value, in: dialog, key: key, branch)
             }
             dialog.append([reply.message(reply.modelText, calls: calls)] + results)
+            // No cut removes the instructions, so their old text would outlast the result that tells of the new one.
+            if self.toolbox.followsGuidance, let workspace = self.toolbox.workspace, Guidance.hasChanged(in: results) {
+                dialog.guidance = try await Guidance.text(
+                    in: workspace, guardedBy: self.spec.guardrails, key: run.key("guidance"), in: run)
+            }
         }
         throw self.exhausted
     }

@@ -26,11 +26,13 @@ public struct SandboxTool: Sendable {
         ],
     ]
 
-    let sandbox: Sandbox
+    var sandbox: Sandbox
     /// Nil if the model gives the code.
     let program: ToolProgram?
     /// For the model's code.
     var variables: [String: String] = [:]
+    /// The result says if the call has changed an `AGENTS.md`.
+    var watchesGuidance = false
 
     var description: String {
         self.sandbox.network == nil ? Self.description : Self.description.replacing(" without network", with: "")
@@ -80,6 +82,7 @@ public struct SandboxTool: Sendable {
         let slot = try await SandboxSlots.take(for: self.confinement, as: step, in: workspace, owner: owner)
         defer { slot.release() }
         let (changed, written) = try await workspace.changeKeepingSecrets { draft in
+            let before = draft.base
             // A program that was stopped, or has failed, leaves a tree that can be brought back, unless that is too large.
             let answer = try await trees.withTree(for: draft) { tree -> Result<SandboxAnswer, AgentError> in
                 if let skills { try await tree.unpack(skills) }
@@ -105,17 +108,18 @@ public struct SandboxTool: Sendable {
                 try await self.keep(&tree, of: call, as: step, in: draft, of: workspace, telling: &answer)
                 return .success(answer)
             }.get()
-            return (answer: answer, git: GitIgnore(of: draft.base, reading: draft.reader))
+            let guidance = self.watchesGuidance ? try await Guidance.note(on: draft, since: before, in: workspace) : ""
+            return (answer: answer, guidance: guidance, git: GitIgnore(of: draft.base, reading: draft.reader))
         }
         var answer = changed.value.answer
         guard self.program == nil else {
             for note in answer.notes { StepActivity.current?.warn(note) }
-            return changed.map { _ in answer.textOfProgram }
+            return changed.map { _ in answer.textOfProgram + changed.value.guidance }
         }
         if answer.result.limit == .time { StepActivity.current?.warn("the program timed out, and its files are kept") }
         try await answer.note(
             written: written, leavingOut: arguments["include_ignored"] == true ? nil : changed.value.git)
-        return changed.map { _ in answer.textOfCode }
+        return changed.map { _ in answer.textOfCode + changed.value.guidance }
     }
 
     /// Nil if the call's changes are kept.
@@ -198,7 +202,11 @@ public struct SandboxTool: Sendable {
     }
 }
 
-extension StepNetwork: NetworkJournal {}
+extension StepNetwork: NetworkJournal {
+    package func noteRefused(_ credential: String, by server: String, status: UInt) async {
+        await RefusedCredential.report(credential, by: server, status: status)
+    }
+}
 
 extension ToolSpec {
     var isSandboxed: Bool { if case .sandboxed = self.action { true } else { false } }

@@ -220,6 +220,7 @@ public struct RemoteAgent: Sendable {
         let (status, bytes): (UInt, [UInt8])
         do {
             let response = try await http.execute(request, deadline: .distantFuture)
+            await self.endpoint.reportRefusal(in: response, by: self.subject)
             (status, bytes) = (response.status.code, try await response.body.first(bytes: Self.responseBytesMax))
         } catch {
             try Task.checkCancellation()

@@ -1,8 +1,11 @@
 internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshEngine
 internal import MeshModels
 internal import MeshRuns
+internal import MeshSandbox
+internal import NIOHTTP1
 
 /// The `url` of a webhook or an MCP server, with its headers and its key.
 struct ToolEndpoint: Sendable {
@@ -23,6 +26,20 @@ struct ToolEndpoint: Sendable {
         let fields =
             [self.url.url, self.keySource?.description ?? "", self.keyHeader] + self.headers.secrets.map(\.description)
         return JSONValue.array([JSONValue(encoding: fields), JSONValue(encoding: self.headers.values)]).json
+    }
+
+    /// Names the credential that its requests have, for a person.
+    var credential: String? {
+        self.keySource?.description ?? self.headers.credential
+            ?? (self.url.credentials.isEmpty ? nil : "the credential in its URL")
+    }
+
+    /// Warns the run if the response refuses the credential.
+    func reportRefusal(in response: HTTPClientResponse, by subject: String) async {
+        guard response.headers.refusesCredential(at: response.status.code), let credential = self.credential else {
+            return
+        }
+        await RefusedCredential.report(credential, by: subject, status: response.status.code)
     }
 
     /// The key is returned so that the request's credentials can be removed from the response. `token` replaces it.

@@ -3,13 +3,23 @@ internal import MeshAPI
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshModels
+internal import MeshSandbox
 internal import NIOCore
 internal import NIOHTTP1
 
 /// A tool that posts its arguments to a URL.
 struct WebhookTool: ExternalTool {
-    private let endpoint: ToolEndpoint
+    private struct Answer {
+        let status: UInt
+        let body: [UInt8]
+        /// The server has not executed the request, and asks for it again after this time.
+        let pause: Duration?
+    }
 
+    private static let retriesMax = 4
+    private static let pauseMin = Duration.milliseconds(200)
+
+    private let endpoint: ToolEndpoint
     private let userHeader: String?
     private var user: String?
 
@@ -50,6 +60,7 @@ struct WebhookTool: ExternalTool {
         do { (prepared, key) = try await self.endpoint.request(posting: arguments) } catch {
             throw AgentError(error.code, "\(subject) \(error.message)", hint: error.hint)
         }
+        let deadline = ContinuousClock.now + timeout
         return try await ToolLimits.run(subject, within: timeout) {
             var request = prepared
             var key = key
@@ -58,26 +69,43 @@ struct WebhookTool: ExternalTool {
                 request.headers.add(name: header, value: Self.headerValue(of: user))
                 key?.sent = [arguments, .string(user)]
             }
-            let (status, body): (UInt, [UInt8])
-            do {
-                let response = try await environment.http.execute(request, deadline: .distantFuture)
-                status = response.status.code
-                body = try await response.body.first(bytes: ToolLimits.readBytesMax)
-            } catch {
-                let failure = NetworkFailure(error, hiding: key)
-                throw AgentError(.toolUnavailable, "\(subject): \(failure.message)", hint: failure.hint)
-                    .withUnknownOutcome(if: failure.mayHaveArrived)
+            var answer = try await self.send(request, as: subject, hiding: key, using: environment.http)
+            for _ in 0..<Self.retriesMax {
+                // A call that times out has an unknown outcome, so the last try must have time for its answer.
+                guard let pause = answer.pause, .now + pause + timeout / 10 < deadline else { break }
+                try await Task.sleep(for: pause)
+                answer = try await self.send(request, as: subject, hiding: key, using: environment.http)
             }
+            let (status, body) = (answer.status, answer.body)
             guard (200..<300).contains(status) else {
                 let detail = excerpt(of: ToolSecrets.redact(body), hiding: key)
-                throw AgentError(
-                    .toolFailed, "\(subject) answered HTTP \(status): \(detail)",
-                    hint: (300..<400).contains(status) ? "redirects are not followed; set url to the final URL" : ""
-                ).withUnknownOutcome(if: NetworkFailure.isUnanswered(status: status))
+                let hint =
+                    answer.pause.map {
+                        "it asks to wait for \($0); a call waits up to \(Self.retriesMax) times, within the tool's timeout"
+                    }
+                    ?? ((300..<400).contains(status) ? "redirects are not followed; set url to the final URL" : "")
+                throw AgentError(.toolFailed, "\(subject) answered HTTP \(status): \(detail)", hint: hint)
+                    .withUnknownOutcome(if: NetworkFailure.isUnanswered(status: status))
             }
             let isCut = key?.echoes != nil && body.count == ToolLimits.readBytesMax
             let shown = key?.redact(body, parts: false) ?? body
             return ToolLimits.text(of: shown.dropLast(isCut ? EchoFilter.tailBytes : 0))
+        }
+    }
+
+    private func send(_ request: HTTPClientRequest, as subject: String, hiding key: APIKey?, using http: OutboundClient)
+        async throws -> Answer
+    {
+        do {
+            let response = try await http.execute(request, deadline: .distantFuture)
+            await self.endpoint.reportRefusal(in: response, by: subject)
+            return Answer(
+                status: response.status.code, body: try await response.body.first(bytes: ToolLimits.readBytesMax),
+                pause: response.headers.askedPause(at: response.status.code).map { max($0, Self.pauseMin) })
+        } catch {
+            let failure = NetworkFailure(error, hiding: key)
+            throw AgentError(.toolUnavailable, "\(subject): \(failure.message)", hint: failure.hint)
+                .withUnknownOutcome(if: failure.mayHaveArrived)
         }
     }
 }

@@ -7,6 +7,9 @@ internal import MeshWorkspaces
 enum Guidance {
     private static let names = ["AGENTS.override.md", "AGENTS.md"]
     private static let bytesMax = 32 << 10
+    private static let namesMax = 20
+    /// A recorded result with this text makes the run read the instructions again, also in a replay.
+    private static let changeMark = "\n[the instructions for you have changed: "
 
     /// A user's message, as the input guardrails leave it. Empty if there is no such file. Its steps begin with `key`.
     static func text(in workspace: Workspace, guardedBy guardrails: Guardrails, key: String, in run: RunContext)
@@ -14,6 +17,36 @@ enum Guidance {
     {
         let text = try await workspace.step("AGENTS.md", key: key, Self.read)
         return text.isEmpty ? "" : try await guardrails.guidance(text, key: key + "/guardrail", in: run)
+    }
+
+    /// The last line of the result of a command that has changed the instructions, as a fetch may. Otherwise empty.
+    static func note(on draft: SnapshotDraft, since before: Manifest, in workspace: Workspace) async throws -> String {
+        let after = try await draft.save()
+        let git = GitIgnore(of: after, reading: draft.reader)
+        // At the top, the file may be a link to another one.
+        var changed = Self.names.filter { name in
+            let (old, new) = (Self.entry(name, in: before), Self.entry(name, in: after))
+            return new.map { !$0.hasContent(of: old) } ?? (old != nil)
+        }
+        for path in after.changes(since: before) where Self.names.contains(path.name) {
+            guard let parent = path.parent, after[path]?.hasContent(of: before[path]) == false,
+                try await !git.ignores(parent, isDirectory: true)
+            else { continue }
+            changed.append(path.text)
+        }
+        guard !changed.isEmpty else { return "" }
+        // An older member would not take the steps that follow the mark.
+        let start = workspace.supports(.changedGuidance) ? Self.changeMark : "\n[these instructions have changed: "
+        let names = changed.prefix(Self.namesMax).joined(separator: ", ")
+        return start + "\(names). Read and follow them as they are now; no earlier version applies]"
+    }
+
+    static func hasChanged(in results: [ChatMessage]) -> Bool {
+        results.contains { $0.content.utf8.contains(Self.changeMark.utf8) }
+    }
+
+    private static func entry(_ name: String, in manifest: Manifest) -> FileEntry? {
+        (try? WorkspacePaths(manifest).resolve(name)).flatMap { manifest[$0] }
     }
 
     private static func read(from draft: SnapshotDraft) async throws -> String {
@@ -35,7 +68,7 @@ enum Guidance {
         if !inner.isEmpty {
             parts.append(
                 "Before you work in the directory of one of these files, read it and follow it: "
-                    + inner.prefix(20).map(\.text).joined(separator: ", "))
+                    + inner.prefix(Self.namesMax).map(\.text).joined(separator: ", "))
         }
         return parts.joined(separator: "\n\n")
     }

@@ -12,7 +12,7 @@ package struct EffectAccount: Codable, Equatable, Sendable {
     static let unknown = EffectAccount(lines: [], hasOthers: true)
     static let empty = EffectAccount(lines: [], hasOthers: nil)
 
-    /// The latest effects, each with the start of its arguments and of its result.
+    /// The most important effects, each with the start of its arguments and of its result.
     private(set) var lines: [String]
     /// There may be effects that it does not list.
     private(set) var hasOthers: Bool?
@@ -24,7 +24,7 @@ package struct EffectAccount: Codable, Equatable, Sendable {
     fileprivate mutating func add(_ other: EffectAccount) {
         self.lines += other.lines
         if other.hasOthers == true || self.lines.count > Self.linesMax { self.hasOthers = true }
-        self.lines = self.lines.suffix(Self.linesMax)
+        self.lines = EffectRank.select(Self.linesMax, of: self.lines)
     }
 
     fileprivate mutating func add(_ call: ToolCall, result: String) {

@@ -25,22 +25,26 @@ extension Cut {
 
     private var indexBytes: Int { self.index.reduce(0) { $0 + $1.bytes } }
 
-    /// The newest effect keeps its line in any case.
+    /// The newest effect keeps its line in any case. Pushes and unknown outcomes give way only after all others.
     private mutating func shortenEffects(toFit bytesMax: Int) {
         var excess = self.indexBytes - bytesMax
         let older = self.index.indices.filter { self.index[$0].isEffect == true }.dropLast()
-        for position in older where excess > 0 {
-            excess -= self.index[position].bytes - self.index[position].brief.bytes
-            self.index[position] = self.index[position].brief
-        }
+        guard excess > 0 else { return }
+        let plain = older.filter { EffectRank(of: self.index[$0].text) == .other }
         var tallies: [String: Int] = [:]
         var counted = Set<Int>()
-        for position in older where excess > 0 {
-            guard let (tool, count) = self.index[position].tally else { continue }
-            if tallies[tool] == nil { excess += Line(counting: count, of: tool).bytes }
-            tallies[tool, default: 0] += count
-            excess -= self.index[position].bytes
-            counted.insert(position)
+        for group in [plain, older.filter { !plain.contains($0) }] {
+            for position in group where excess > 0 {
+                excess -= self.index[position].bytes - self.index[position].brief.bytes
+                self.index[position] = self.index[position].brief
+            }
+            for position in group where excess > 0 {
+                guard let (tool, count) = self.index[position].tally else { continue }
+                if tallies[tool] == nil { excess += Line(counting: count, of: tool).bytes }
+                tallies[tool, default: 0] += count
+                excess -= self.index[position].bytes
+                counted.insert(position)
+            }
         }
         self.index =
             tallies.sorted { $0.key < $1.key }.map { Line(counting: $0.value, of: $0.key) }

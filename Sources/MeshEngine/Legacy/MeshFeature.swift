@@ -69,6 +69,8 @@ package enum MeshFeature: String {
     case ignoredFiles
     case reranking = "RAG pipelines that rerank"
     case contentClassifiers = "content filters with a classifier"
+    case sessionRules = "sandboxes with the rule for a ticket, a template in push, or settings for git"
+    case changedGuidance
     case markedVariables = "lists of secret and plain variables"
 
     fileprivate var needsThirdRunFormat: Bool {
@@ -89,6 +91,7 @@ extension MeshClient {
         case .stepTables, .packageSources, .markedVariables: self.usesSixthRunFormat
         case .reranking, .contentClassifiers: self.usesSixthRunFormat
         case .webhookTemplates, .ignoredFiles: self.usesSixthRunFormat
+        case .sessionRules, .changedGuidance: self.usesSixthRunFormat
         case .skillCategories: self.usesFifthRunFormat
         case .uninvitedNames, .scratchSpace, .sandboxSettings: self.usesFifthRunFormat
         case .bases: self.usesFifthRunFormat

@@ -67,6 +67,19 @@ enum NewerFields {
         }
     }
 
+    /// 0.5.0 takes the name of one of git's settings in the variables of `run_code` for a credential.
+    static func hasSessionRules(_ document: JSONValue) -> Bool {
+        (document["spec"]?["tools"]?.array ?? []).contains { tool in
+            let isRunCode = tool["type"] == "builtin" && tool["builtin"] ?? tool["name"] == "run_code"
+            let settings = tool[isRunCode ? "config" : "sandbox"]
+            let variables = settings?["environment"]?.object?.keys ?? []
+            return variables.contains { $0.hasPrefix("GIT_CONFIG_KEY_") }
+                || (settings?["network"]?.array ?? []).contains { rule in
+                    rule["ticket"] != nil || ["{{", "{%"].contains { rule["push"]?.text.contains($0) == true }
+                }
+        }
+    }
+
     /// 0.5.0 loads an Astromesh file whose `reranking` names no server, and ignores that section as this release does.
     static func hasReranker(_ document: JSONValue) -> Bool {
         guard let section = document["spec"]?["reranking"] else { return false }
@@ -109,6 +122,10 @@ extension MeshClient {
             definitions.contains(where: { NewerFields.hasSandboxSettings($0.json ?? .null) })
         {
             try await self.awaitSupport(of: .sandboxSettings)
+        }
+        if !self.supports(.sessionRules), definitions.contains(where: { NewerFields.hasSessionRules($0.json ?? .null) })
+        {
+            try await self.awaitSupport(of: .sessionRules)
         }
         for definition in definitions where !self.supports(.conversations) {
             if definition.kind == NamespaceBudget.kind { try await self.awaitSupport(of: .namespaceBudgets) }

@@ -38,18 +38,17 @@ extension [NetworkWrite] {
         self[index].status = self[index].status ?? write.status
     }
 
-    /// What a model is told. If not all fit, those without an answer come first.
+    /// What a model is told. If not all fit, the pushes and those without an answer come first.
     var note: String {
         var texts = self.map(\.text)
         if texts.reduce(0, { $0 + $1.utf8.count }) > Self.noteBytesMax {
-            let ranked = self.filter { $0.status == nil } + self.filter { $0.status != nil }
-            var bytes = 0
-            texts = ranked.map(\.text).prefix {
-                bytes += $0.utf8.count
-                return bytes <= Self.noteBytesMax
-            }
-            let rest = ranked.dropFirst(texts.count)
-            texts.append("and \(rest.count) more, of which \(rest.count { $0.status == nil }) have an unknown outcome")
+            let places = EffectRank.places(in: texts, bytesMax: Self.noteBytesMax)
+            let rest = self.indices.filter { !places.contains($0) }.map { self[$0] }
+            let pushes = rest.count { $0.branches != nil }
+            texts = places.map { texts[$0] }
+            texts.append(
+                "and \(rest.count) more, of which \(rest.count { $0.status == nil }) have an unknown outcome"
+                    + (pushes > 0 ? " and \(pushes) are pushes" : ""))
         }
         return Self.noteTitle + texts.joined(separator: "; ")
     }

@@ -26,6 +26,7 @@ extension RunHistory.Step {
 extension Lineage {
     /// Every turn of a run decodes its lineage.
     private static let earlierWritesBytesMax = 1_000
+    private static let omittedWrites = "and others"
 
     /// What a model is told of `earlierWrites`.
     var writesNotice: String? {
@@ -34,9 +35,12 @@ extension Lineage {
 
     package mutating func noteWrites(of steps: [RunHistory.Step], after earlier: Lineage?) {
         let added = steps.flatMap(\.writes).map(\.brief).filter { earlier?.earlierWrites?.contains($0) != true }
-        let texts = [earlier?.earlierWrites].compactMap(\.self) + added
-        guard !texts.isEmpty else { return }
-        self.earlierWrites = texts.joined(separator: "; ").shortened(to: Self.earlierWritesBytesMax) { _ in " … " }
+        // Neither a URL nor the name of a branch has a space.
+        let all = (earlier?.earlierWrites?.split(separator: "; ").map(String.init) ?? []) + added
+        guard !all.isEmpty else { return }
+        let texts = all.filter { $0 != Self.omittedWrites }
+        let kept = EffectRank.places(in: texts, bytesMax: Self.earlierWritesBytesMax).sorted().map { texts[$0] }
+        self.earlierWrites = (kept + (kept.count < all.count ? [Self.omittedWrites] : [])).joined(separator: "; ")
     }
 
     /// For `begun`: the place of a step that has written, and its command. A model that is asked again may keep either.

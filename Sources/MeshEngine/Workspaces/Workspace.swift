@@ -127,6 +127,8 @@ package struct Workspace: Sendable {
 
     package var namespace: String? { self.attempt.record.tags?.namespace }
 
+    package func supports(_ feature: MeshFeature) -> Bool { self.attempt.actors.mesh.supports(feature) }
+
     /// False while an older member limits it to loose files.
     package var hasSnapshots: Bool { self.shared.state.withLock { $0 }.isUpgraded(in: self.attempt.actors.mesh) }
 

@@ -1,5 +1,6 @@
 internal import MeshAPI
 package import MeshDocuments
+internal import MeshEngine
 package import MeshModels
 internal import MeshRuns
 internal import MeshServices
@@ -84,6 +85,11 @@ package struct PostgresDatabase: Sendable {
             }
         } catch is TimedOut {
             throw AgentError(.databaseFailed, "PostgreSQL did not answer within \(timeout)")
+        } catch let error as AgentError where error.message.contains("password authentication failed") {
+            // libpq has no code for the failure of a connection.
+            let source = self.secrets["password"] ?? self.secrets["dbname"]
+            await RefusedCredential.report(source?.description ?? "the password", by: "PostgreSQL")
+            throw error
         }
     }
 

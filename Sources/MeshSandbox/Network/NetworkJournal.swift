@@ -9,4 +9,6 @@ package protocol NetworkJournal: Sendable {
     func didRead(from host: String)
     /// A whole sentence with the URL and the rule that would allow it, or the limit or upstream failure.
     func didRefuse(_ explanation: String)
+    /// A server has refused the credential that a rule has added. `credential` says where that comes from.
+    func noteRefused(_ credential: String, by server: String, status: UInt) async
 }

@@ -1,39 +1,55 @@
+internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshModels
+internal import MeshRuns
+internal import NIOHTTP1
 
 /// One entry of a sandbox's `network`: the prefix of URLs that programs may read, and what else they may do there.
-struct NetworkRule: Sendable, Decodable {
-    private static let patternsMax = 16
-
+struct NetworkRule: Sendable {
     let origin: Origin
     /// The segments of the path.
     let prefix: [String]
     let allowsWrites: Bool
-    /// Patterns of the branches that git may update.
-    let push: [String]
-    let headers: RequestHeaders
+    var push: PushPatterns
     /// Whether the host may have an address that is not public. It is true only in a rule that no team can write.
     let allowsPrivate: Bool
+    /// A ticket's rule has its channel's token instead of headers.
+    private(set) var token: APIKey.Source?
+    private var headers: RequestHeaders?
 
-    init(from decoder: any Decoder) throws {
-        let fields = try FieldReader(decoder)
+    init(_ fields: FieldReader) throws {
         let url: String = try fields.required("url")
         do { (self.origin, self.prefix) = try Self.parse(url) } catch {
             throw fields.error(
                 "url", "is not valid: \(error.reason)", hint: "write it like https://git.example.com/team/shop.git")
         }
         self.allowsWrites = try fields.optional("write") ?? false
-        self.push = try Self.patterns(in: fields)
+        self.push = try PushPatterns(in: fields)
         self.allowsPrivate =
             try fields.optional("private") ?? (fields.namespaceOfDocument == nil || self.origin.isPrivate)
-        self.headers = try RequestHeaders(fields, sentTo: Endpoint(self.origin.description))
-        guard self.headers.keyHeader == nil else {
+        let headers = try RequestHeaders(fields, sentTo: Endpoint(self.origin.description))
+        guard headers.keyHeader == nil else {
             throw fields.error("api_key_header", "is not a field of a rule", hint: "name the header in 'headers'")
         }
-        if let name = self.headers.values.keys.sorted().first(where: ForwardedHeaders.isReserved) {
+        if let name = headers.values.keys.sorted().first(where: ForwardedHeaders.isReserved) {
             throw fields.error("headers", "cannot set \(name)", hint: "remove it")
         }
+        self.headers = headers
+    }
+
+    init(_ ticket: TicketRepository) throws(AgentError) {
+        guard let (origin, prefix) = try? Self.parse(ticket.url), !prefix.isEmpty,
+            let push = PushPatterns(only: ticket.branch)
+        else {
+            throw AgentError(
+                .toolUnavailable, "the rule {ticket: true} cannot use the URL or the branch of this session's ticket",
+                hint: "check the channel's url and repositories")
+        }
+        (self.origin, self.prefix, self.push) = (origin, prefix, push)
+        self.allowsWrites = false
+        self.allowsPrivate = ticket.allowsPrivate
+        self.token = ticket.token
     }
 
     static func parse(_ url: String) throws(Refusal) -> (origin: Origin, prefix: [String]) {
@@ -58,37 +74,37 @@ struct NetworkRule: Sendable, Decodable {
 
     /// For the model.
     var summary: String {
-        let pushes = self.push.isEmpty ? "" : ", git push to the branches " + self.push.joined(separator: " or ")
+        let branches = self.push.patterns.joined(separator: " or ")
+        let pushes = self.push.isEmpty ? "" : ", git push to the branches " + branches
         let access = self.allowsWrites ? "read, write" : self.push.isEmpty ? "read only" : "read"
-        return
-            "\(self.url) (\(access)\(pushes)\(self.headers.secrets.isEmpty ? "" : "; credentials are added for you"))"
+        let hasSecrets = self.headers?.secrets.isEmpty == false
+        return "\(self.url) (\(access)\(pushes)\(hasSecrets ? "; credentials are added for you" : ""))"
     }
 
-    func allowsPush(to branch: String) -> Bool { self.push.contains { Self.matches(branch, pattern: $0) } }
+    /// Names the credential that the rule adds, for a person.
+    var credential: String? { self.token?.description ?? self.headers?.credential }
 
-    /// A star stands for any text, also with slashes.
-    private static func matches(_ branch: String, pattern: String) -> Bool {
-        let pieces = Array(pattern.utf8).split(separator: UInt8(ascii: "*"), omittingEmptySubsequences: false)
-        guard branch.utf8.starts(with: pieces[0]) else { return false }
-        var rest = Array(branch.utf8).dropFirst(pieces[0].count)
-        guard let last = pieces.dropFirst().last else { return rest.isEmpty }
-        for piece in pieces.dropFirst().dropLast() where !piece.isEmpty {
-            guard let found = rest.firstRange(of: piece) else { return false }
-            rest = rest[found.upperBound...]
-        }
-        return rest.suffix(last.count) == last
+    /// Its credentials, as another rule would have to write them. A value that is written out may be a secret itself.
+    var suggestedHeaders: String? {
+        guard let headers = self.headers else { return "Authorization: \"Basic ${secret:NAME}\"" }
+        let named = headers.values.filter { $0.value.contains("${") }.sorted { $0.key < $1.key }
+        return named.isEmpty ? nil : named.map { "\($0): \(JSONValue.string($1).json)" }.joined(separator: ", ")
     }
 
-    private static func patterns(in fields: FieldReader) throws -> [String] {
-        guard let value = try fields.optional("push", as: JSONValue.self), value != false else { return [] }
-        let patterns = (value.array ?? [value]).map { $0.string ?? "" }
-        guard patterns.count <= Self.patternsMax,
-            patterns.allSatisfy({ PushCommands.isBranchName($0.replacing("*", with: "x")) && !$0.hasPrefix("refs/") })
-        else {
-            throw fields.error(
-                "push", "must be a pattern of branches, or a list of up to \(Self.patternsMax)",
-                hint: "write it like \"agent/*\", without refs/heads/")
+    func covers(_ request: ProxyRequest) -> Bool {
+        self.origin == request.origin && request.target.starts(with: self.prefix)
+    }
+
+    /// The headers for one request, and the secrets in them.
+    func addedHeaders() async throws(AgentError) -> (headers: HTTPHeaders, secrets: [String]) {
+        var request = HTTPClientRequest(url: self.url)
+        request.headers.add(name: "Host", value: self.origin.authority)
+        if let token = try await self.token?.resolve().revealSecret() {
+            let basic = Base64.encode(Array("x-access-token:\(token)".utf8))
+            request.headers.add(name: "Authorization", value: "Basic " + basic)
+            return (request.headers, [token, basic])
         }
-        return patterns
+        let found = try await self.headers?.add(to: &request, of: "the rule for \(self.url)")
+        return (request.headers, found.map { $0.others + $0.stored } ?? [])
     }
 }

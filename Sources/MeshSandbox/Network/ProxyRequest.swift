@@ -9,6 +9,12 @@ struct ProxyRequest: Sendable {
         /// git's read before a push. Only here does git show the text of a refusal.
         case pushDiscovery
         case push
+        /// Batches of Git LFS. Each counts as a download until its body has been read.
+        case lfsDownload, lfsUpload
+        /// The POST with which git-lfs reads the locks before a push.
+        case lfsLocks
+        /// One of `LFSTransfers`.
+        case lfsTransfer
     }
 
     static let shownBytesMax = 500
@@ -17,11 +23,12 @@ struct ProxyRequest: Sendable {
     let head: HTTPRequestHead
     let origin: Origin
     let target: RequestTarget
-    let kind: Kind
+    var kind: Kind
     /// Nil if the body comes in chunks.
     let bodyBytes: Int?
 
-    init(_ head: HTTPRequestHead, to origin: Origin) throws(Refusal) {
+    /// If it `isOffered`, an LFS server has chosen its URL, which is then no part of that server's API.
+    init(_ head: HTTPRequestHead, to origin: Origin, isOffered: Bool = false) throws(Refusal) {
         // TRACE would echo the rule's headers.
         guard head.method != .CONNECT, head.method != .TRACE else { throw Refusal("no rule can allow this method") }
         try ForwardedHeaders.check(ofRequest: head.headers)
@@ -34,19 +41,56 @@ struct ProxyRequest: Sendable {
         guard !self.target.decodedParameters.contains(where: { $0.hasPrefix("_method=") || $0.hasPrefix(".method=") })
         else { throw Refusal("the parameter _method could override its method, which no rule can allow") }
         self.kind = try Self.kind(of: head, self.target, hasBody: self.bodyBytes != 0)
+        if !isOffered, [.read, .write].contains(self.kind), let kind = try Self.kindForLFS(of: head, self.target) {
+            self.kind = kind
+        }
     }
 
     var url: String { self.origin.description + self.target.text.prefix(Self.shownBytesMax) }
 
-    /// The URL that a rule for it would have: that of the repository, if git has sent it.
-    var resource: String {
+    var isOfLFS: Bool { [.lfsDownload, .lfsUpload, .lfsLocks, .lfsTransfer].contains(self.kind) }
+
+    /// Its URL without the query, or that of the repository if git has sent it.
+    var resource: String { self.url(of: self.target.segments.dropLast(self.segmentsOfGit)) }
+
+    /// The URL for a rule that would allow it. A client seldom reads only one file, so for a read it is the top directory
+    /// that the `prefixes` of the server's rules do not share with it.
+    func suggestedURL(beside prefixes: [[String]]) -> String {
+        guard self.kind == .lfsTransfer || self.kind == .read && self.segmentsOfGit == 0 else { return self.resource }
         let segments = self.target.segments
-        let ofGit = segments.suffix(2) == ["info", "refs"] ? 2 : [.fetch, .push].contains(self.kind) ? 1 : 0
-        let path = segments.dropLast(ofGit).prefix { !$0.isEmpty }.map { "/" + $0 }.joined()
-        return self.origin.description + path.prefix(Self.shownBytesMax)
+        let shared = prefixes.map { zip($0, segments).prefix { $0 == $1 }.count }.max()
+        return self.url(of: shared.map { segments.prefix($0 + 1) } ?? segments.dropLast().prefix(1))
     }
 
     var isCompressed: Bool { !ForwardedHeaders.values(of: "content-encoding", in: self.head.headers).isEmpty }
+
+    /// How many segments follow the repository's.
+    private var segmentsOfGit: Int {
+        let segments = self.target.segments
+        if self.isOfLFS { return segments.dropLast(2).suffix(2) == ["info", "lfs"] ? 4 : 2 }
+        return segments.suffix(2) == ["info", "refs"] ? 2 : [.fetch, .push].contains(self.kind) ? 1 : 0
+    }
+
+    private func url(of segments: ArraySlice<String>) -> String {
+        self.origin.description + segments.prefix { !$0.isEmpty }.map { "/" + $0 }.joined().prefix(Self.shownBytesMax)
+    }
+
+    /// Nil if it has nothing to do with the objects of Git LFS.
+    private static func kindForLFS(of head: HTTPRequestHead, _ target: RequestTarget) throws(Refusal) -> Kind? {
+        if target.segments.dropLast(2).last == LFSTransfers.segment { return .lfsTransfer }
+        let types = ["accept", "content-type"].flatMap { ForwardedHeaders.values(of: $0, in: head.headers) }
+        let hasType = types.contains { $0.contains(LFSBatch.mediaType) }
+        let isPlain = head.method == .POST && target.query == nil && target.isPlain
+        if isPlain, hasType, target.segments.suffix(2) == ["locks", "verify"] { return .lfsLocks }
+        let names = target.decodedPath.split(whereSeparator: "/\\;".contains)
+        let isBatch = head.method == .POST && names.contains(["lfs", "objects", "batch"] as [Substring])
+        guard isBatch || hasType && names.contains("objects" as Substring) else { return nil }
+        // The proxy would not know where such an answer has its credentials.
+        guard isPlain, target.segments.suffix(2) == ["objects", "batch"] else {
+            throw Refusal("of Git LFS's requests about objects, a rule can allow only a batch as git-lfs spells it")
+        }
+        return .lfsDownload
+    }
 
     private static func kind(of head: HTTPRequestHead, _ target: RequestTarget, hasBody: Bool) throws(Refusal) -> Kind {
         if [.GET, .HEAD, .OPTIONS].contains(head.method) {
@@ -61,9 +105,7 @@ struct ProxyRequest: Sendable {
             !([target.decodedPath] + target.decodedParameters + types).contains(where: { $0.contains(Self.pushService) }
             )
         else { throw Refusal("a server could take it for a push, but it is not spelled as git spells one") }
-        // A server may cut the path at one of these, and so reach another resource.
-        let isPlain = !target.decodedPath.utf8.contains(where: ";?#".utf8.contains)
-        return service == "git-upload-pack" && isPlain && types == ["application/x-git-upload-pack-request"]
+        return service == "git-upload-pack" && target.isPlain && types == ["application/x-git-upload-pack-request"]
             ? .fetch : .write
     }
 }

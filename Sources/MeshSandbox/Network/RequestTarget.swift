@@ -38,20 +38,39 @@ struct RequestTarget: Sendable {
     var path: String { "/" + self.segments.joined(separator: "/") }
     var text: String { self.path + (self.query.map { "?" + $0 } ?? "") }
 
+    /// A server may cut the path at one of these characters, and so reach another resource.
+    var isPlain: Bool { !self.decodedPath.utf8.contains(where: ";?#".utf8.contains) }
+
     /// The query's pairs in lowercase, decoded like the path.
     var decodedParameters: [String] {
         (self.query ?? "").split { $0 == "&" || $0 == ";" }.map { (Self.fullyDecoded($0) ?? String($0)).lowercased() }
     }
 
     func starts(with prefix: [String]) -> Bool {
-        self.segments.starts(with: prefix) { percentDecodedBytes($0) == percentDecodedBytes($1) }
+        Self.names(in: self.segments).starts(with: Self.names(in: prefix)) {
+            percentDecodedBytes($0.text) == percentDecodedBytes($1.text)
+        }
     }
 
     /// A server that does not decode paths would take another spelling of the prefix for another directory.
     func respelled(with prefix: [String]) -> RequestTarget {
+        var names = Self.names(in: self.segments)
+        for (index, name) in Self.names(in: prefix).enumerated() { names[index].text = name.text }
         var target = self
-        target.segments.replaceSubrange(..<prefix.count, with: prefix)
+        let path = names.map { $0.separator + $0.text }.joined()
+        target.segments = path.dropFirst().split(separator: "/", omittingEmptySubsequences: false).map(String.init)
         return target
+    }
+
+    /// Each with what precedes it. npm asks for a package as `@scope%2fname`, and for its files below `@scope/name`.
+    private static func names(in segments: [String]) -> [(separator: String, text: String)] {
+        segments.flatMap { segment -> [(separator: String, text: String)] in
+            guard segment.hasPrefix("@") || segment.hasPrefix("%40"),
+                let slash = segment.firstRange(of: "%2f") ?? segment.firstRange(of: "%2F")
+            else { return [("/", segment)] }
+            let (scope, name) = (segment[..<slash.lowerBound], segment[slash.upperBound...])
+            return [("/", String(scope)), (String(segment[slash]), String(name))]
+        }
     }
 
     /// Windows ignores the spaces at the end of a name.

@@ -1,4 +1,4 @@
-internal import AsyncHTTPClient
+internal import MeshAPI
 internal import MeshModels
 internal import NIOCore
 internal import NIOHTTP1
@@ -7,22 +7,31 @@ internal import NIOHTTP1
 struct AdmittedRequest: Sendable {
     private static let gzipStart: [UInt8] = [0x1F, 0x8B]
 
-    let request: ProxyRequest
+    private(set) var request: ProxyRequest
     private(set) var rule: NetworkRule
     /// The head with the rule's headers, and as much of the body as has been read.
     private(set) var start: MessagePiece<HTTPRequestHead>
     /// What a push updates.
     private(set) var updates: [PushCommands.Update] = []
+    private(set) var batch: LFSBatch?
+    /// What to remove from the messages of an LFS server.
+    private(set) var secrets: APIKey?
+    /// The program has no other credential to try after a 401.
+    private(set) var hasLastCredential = false
 
     /// Reads as much of the body as the decision needs. `first` is the piece with the head.
     init(
         _ request: ProxyRequest, first: MessagePiece<HTTPRequestHead>, from client: ClientConnection,
-        by network: SandboxNetwork
+        by network: SandboxNetwork, transfers: LFSTransfers
     )
         async throws
     {
-        self.request = request
-        self.rule = try network.rule(for: request)
+        let offer = request.kind == .lfsTransfer ? try transfers.offer(for: request) : nil
+        if let offer {
+            (self.request, self.rule) = try Self.transfer(request, as: offer, by: network)
+        } else {
+            (self.request, self.rule) = (request, try network.rule(for: request))
+        }
         self.start = first
         if !first.isLast, request.head.headers.contains(name: "Expect") {
             try await MessagePiece(head: HTTPResponseHead(version: .http1_1, status: .continue)).send(
@@ -33,13 +42,33 @@ struct AdmittedRequest: Sendable {
             try await self.readCommands(from: client)
             self.rule = try network.rule(for: request, branches: self.updates.map(\.branch))
         }
-        self.start.head = try await self.forwardedHead()
+        if request.kind == .lfsDownload {
+            try await self.readBatch(from: client)
+            self.rule = try network.rule(for: self.request)
+        }
+        try await self.writeHead(offered: offer?.headers)
     }
 
-    var isWrite: Bool { self.request.kind == .write || !self.updates.isEmpty }
+    /// The uploads of Git LFS belong to their batch, which is the write. An object's name is its digest, so sending one
+    /// again changes nothing.
+    var isWrite: Bool { [.write, .lfsUpload].contains(self.request.kind) || !self.updates.isEmpty }
 
     /// A server that leaves a body unread would take it for further requests, which nobody has checked.
     var endsUpstream: Bool { self.isWrite || self.request.bodyBytes != 0 }
+
+    /// The rule of a batch allows the transfers below its own URL. Elsewhere a transfer is a request like any other.
+    private static func transfer(_ request: ProxyRequest, as offer: LFSTransfers.Offer, by network: SandboxNetwork)
+        throws(Refusal) -> (ProxyRequest, NetworkRule)
+    {
+        var head = request.head
+        head.uri = offer.target.text
+        var real = try ProxyRequest(head, to: offer.origin, isOffered: true)
+        guard [.read, .write].contains(real.kind) else { throw Refusal("the server has offered one of git's URLs") }
+        if real.kind == .write { real.kind = .lfsTransfer }
+        let rule = offer.rule.covers(real) ? offer.rule : try network.rule(for: real)
+        real.kind = .lfsTransfer
+        return (real, rule)
+    }
 
     private mutating func readMore(from client: ClientConnection) async throws -> [UInt8] {
         guard !self.start.isLast else { throw PushCommands.malformed }
@@ -73,14 +102,42 @@ struct AdmittedRequest: Sendable {
         self.updates = commands.updates
     }
 
-    private func forwardedHead() async throws -> HTTPRequestHead {
-        var added = HTTPClientRequest(url: self.rule.url)
-        added.headers.add(name: "Host", value: self.rule.origin.authority)
-        _ = try await self.rule.headers.add(to: &added, of: "the rule for \(self.rule.url)")
-        var headers = ForwardedHeaders.passing(self.request.head.headers, adding: added.headers)
-        if self.request.bodyBytes == nil { headers.add(name: "Transfer-Encoding", value: "chunked") }
+    private mutating func readBatch(from client: ClientConnection) async throws {
+        var bytes = self.start.body.flatMap { Array(buffer: $0) }
+        while !self.start.isLast, bytes.count <= LFSBatch.bytesMax { bytes += try await self.readMore(from: client) }
+        guard bytes.count <= LFSBatch.bytesMax else { throw LFSBatch.malformed }
+        let batch = try LFSBatch(bytes)
+        self.batch = batch
+        self.start.body = [ByteBuffer(bytes: batch.body)]
+        if batch.isUpload { self.request.kind = .lfsUpload }
+    }
+
+    /// The headers that an LFS server has `offered` replace the rule's, as those replace the program's.
+    private mutating func writeHead(offered: HTTPHeaders?) async throws {
+        var (added, secrets) = try await self.rule.addedHeaders()
+        for (name, value) in offered ?? [:] {
+            added.replaceOrAdd(name: name, value: value)
+            secrets += Credentials.found(inHeader: value, named: name)
+        }
+        var given = self.request.head.headers
+        let hasPlaceholder = given["Authorization"] == [GitPrograms.placeholderHeader]
+        if hasPlaceholder { given.remove(name: "Authorization") }
+        if self.request.isOfLFS {
+            // The proxy reads the answer, and may have written the body.
+            given.remove(name: "Accept-Encoding")
+            let query = offered == nil ? "" : self.request.target.query ?? ""
+            self.secrets = APIKey.hiding([], inErrors: [query], beside: nil).hiding(stored: secrets)
+            self.hasLastCredential = hasPlaceholder || offered != nil || added.contains(name: "Authorization")
+        }
+        if let batch = self.batch {
+            given.replaceOrAdd(name: "Content-Type", value: LFSBatch.mediaType + "; charset=utf-8")
+            given.replaceOrAdd(name: "Content-Length", value: "\(batch.body.count)")
+        }
+        var headers = ForwardedHeaders.passing(given, adding: added)
+        if self.request.bodyBytes == nil, self.batch == nil { headers.add(name: "Transfer-Encoding", value: "chunked") }
         if self.endsUpstream { headers.add(name: "Connection", value: "close") }
         let target = self.request.target.respelled(with: self.rule.prefix)
-        return HTTPRequestHead(version: .http1_1, method: self.request.head.method, uri: target.text, headers: headers)
+        self.start.head = HTTPRequestHead(
+            version: .http1_1, method: self.request.head.method, uri: target.text, headers: headers)
     }
 }

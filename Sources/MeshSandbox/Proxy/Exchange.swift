@@ -17,6 +17,7 @@ struct Exchange: Sendable {
     let client: ClientConnection
     let upstream: Upstream
     let usage: NetworkUsage
+    let transfers: LFSTransfers
 
     /// Returns whether the server takes another request on this connection.
     func run() async throws -> Bool {
@@ -31,14 +32,15 @@ struct Exchange: Sendable {
         do {
             let first = try await self.startOfResponse()
             guard let received = first.head, received.status.code >= 200 else { throw HTTPParserError.invalidStatus }
-            head = received
             if let write {
                 await self.usage.didWrite(write, status: Int(received.status.code))
             } else {
                 self.usage.didRead(from: self.admitted.rule.origin)
             }
-            if received.status == .unauthorized { self.reportCredentials() }
-            try await self.download(first.with(head: self.forwarded(received)))
+            await self.reportCredentials(after: received)
+            let shown = try await self.withoutCredentials(first)
+            head = received
+            try await self.download(shown.with(head: shown.head.map(self.forwarded)))
         } catch {
             self.upstream.close()
             let failure = await uploaded
@@ -48,12 +50,36 @@ struct Exchange: Sendable {
         return head?.isKeepAlive == true && !self.admitted.endsUpstream
     }
 
-    /// git only says that it could not read a user's name, and no program knows what the rule has added.
-    private func reportCredentials() {
+    /// No program knows what the rule has added, and no person may read the call's result.
+    private func reportCredentials(after head: HTTPResponseHead) async {
         let rule = self.admitted.rule
-        let advice =
-            rule.headers.values.isEmpty ? "has no headers with credentials" : "may have a wrong or expired secret"
+        if let credential = rule.credential, head.headers.refusesCredential(at: head.status.code) {
+            await self.usage.noteRefused(credential, by: rule.origin, status: head.status.code)
+        }
+        guard head.status == .unauthorized else { return }
+        let advice = rule.credential == nil ? "has no headers with credentials" : "may have a wrong or expired secret"
         self.usage.report("the server has answered with 401; the rule for \(rule.url) \(advice)")
+    }
+
+    /// Replaces an answer of Git LFS as a whole, and leaves all others as they are.
+    private func withoutCredentials(_ first: MessagePiece<HTTPResponseHead>) async throws
+        -> MessagePiece<HTTPResponseHead>
+    {
+        guard let head = first.head, LFSAnswer.isNeeded(for: self.admitted.request, status: head.status) else {
+            return first
+        }
+        var piece = first
+        var body = [UInt8]()
+        while true {
+            try self.usage.count(received: piece.bodyBytes)
+            for bytes in piece.body { body += bytes.readableBytesView }
+            guard body.count <= LFSAnswer.bytesMax else {
+                throw Refusal("the answer of Git LFS has more than \(LFSAnswer.bytesMax >> 20) MiB")
+            }
+            if piece.isLast { break }
+            piece = try await self.upstream.responses.next()
+        }
+        return try LFSAnswer(admitted: self.admitted, transfers: self.transfers).replacing(head, body: body)
     }
 
     /// git's server sends its head before it has read a push, so only the end of that response shows an outcome.

@@ -86,6 +86,10 @@ final class NetworkUsage: Sendable {
 
     func didRead(from origin: Origin) { self.journal.didRead(from: origin.authority) }
 
+    func noteRefused(_ credential: String, by origin: Origin, status: UInt) async {
+        await self.journal.noteRefused(credential, by: origin.description, status: status)
+    }
+
     /// Clients retry, so the journal gets each text once.
     func report(_ explanation: String) {
         let isNew = self.state.withLock {
@@ -106,7 +110,8 @@ final class NetworkUsage: Sendable {
         for name in Set(names).subtracting(network.rules.map(\.origin.host)).sorted() {
             self.report(
                 "the host \(name) was refused: only HTTP and HTTPS can leave the sandbox, and the tool's network would "
-                    + "need a rule like {url: \"https://\(name):PORT\"}")
+                    + "need a rule like {url: \"https://\(name):PORT\"}"
+                    + (network.lacksTicket ? "; " + SandboxNetwork.missingTicket : ""))
         }
     }
 }

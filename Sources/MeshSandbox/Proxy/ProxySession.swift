@@ -10,13 +10,15 @@ final class ProxySession: Sendable {
     private let client: ClientConnection
     private let network: SandboxNetwork
     private let usage: NetworkUsage
+    private let transfers: LFSTransfers
     /// The connection for reads. It ends with the program's, whereas a write goes on waiting for its status.
     private let reading = Mutex<Upstream?>(nil)
 
-    init(_ client: ClientConnection, network: SandboxNetwork, usage: NetworkUsage) {
+    init(_ client: ClientConnection, network: SandboxNetwork, usage: NetworkUsage, transfers: LFSTransfers) {
         self.client = client
         self.network = network
         self.usage = usage
+        self.transfers = transfers
     }
 
     func run() async {
@@ -28,7 +30,9 @@ final class ProxySession: Sendable {
                 self.usage.didRequest(from: origin.host)
                 let request = try ProxyRequest(head, to: origin)
                 try self.usage.checkRoom(toSend: request.bodyBytes ?? 0)
-                try await self.forward(AdmittedRequest(request, first: first, from: self.client, by: self.network))
+                try await self.forward(
+                    AdmittedRequest(
+                        request, first: first, from: self.client, by: self.network, transfers: self.transfers))
             } catch { return await self.fail(head, isRead: first.isLast, with: error) }
             guard head.keepsConnection else { return }
         }
@@ -50,7 +54,8 @@ final class ProxySession: Sendable {
     private func forward(_ admitted: AdmittedRequest) async throws {
         func exchange(on upstream: Upstream) async throws {
             let isReusable = try await Exchange(
-                admitted: admitted, client: self.client, upstream: upstream, usage: self.usage
+                admitted: admitted, client: self.client, upstream: upstream, usage: self.usage,
+                transfers: self.transfers
             ).run()
             guard !isReusable else { return }
             self.reading.withLock { $0 = nil }

@@ -28,6 +28,7 @@ struct SandboxProxy: Sendable {
     private let usage: NetworkUsage
     private let authority: CertificateAuthority
     private let inbox: SocketInbox
+    private let transfers = LFSTransfers()
 
     init(_ network: SandboxNetwork, journal: any NetworkJournal) throws {
         self.network = network
@@ -59,6 +60,14 @@ struct SandboxProxy: Sendable {
         }
     }
 
+    /// Without a ticket, the proxy does not listen on a forge's own port. Only the output then shows a connection to it.
+    func explainFailedConnections(in output: [UInt8]) {
+        guard self.network.lacksTicket,
+            ["Failed to connect", "onnection refused"].contains(where: { output.contains($0.utf8) })
+        else { return }
+        self.usage.report("a connection has failed; " + SandboxNetwork.missingTicket)
+    }
+
     private func run() async throws {
         // The limit of connections bounds this stream.
         let (clients, accepted) = AsyncStream.makeStream(of: ClientConnection.self)
@@ -76,7 +85,8 @@ struct SandboxProxy: Sendable {
         await withDiscardingTaskGroup { group in
             for await client in clients {
                 group.addTask {
-                    await ProxySession(client, network: self.network, usage: self.usage).run()
+                    await ProxySession(client, network: self.network, usage: self.usage, transfers: self.transfers)
+                        .run()
                 }
             }
         }

@@ -126,7 +126,7 @@ def mounts(hidden: list[str], tree: str | None, script: bytes, has_proc: bool) -
     generated = {path: text.encode() for path, text in {**GENERATED, **user_files()}.items()}
     for path, data in {**generated, **NETWORK_FILES}.items():
         words += ["--file", passed_file(data), path]
-    for path, text in FALLBACK_PROGRAMS.items():
+    for path, text in {**FALLBACK_PROGRAMS, **JOB.get("programs", {})}.items():
         words += ["--perms", "0755", "--file", passed_file(text.encode()), path]
     words += readable_mounts(hidden)
     if HAS_SCRIPT:

@@ -9,8 +9,24 @@ from sandbox_job import SANDBOX_ID, SCRATCH_PATHS
 
 # Each directory in which a repository may ignore scratch paths costs two descriptors.
 REPOSITORY_DEPTH_MAX = 3
-# The node's own settings may have credentials.
-GIT_SETTINGS = "[user]\n\tname = Agent\n\temail = agent@sandbox.invalid\n"
+# The node's own settings may have credentials. `GitPrograms` has the programs in /fallback.
+GIT_SETTINGS = r"""[user]
+    name = Agent
+    email = agent@sandbox.invalid
+[core]
+    # Nobody could use an editor, so git keeps the text as it is, unless a command names a program.
+    editor = "sh -c \"${VISUAL:-${EDITOR:-true}} \\\"\\$1\\\"\" editor"
+    # git-lfs may insist on a password before it sends a request, to which the proxy adds the real one.
+    askPass = /fallback/git-askpass
+[filter "lfs"]
+    clean = PATH=$PATH:/fallback git-lfs clean -- %f
+    smudge = PATH=$PATH:/fallback git-lfs smudge -- %f
+    process = PATH=$PATH:/fallback git-lfs filter-process
+    required = true
+[lfs]
+    # A checkout keeps the pointer of a file that no rule lets it download.
+    skipDownloadErrors = true
+"""
 
 
 def git_files() -> dict[str, str]:
@@ -33,7 +49,7 @@ def git_files() -> dict[str, str]:
 
 def user_files() -> dict[str, str]:
     return {
-        "/etc/passwd": f"sandbox:x:{SANDBOX_ID}:{SANDBOX_ID}::/tmp:/bin/sh\n",
+        "/etc/passwd": f"sandbox:x:{SANDBOX_ID}:{SANDBOX_ID}::/tmp:/bin/bash\n",
         "/etc/group": f"sandbox:x:{SANDBOX_ID}:\n",
         **git_files(),
     }

@@ -150,7 +150,7 @@ extension Sessions {
         }
         guard !lines.isEmpty else { return nil }
         let more = lines.count > Self.noteLinesMax ? ["- and \(lines.count - Self.noteLinesMax) earlier ones"] : []
-        let text = ([Self.noteTitle] + lines.suffix(Self.noteLinesMax) + more).joined(separator: "\n")
+        let text = ([Self.noteTitle] + EffectRank.select(Self.noteLinesMax, of: lines) + more).joined(separator: "\n")
         return ExchangeMessage(ChatMessage(.user, text), mark: .note)
     }
 

@@ -4,6 +4,7 @@ internal import MeshAPI
 internal import MeshEngine
 internal import MeshModels
 internal import MeshRuns
+internal import MeshSandbox
 internal import MeshSupport
 internal import NIOCore
 internal import NIOHTTP1
@@ -12,6 +13,7 @@ internal import Synchronization
 // MCP's two transports over HTTP: streamable HTTP, and the older one with a single stream of events.
 extension MCPConnection {
     private static let redirectsMax = 5
+    private static let oauthCredential = "the credential in its field oauth"
     /// In a row, without a new event.
     private static let failedResumesMax = 3
 
@@ -158,6 +160,13 @@ extension MCPConnection {
         }
     }
 
+    /// An authorization server that is only unavailable throws a `TokenOutage`.
+    private func accessToken() async throws -> APIKey? {
+        do { return try await self.tokens?.current() } catch let error as AgentError where error.has(.toolUnavailable) {
+            throw error.refusing(Self.oauthCredential)
+        }
+    }
+
     /// `position` is the id of the last event of the stream that a GET continues.
     private func withResponse(
         to message: JSONValue?, at endpoint: ToolEndpoint, after position: String = "",
@@ -166,7 +175,7 @@ extension MCPConnection {
         var key: APIKey?
         func send() async throws -> HTTPClientResponse {
             var request: HTTPClientRequest
-            (request, key) = try await self.request(message, at: endpoint, token: self.tokens?.current())
+            (request, key) = try await self.request(message, at: endpoint, token: self.accessToken())
             if !position.isEmpty { request.headers.add(name: "Last-Event-ID", value: position) }
             return try await self.follow(request)
         }
@@ -229,7 +238,9 @@ extension MCPConnection {
                 ? "check oauth.scope, and that the server trusts this authorization server"
                 : endpoint.keySource.map { "check the key in \($0); if the server needs OAuth, set oauth instead" }
                     ?? "name a key with api_key_env, or OAuth client credentials with oauth"
+            let credential = self.tokens == nil ? endpoint.credential : Self.oauthCredential
             return AgentError(.toolFailed, text, hint: hint)
+                .refusing(response.headers.refusesCredential(at: status) ? credential : nil, status: status)
         default:
             return AgentError(.toolFailed, text).withUnknownOutcome(if: NetworkFailure.isUnanswered(status: status))
                 .temporary(

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshEngine
 internal import MeshModels
 internal import MeshSupport
 internal import MeshWorkers
@@ -40,6 +41,9 @@ final class MCPPool: Sendable {
                 }
             } catch var error as AgentError {
                 guard let pause = retries.pause(after: error) else {
+                    if let (name, status) = error.refusedCredential {
+                        await RefusedCredential.report(name, by: server.subject, status: status)
+                    }
                     error.message = "\(server.subject) \(error.message)"
                     if retries.retries > 0 { error.message += " (\(retries.retries + 1) attempts)" }
                     throw error.withoutRetryMarks

@@ -37,6 +37,7 @@ struct MCPRetries {
 extension AgentError {
     private static let pauseMark = "mcp_pause_ms"
     private static let unsentMark = "mcp_unsent"
+    private static let refusedMark = "mcp_refused"
 
     fileprivate var askedPause: Duration? { self.details?[Self.pauseMark]?.integer.map { .milliseconds($0) } }
     /// A connection that breaks has an unknown outcome.
@@ -51,7 +52,19 @@ extension AgentError {
     /// Marks the failure of a request that the server cannot have received.
     func unsent(if condition: Bool = true) -> AgentError { condition ? self.setting(Self.unsentMark, to: true) : self }
 
-    var withoutRetryMarks: AgentError { self.setting(Self.pauseMark, to: nil).setting(Self.unsentMark, to: nil) }
+    /// Marks the refusal of a credential. A connection serves many runs, so it cannot warn the right one itself.
+    func refusing(_ credential: String?, status: UInt? = nil) -> AgentError {
+        self.setting(Self.refusedMark, to: credential.map { [.string($0), status.map { .integer(Int($0)) } ?? .null] })
+    }
+
+    var refusedCredential: (name: String, status: UInt?)? {
+        guard let mark = self.details?[Self.refusedMark]?.array, mark.count == 2 else { return nil }
+        return (mark[0].text, mark[1].integer.map { UInt(clamping: $0) })
+    }
+
+    var withoutRetryMarks: AgentError {
+        [Self.pauseMark, Self.unsentMark, Self.refusedMark].reduce(self) { $0.setting($1, to: nil) }
+    }
 
     private func setting(_ name: String, to value: JSONValue?) -> AgentError {
         var members = self.details?.object ?? [:]

@@ -1,6 +1,7 @@
 internal import AsyncHTTPClient
 package import MeshAPI
 internal import MeshDocuments
+internal import MeshEngine
 package import MeshModels
 internal import MeshRuns
 internal import MeshSupport
@@ -122,6 +123,9 @@ struct VectorServer: Sendable {
             try Task.checkCancellation()
             let failure = NetworkFailure(error, hiding: key)
             throw AgentError(.storeFailed, "\(subject): \(failure.message)", hint: failure.hint)
+        }
+        if [401, 403].contains(status), let source = self.keySource {
+            await RefusedCredential.report(source.description, by: subject, status: status)
         }
         if status == 404, mayBeMissing { return nil }
         guard (200..<300).contains(status),

@@ -1,0 +1,13 @@
+internal import MeshRuns
+internal import MeshSandbox
+
+extension Toolbox {
+    /// The tool for one call of this run: its rules know the run's session, and the ticket of that session.
+    func bound(_ tool: SandboxTool, to run: RunContext) async throws -> SandboxTool {
+        guard let network = tool.sandbox.network else { return tool }
+        let ticket: TicketRepository? = nil
+        var tool = tool
+        tool.sandbox.network = try network.bound(to: run.session, ticket: ticket)
+        return tool
+    }
+}

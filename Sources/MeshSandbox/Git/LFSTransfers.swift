@@ -1,0 +1,79 @@
+internal import MeshAPI
+internal import MeshRuns
+internal import NIOHTTP1
+internal import Synchronization
+
+/// The transfers that LFS servers have offered to one call.
+///
+/// An offer's URL and headers may have credentials, and some servers repeat the rule's own there. So the proxy keeps the
+/// offer, and the program gets a URL that stands for it.
+final class LFSTransfers: Sendable {
+    struct Offer: Sendable {
+        let method: HTTPMethod
+        let origin: Origin
+        let target: RequestTarget
+        let headers: HTTPHeaders
+        /// The rule that has allowed the batch.
+        let rule: NetworkRule
+    }
+
+    private struct State {
+        var recent: [String: Offer] = [:]
+        var older: [String: Offer] = [:]
+    }
+
+    /// It follows the server's path in the URLs that the program gets.
+    static let segment = "meshnode-transfer"
+    private static let methods: [String: HTTPMethod] = ["download": .GET, "upload": .PUT, "verify": .POST]
+    private static let offerBytesMax = 16 << 10
+    /// A call keeps at least so many of the latest offers, and at most twice as many.
+    private static let offersMin = 2 * LFSBatch.objectsMax
+
+    private let state = Mutex(State())
+
+    /// Keeps one of the `actions` in the answer to a batch, and returns the URL that stands for it. Nil if it is invalid.
+    func keep(_ action: JSONValue, named name: String, of object: String, for batch: ProxyRequest, by rule: NetworkRule)
+        -> String?
+    {
+        guard let method = Self.methods[name], action.json.utf8.count <= Self.offerBytesMax,
+            let (origin, target) = Self.parts(of: action["href"]?.string ?? ""),
+            let headers = Self.headers(in: action["header"]?.object ?? [:])
+        else { return nil }
+        let path = batch.target.segments.dropLast(2) + [Self.segment, name, object]
+        let url = ([batch.origin.description] + path).joined(separator: "/")
+        let offer = Offer(method: method, origin: origin, target: target, headers: headers, rule: rule)
+        self.state.withLock { state in
+            if state.recent.count >= Self.offersMin { state = State(older: state.recent) }
+            state.recent[url] = offer
+        }
+        return url
+    }
+
+    func offer(for request: ProxyRequest) throws(Refusal) -> Offer {
+        let url = request.origin.description + request.target.text
+        guard let offer = self.state.withLock({ $0.recent[url] ?? $0.older[url] }), offer.method == request.head.method
+        else { throw Refusal("no batch of Git LFS has offered this transfer to this call") }
+        return offer
+    }
+
+    private static func parts(of url: String) -> (Origin, RequestTarget)? {
+        let parts = url.split(separator: "://", maxSplits: 1)
+        guard parts.count == 2, ["http", "https"].contains(parts[0]) else { return nil }
+        let authority = parts[1].prefix { $0 != "/" }
+        guard let origin = Origin(isSecure: parts[0] == "https", authority: authority),
+            let target = try? RequestTarget(String(parts[1][authority.endIndex...]))
+        else { return nil }
+        return (origin, target)
+    }
+
+    private static func headers(in given: JSONObject) -> HTTPHeaders? {
+        var headers = HTTPHeaders()
+        for (name, value) in given where !ForwardedHeaders.isReserved(name) {
+            guard name.isIdentifier(bytesMax: 128, punctuation: "-_."), let text = value.string,
+                text.utf8.allSatisfy({ 0x20..<0x7F ~= $0 })
+            else { return nil }
+            headers.add(name: name, value: text)
+        }
+        return headers
+    }
+}
