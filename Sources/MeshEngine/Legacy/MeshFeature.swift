@@ -68,6 +68,7 @@ package enum MeshFeature: String {
     case webhookTemplates = "webhook channels with input or base"
     case ignoredFiles
     case reranking = "RAG pipelines that rerank"
+    case expectedFiles
     case contentClassifiers = "content filters with a classifier"
     case sessionRules = "sandboxes with the rule for a ticket, a template in push, or settings for git"
     case changedGuidance
@@ -92,6 +93,7 @@ extension MeshClient {
         case .reranking, .contentClassifiers: self.usesSixthRunFormat
         case .webhookTemplates, .ignoredFiles: self.usesSixthRunFormat
         case .sessionRules, .changedGuidance: self.usesSixthRunFormat
+        case .expectedFiles: self.usesSixthRunFormat
         case .skillCategories: self.usesFifthRunFormat
         case .uninvitedNames, .scratchSpace, .sandboxSettings: self.usesFifthRunFormat
         case .bases: self.usesFifthRunFormat

@@ -80,7 +80,7 @@ extension RunMachine {
         if let files = end.files, end.status == .completed, self.record.session == nil,
             let owner = self.record.filesOwner
         {
-            self.turn.tell(owner, GateActor.Command.writeFiles(files))
+            self.turn.tell(owner, GateActor.Command.writeFiles(files, run: self.turn.runID))
         }
         self.endJoinedRuns(as: end, outputs: end.joined ?? [])
         // The exchange also has the messages of the runs that have steered this one.

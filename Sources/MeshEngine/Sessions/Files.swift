@@ -44,11 +44,14 @@ package struct FileTable: Codable, Sendable {
     package var origin: Snapshot?
     /// The name of the base that they began with.
     package var base: String?
+    /// The runs without a session whose changes are expected, and since when.
+    var writers: [String: UInt64]?
 
-    private enum CodingKeys: String, CodingKey { case files, volume, snapshot, origin, base }
+    private enum CodingKeys: String, CodingKey { case files, volume, snapshot, origin, base, writers }
 
     package var isEmpty: Bool {
         self.files.isEmpty && self.volume == nil && self.snapshot ?? self.origin == nil && self.base == nil
+            && self.writers == nil
     }
 
     /// It has neither files nor a base. A command may have left scratch space.
@@ -76,15 +79,11 @@ package struct FileTable: Codable, Sendable {
         table.save(in: &turn)
     }
 
-    private func save(in turn: inout ActorTurn) {
+    func save(in turn: inout ActorTurn) {
         if self.isEmpty { turn.state[Self.key] = nil } else { turn.store(self, as: Self.key) }
     }
 
     static func load(_ turn: ActorTurn) throws(MeshError) -> FileTable { try turn.load(Self.key) ?? FileTable() }
-
-    package static func read(at gate: ActorPath, using actors: ActorClient) async throws -> FileTable {
-        try await actors.call(gate, GateActor.Command.listFiles, as: FileTable.self).answer
-    }
 
     static func exists(in turn: ActorTurn) -> Bool { turn.state[Self.key] != nil }
 
@@ -219,6 +218,9 @@ extension Attempt {
             changes.append(FileChange(path: path, content: content))
         }
         guard JSON.encode(changes).count <= Self.changesMax.bytes else { throw tooMany }
+        if self.record.session == nil, !changes.isEmpty, self.actors.mesh.supports(.expectedFiles) {
+            _ = try await self.actors.call(owner, GateActor.Command.expectFiles(run: self.id), as: Bool.self)
+        }
         return changes
     }
 }

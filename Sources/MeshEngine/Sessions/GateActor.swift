@@ -40,7 +40,11 @@ package struct GateActor: CommandActor {
         /// Answers the runs that wait, in order.
         case readQueue
         case clear
-        case writeFiles([FileChange])
+        /// The changes of a `run` end the wait for it.
+        case writeFiles([FileChange], run: String? = nil)
+        /// A run without a session is about to complete with changes. It needs `MeshFeature.expectedFiles`.
+        /// Without a run, it only forgets those whose changes have not come.
+        case expectFiles(run: String?)
         /// Answers the `FileTable`.
         case listFiles
         /// Answers its `StoredBytes`, or null.
@@ -130,6 +134,7 @@ package struct GateActor: CommandActor {
         case .read, .readQueue, .listFiles, .readFile: true
         case .enter, .began, .refill, .leave, .clear, .writeFiles, .openVolume, .keep, .expire: false
         case .replace, .rewind, .rename, .putFiles, .beginFiles, .updateCopy, .adjust, .expireIfIdle: false
+        case .expectFiles: false
         }
     }
 
@@ -138,7 +143,7 @@ package struct GateActor: CommandActor {
         case .clear, .rewind, .openVolume, .expireIfIdle: .nothing
         // It may delete files. Any new content has been accepted already, as chunks.
         case .putFiles(_, _, .some, _, _): .nothing
-        case .writeFiles(let changes): changes.allSatisfy { $0.content == nil } ? .nothing : .newWork
+        case .writeFiles(let changes, _): changes.allSatisfy { $0.content == nil } ? .nothing : .newWork
         default: .progress
         }
     }
@@ -205,8 +210,10 @@ package struct GateActor: CommandActor {
         case .refill: refill = nil
         case .listFiles: return turn.reply(try FileTable.load(turn))
         case .readFile(let path): return turn.reply(try FileTable.load(turn).content(of: path, in: turn))
-        case .writeFiles(let changes):
+        case .expectFiles(let run): return try FileTable.changeWriters(adding: run, in: &turn)
+        case .writeFiles(let changes, let run):
             if let user = Self.user(ofFiles: turn.path) { turn.trace(user: user) }
+            if let run { try FileTable.changeWriters(removing: run, in: &turn) }
             return try FileTable.apply(changes, in: &turn)
         case .openVolume(let id):
             if let user = Self.user(ofFiles: turn.path) { turn.trace(user: user) }

@@ -220,7 +220,7 @@ package struct FileService: Sendable {
     }
 
     private func load() async throws -> (own: FileTable, volume: Volume?) {
-        var own = try await self.call(self.own, .listFiles, as: FileTable.self)
+        var own = try await FileTable.read(at: self.own, using: self.service.actors)
         if let snapshot = self.snapshot {
             own.snapshot = snapshot
             own.files = self.isLent ? [:] : own.files.filter { WorkPath(inTable: $0.key) == nil }

@@ -1,0 +1,40 @@
+package import MeshCore
+internal import MeshRuns
+package import MeshStore
+
+// A run without a session ends a moment before its changes reach the agent's files. A caller that has seen the end must
+// find them, and so must the next run. So the run announces itself as a writer before it ends, and readers wait for it.
+extension FileTable {
+    private static let writersMax = 256
+    /// A writer that is canceled or fails never sends its changes.
+    private static let writerMilliseconds: UInt64 = 60_000
+    private static let writersTimer = "writers"
+
+    /// Waits up to five seconds for the changes of the writers that have completed.
+    package static func read(at gate: ActorPath, using actors: ActorClient) async throws -> FileTable {
+        var table = try await actors.call(gate, GateActor.Command.listFiles, as: FileTable.self).answer
+        var completed: [String] = []
+        for run in (table.writers ?? [:]).keys.sorted() {
+            if try await actors.record(of: run)?.status == .completed { completed.append(run) }
+        }
+        var backoff = PollBackoff(for: .seconds(5))
+        while completed.contains(where: { table.writers?[$0] != nil }), try await backoff.wait() {
+            table = try await actors.call(gate, GateActor.Command.listFiles, as: FileTable.self).answer
+        }
+        return table
+    }
+
+    static func changeWriters(adding new: String? = nil, removing old: String? = nil, in turn: inout ActorTurn)
+        throws(MeshError)
+    {
+        var table = try Self.load(turn)
+        guard new != nil || table.writers != nil else { return }
+        let now = turn.now
+        var writers = (table.writers ?? [:]).filter { $0.key != old && now < $0.value + Self.writerMilliseconds }
+        if let new, SystemPath.isSegment(new), writers.count < Self.writersMax { writers[new] = now }
+        table.writers = writers.isEmpty ? nil : writers
+        table.save(in: &turn)
+        guard !writers.isEmpty else { return turn.cancelTimer(Self.writersTimer) }
+        turn.setTimer(Self.writersTimer, after: Self.writerMilliseconds, GateActor.Command.expectFiles(run: nil))
+    }
+}
