@@ -13,7 +13,7 @@ import shutil
 import signal
 import tempfile
 import unittest
-from collections import defaultdict
+from collections import Counter, defaultdict
 from pathlib import Path
 
 import pytest
@@ -30,8 +30,8 @@ MACHINE_LOCK = ROOT / ".build/tests.lock"
 RUN_MARK = "MESHLOCAL_TEST_RUN"
 # How long a test may take to clean up after its timeout.
 CLEANUP_SECONDS = 180
-# The CPU time that is assumed for a file that Tests/cpu-times.txt lacks.
-USUAL_CPU_SECONDS = 15
+# The CPU time that is assumed for each test of a file that Tests/cpu-times.txt lacks.
+USUAL_CPU_SECONDS = 1.5
 
 # These keep a mesh of debug builds busy. With less than two cores its leaders miss heartbeats, and so do those of a
 # mesh beside it, so they run when all other files have ended.
@@ -90,11 +90,12 @@ def pytest_collection_modifyitems(config, items):
         items[:] = [item for item in items if item not in omitted]
         config.hook.pytest_deselected(items=list(omitted))
 
-    times = cpu_times.table()
+    counts = Counter(item.path.name for item in items)
+    times = {file: count * USUAL_CPU_SECONDS for file, count in counts.items()} | cpu_times.table()
 
     # The heaviest files begin first, so that all processes end at about the same time.
     def place(item):
-        name, seconds = item.path.stem, times.get(item.path.name, USUAL_CPU_SECONDS)
+        name, seconds = item.path.stem, times[item.path.name]
         return name in ALONE, name not in SLOW, -seconds, item.nodeid.split("::")
 
     items.sort(key=place)

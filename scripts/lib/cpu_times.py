@@ -6,10 +6,12 @@ As a program, it copies the times that were recorded in this clone to Tests/cpu-
 import contextlib
 import functools
 import os
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
+import quick_tests
 from meshlocal import Mesh, Node
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -73,9 +75,11 @@ def record(file: str, tests: int, seconds: float) -> None:
 
 
 def update_table() -> None:
-    """Takes for each file the latest of the runs that had the most of its tests. Other files keep their times."""
+    """Takes for each file the latest of the runs that had all of its tests. Other files keep their times."""
     rows = [line.split() for line in RECORDS.read_text().splitlines()]
-    times = table() | {file: int(seconds) for file, _, seconds in sorted(rows, key=lambda row: int(row[1]))}
+    counts = Counter(Path(test.partition("::")[0]).name for test in quick_tests.process_tests())
+    whole = sorted((row for row in rows if int(row[1]) >= counts[row[0]]), key=lambda row: int(row[1]))
+    times = table() | {file: int(seconds) for file, _, seconds in whole}
     files = sorted(times.keys() & {file.name for file in (ROOT / "Tests").rglob("test_*.py")})
     TABLE.write_text(HEADING + "".join(f"{file} {times[file]}\n" for file in files))
 
