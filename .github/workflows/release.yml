@@ -53,7 +53,7 @@ jobs:
             --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" swift:6.3.1-bookworm bash -euc '
             git config --global --add safe.directory /source
             scripts/package dist
-            MESHNODE=.build/release/meshnode scripts/test $(grep ^Tests/processes/ Tests/quick.txt)
+            MESHNODE=.build/release/meshnode scripts/test release
             apt-get install --yes --no-install-recommends debootstrap
             MESHNODE=.build/release/meshnode MESHNODE_PACKAGES=/source/dist scripts/integration test_packages
             cluster/collect-binary .build/release/meshnode cluster/.image

@@ -1,10 +1,10 @@
 # The steps of scripts/test: their logs, a job beside them, and the report at the end. Sourced after scripts/common.sh.
 
 begin_checks() { # NAME [WHAT_IS_OMITTED]
-    records="$PWD/.build/test-logs/$1" omitted="${2:-}" job="" has_ended=""
+    records="$PWD/.build/test-logs/$1" omitted="${2:-}" job="" has_ended="" shows_all=""
     rm -rf "$records"
     mkdir -p "$records"
-    touch "$records"/{times,failed}
+    touch "$records"/{times,failed,ended}
     trap report_checks EXIT
 }
 
@@ -15,13 +15,34 @@ end_checks() {
 
 stop_if_failed() { [[ ! -s "$records/failed" ]] || exit 1; }
 
-# check NAME COMMAND...: runs a step and keeps its output. After a failure, the later steps still run.
-check() {
-    (
-        trap 'printf "%s\n" "${step_times[@]}" >>"$records/times"' EXIT
-        step "$@"
-    ) 2>&1 | tee "$records/${1// /-}.log" || echo "$1" >>"$records/failed"
+# Omits the lines that only report a passing unit test or a compiled file.
+without_progress() { grep -avE '^(◇|✔) (Test case|Test "|Test [a-z]\w*\(|Suite )|^\[[0-9]+/[0-9]+\] |^remark: Incremental' "$1" || true; }
+
+# The totals of pytest, Swift Testing, Node and the compiler. Of another program, the last line.
+summarize() { # LOG
+    { grep -aE '[0-9]+ passed.* in [0-9]|^✔ Test run with|^(ℹ|#) pass |^Build .*complete!' "$1" || sed 1d "$1" | tail -n 1; } |
+        tail -n 3 | cut -c 1-160 | sed 's/^/   /'
 }
+
+# check NAME COMMAND...: runs a step and keeps its output. It prints that output only if the step fails, or if
+# `shows_all` is set. After a failure, the later steps still run.
+check() {
+    local log="$records/${1// /-}.log"
+    if [[ -n "$shows_all" ]]; then
+        timed_step "$@" 2>&1 | tee "$log" || echo "$1" >>"$records/failed"
+    elif echo "== $1" && timed_step "$@" >"$log" 2>&1; then
+        summarize "$log"
+    else
+        without_progress "$log" | sed 1d
+        echo "$1" >>"$records/failed"
+    fi
+    echo "$1" >>"$records/ended"
+}
+
+timed_step() (
+    trap 'printf "%s\n" "${step_times[@]}" >>"$records/times"' EXIT
+    step "$@"
+)
 
 # require NAME COMMAND...: runs a step that the later ones need, and exits if it fails.
 require() {
@@ -39,11 +60,27 @@ beside() {
 
 wait_beside() { # WHAT
     local status=0
-    echo "== waiting for $1; the output is in $records/beside"
+    echo "== waiting for $1; the logs are in $records"
     wait "$job" || status=1
     job=""
-    grep -vE '^(◇|✔) (Test case|Test "|Test [a-z]\w*\(|Suite )|^\[[0-9]+/[0-9]+\] |^remark: Incremental' "$records/beside"
+    cat "$records/beside"
     return "$status"
+}
+
+# Waits for a step of the job beside this shell, or in that job for a step of the main shell. Fails if that has ended.
+wait_step() { # NAME
+    until grep -qxF "$1" "$records/ended"; do
+        kill -0 "${job:-$$}" 2>/dev/null || { grep -qxF "$1" "$records/ended"; return; }
+        sleep 1
+    done
+}
+
+# Waits for a step of the job beside this shell, and exits unless it has passed.
+require_beside() { # NAME
+    echo "== waiting for the step '$1'"
+    wait_step "$1" && ! grep -qxF "$1" "$records/failed" && return
+    wait_beside "the steps beside these" || true
+    exit 1
 }
 
 # SwiftPM ends its compilers only after SIGINT. A shell that ignores that signal gets SIGTERM.
