@@ -119,9 +119,13 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 }
 
 let sandboxScripts: [Resource] =
-    ["job", "launcher", "limits", "mounts", "network", "supervisor", "user"]
+    [
+        "filter", "job", "launcher", "limits", "loader", "mounts", "namespaces", "network", "supervisor", "system",
+        "user",
+    ]
     .map { .embedInCode("Supervisor/sandbox_\($0).py") }
     + [.embedInCode("list_libraries.py"), .embedInCode("Git/git_lfs_fallback.py")]
+    + [.embedInCode("Images/fetch_image.py")]
 
 /// What users get, and the tests that a fuzzing build leaves out.
 let programs: [Target] = [

@@ -9,6 +9,14 @@ internal import Synchronization
 package struct Sandbox: Sendable {
     /// What `sandbox_supervisor.py` starts.
     package struct Job: Encodable, Sendable {
+        /// An unpacked image, whose `root` is in the same cache as the tree.
+        package struct Image: Encodable, Sendable {
+            let root: String
+            let variables: [String: String]
+
+            package init(root: String, variables: [String: String]) { (self.root, self.variables) = (root, variables) }
+        }
+
         package var command: [String]
         package var environment: [String: String] = [:]
         package var directory = "/state"
@@ -18,20 +26,25 @@ package struct Sandbox: Sendable {
         var seconds: Double?
         fileprivate var memory = 0
         fileprivate var processes = 0
+        fileprivate var sharesMemory = false
         fileprivate var read: [String] = []
         fileprivate var hidden: [String] = []
         /// The `WorkTree`'s path, its bytes and entries, and whether its skills are shown. Without it, `/state` is in memory.
         package var tree: String?
         package var used: [Int] = []
         package var skills = false
+        /// A directory in the same cache as the tree, over which the tree's `state` is mounted as an overlay.
+        package var layer: String?
+        package var image: Image?
         /// The paths below `/state` that are scratch space. With them, `/tmp` is in the tree too.
         package var scratch: [String]?
         /// The free bytes that must remain on the tree's disk.
         package var reserve = 0
         var network: SandboxProxy.Plan?
         private let programs = GitPrograms.files
-        private let disk = Manifest.bytesMax
-        private let count = Manifest.countMax
+        /// The most bytes and entries that the tree may have.
+        package var disk = WorkspaceLimits.current.bytes
+        package var count = WorkspaceLimits.current.count
         private let scratchBytes = ScratchSpace.bytesMax
         private let output = Sandbox.outputBytesMax
 
@@ -39,7 +52,6 @@ package struct Sandbox: Sendable {
     }
 
     package static let outputBytesMax = 64 << 20
-    private static let systemPath = ["/usr/local/bin", "/usr/bin", "/bin"]
     private static let nodePaths = Mutex<[String]>([])
     private static let offered = Mutex<[String]>([])
     private static let procFact = Mutex<Bool?>(nil)
@@ -55,6 +67,11 @@ package struct Sandbox: Sendable {
     package private(set) var read: [String] = []
     package private(set) var scratch: ScratchSpace?
     package var network: SandboxNetwork?
+    package private(set) var image: SandboxImage?
+    package private(set) var sharesMemory = false
+    package private(set) var usesOverlay = false
+
+    init(memory: Int, read: [String]) { (self.memory, self.read) = (memory, read) }
 
     package init(limits fields: FieldReader?) throws {
         guard let fields else { return }
@@ -67,6 +84,9 @@ package struct Sandbox: Sendable {
         self.processes = try fields.integer("processes", in: 1...4_096) ?? self.processes
         self.scratch = try ScratchSpace(in: fields)
         self.network = try SandboxNetwork(in: fields)
+        self.image = try SandboxImage(in: fields)
+        self.sharesMemory = try fields.optional("shared_memory") ?? false
+        self.usesOverlay = try fields.optional("overlay") ?? false
         self.read = try fields.optional("read") ?? []
         guard self.read.count <= 64, self.read.allSatisfy(Self.mayShow) else {
             throw fields.error("read", "must list up to 64 absolute paths", hint: Self.pathHint)
@@ -115,16 +135,24 @@ package struct Sandbox: Sendable {
         return sandbox
     }
 
-    /// The process that runs the job. It inherits no variable.
+    /// The process that runs a server. It inherits no variable.
     package func supervisor(of job: Job) -> ActorDefinition.Exec {
+        SupervisorProgram.exec(serving: self.confining(job))
+    }
+
+    /// The job with this sandbox's limits, and with the standard variables.
+    func confining(_ job: Job) -> Job {
         var job = job
         job.memory = self.memory
         job.processes = self.processes
+        job.sharesMemory = self.sharesMemory
         job.read = self.read
         job.hidden = Self.nodePaths.withLock { $0 } + Secrets.files.sorted()
-        let standard = [
+        let ofImage = job.image?.variables ?? [:]
+        let path = ofImage["PATH"].map { [$0] } ?? SupervisorProgram.systemPath
+        var standard = [
             // The supervisor fills /fallback.
-            "PATH": (self.read.map { $0 + "/bin" } + Self.systemPath + ["/fallback"]).joined(separator: ":"),
+            "PATH": (self.read.map { $0 + "/bin" } + path + ["/fallback"]).joined(separator: ":"),
             "HOME": "/tmp",
             "LANG": "C.UTF-8", "PYTHONDONTWRITEBYTECODE": "1", "PYTHONUNBUFFERED": "1",
             // Numerical libraries would start a thread for each processor, and threads count as processes.
@@ -132,15 +160,14 @@ package struct Sandbox: Sendable {
             // Java would size its heap by the node's memory, and exceed the limit with garbage alone.
             "JAVA_TOOL_OPTIONS": "-XX:MaxRAM=\(self.memory) -XX:MaxRAMPercentage=40",
         ]
+        // An image's variables replace these, except for the three that the sandbox depends on.
+        standard = standard.filter { ofImage[$0.key] == nil || ["PATH", "HOME", "JAVA_TOOL_OPTIONS"].contains($0.key) }
+        if let options = ofImage["JAVA_TOOL_OPTIONS"] { standard["JAVA_TOOL_OPTIONS"]? += " " + options }
+        if job.environment["PYTHONPATH"] == job.directory, let places = ofImage["PYTHONPATH"] {
+            job.environment["PYTHONPATH"] = job.directory + ":" + places
+        }
         job.environment.merge(standard) { own, _ in own }
-        let path = Self.systemPath.joined(separator: ":")
-        return .init(
-            command: SupervisorProgram.command,
-            environment: [
-                Label(Inheritance.variable, ""), Label("PATH", path), Label("LANG", "C.UTF-8"),
-                Label("SEARCH", Secrets.environment["PATH"] ?? path),
-                Label("MESHNODE_SANDBOX", JSONValue(encoding: job).json),
-            ])
+        return job
     }
 }
 

@@ -1,4 +1,4 @@
-internal import MeshAPI
+package import MeshAPI
 internal import MeshModels
 internal import MeshSupport
 package import MeshWorkers
@@ -30,7 +30,7 @@ package struct SandboxCall: Sendable {
         var hasProc: Bool
     }
 
-    private static let reportBytesMax = 1 << 20
+    package static let refusalPrefix = "the sandbox does not work on this node: "
     /// For starting and ending the sandbox.
     private static let grace = Duration.seconds(60)
 
@@ -64,12 +64,23 @@ package struct SandboxCall: Sendable {
         return result
     }
 
+    /// Nil unless the sandbox's image could not start the program.
+    package func missingProgram(in result: Result) -> AgentError? {
+        guard let image = self.sandbox.image, let program = self.job.command.first, result.status == 1,
+            case let prefix = "bwrap: execvp \(program): ".utf8, result.lastWords.starts(with: prefix)
+        else { return nil }
+        let reason = excerpt(of: result.lastWords.dropFirst(prefix.count).prefix { $0 != 0x0A }, hiding: nil)
+        return AgentError(
+            .toolUnavailable, "the image \(image.name) cannot start \(program): \(reason)",
+            hint: self.job.script == nil
+                ? "add the program to the image, or correct the tool's command"
+                : "run_code needs bash in the image for shell code, and python3 for Python")
+    }
+
     private func supervise(input: [UInt8], guardian: OrphanGuard?) async throws -> Result {
         let late = AgentError(.toolTimeout, "the sandbox did not end within \(self.timeout + Self.grace)")
         let outcome = try await withTimeout(self.timeout + Self.grace, throwing: late) {
-            await ProgramRun.run(
-                self.sandbox.supervisor(of: self.job), input: input, outputBytesMax: Self.reportBytesMax,
-                guardian: guardian)
+            await SupervisorProcess.run(self.sandbox.confining(self.job), input: input, guardian: guardian)
         }
         try Task.checkCancellation()
         switch outcome {
@@ -82,7 +93,7 @@ package struct SandboxCall: Sendable {
 
     private static func refusal(_ reason: String) -> AgentError {
         AgentError(
-            .toolUnavailable, "the sandbox does not work on this node: \(reason)",
+            .toolUnavailable, Self.refusalPrefix + reason,
             hint: "'meshnode doctor' on the node tells what it needs")
     }
 

@@ -11,13 +11,18 @@ package enum SandboxLibraries {
 
     /// Nil if the sandbox does not work.
     package static func description(of sandbox: Sandbox) async -> String? {
+        let downloads = sandbox.network == nil ? " Nothing can be downloaded." : ""
+        // Looking into an image would need a pull, for which only a call may wait.
+        if let image = sandbox.image {
+            return "Its programs are those of the image \(image.name), which cannot be changed." + downloads
+        }
         let task = Self.known.withLock { known in
             known = known.filter { $0.value.until > .now }
             let entry = known[sandbox.read] ?? (Task { await Self.look(into: sandbox) }, .now + Self.life)
             known[sandbox.read] = entry
             return entry.text
         }
-        return await task.value.map { $0 + (sandbox.network == nil ? " Nothing can be downloaded." : "") }
+        return await task.value.map { $0 + downloads }
     }
 
     private static func look(into sandbox: Sandbox) async -> String? {

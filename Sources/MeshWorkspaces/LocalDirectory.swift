@@ -17,6 +17,8 @@ package final class LocalDirectory: Sendable {
         package var changed: Int
         /// It is a file or a link with several names.
         package var isHardLinked: Bool
+        /// In an overlay's upper layer, it hides the lower layer's entry of this name.
+        package var isWhiteout: Bool
         var inode: UInt
 
         fileprivate init(_ status: stat) {
@@ -31,6 +33,7 @@ package final class LocalDirectory: Sendable {
                 default: .special
                 }
             self.isHardLinked = self.kind != .directory && status.st_nlink > 1
+            self.isWhiteout = status.st_mode & S_IFMT == S_IFCHR && status.st_rdev == 0
             self.mode = Int(status.st_mode & 0o7777)
             self.size = status.st_size
             self.inode = status.st_ino
@@ -70,6 +73,21 @@ package final class LocalDirectory: Sendable {
                 }
                 done += try checked(more, "write", self.name)
             }
+        }
+    }
+
+    /// Opens directories below one top. The one that it opened last, or one in that, costs no walk from the top.
+    package struct Cursor: Sendable {
+        private let top: LocalDirectory
+        private var last: (path: WorkPath?, directory: LocalDirectory)
+
+        package init(in top: LocalDirectory) { (self.top, self.last) = (top, (nil, top)) }
+
+        package mutating func directory(_ path: WorkPath?) throws -> LocalDirectory {
+            guard path != self.last.path else { return self.last.directory }
+            let rest = path?.relative(to: self.last.path)
+            self.last = (path, try rest.map(self.last.directory.directory) ?? self.top.directory(path))
+            return self.last.directory
         }
     }
 
@@ -150,6 +168,21 @@ package final class LocalDirectory: Sendable {
         try self.giveAway(name)
     }
 
+    package func createWhiteout(_ name: String) throws {
+        try checked(unsafe mknodat(self.handle.descriptor, name, S_IFCHR, 0), "hide", name)
+        try self.giveAway(name)
+    }
+
+    /// Whether it hides the directory of the same path in an overlay's lower layer.
+    package func isOpaque() throws -> Bool {
+        var value: UInt8 = 0
+        guard unsafe fgetxattr(self.handle.descriptor, "user.overlay.opaque", &value, 1) < 0 else {
+            return value == UInt8(ascii: "y")
+        }
+        guard errno == ENODATA else { throw failure("examine", "a directory's attributes") }
+        return false
+    }
+
     /// A link has no mode of its own, and must not be given one.
     package func set(_ name: String, mode: Int?, modified: Int? = nil) throws {
         if let mode, self.status(of: name)?.kind != .link {
@@ -227,6 +260,11 @@ package final class LocalDirectory: Sendable {
 package struct LocalFileError: Error, CustomStringConvertible {
     package let description: String
 }
+
+/// The module Glibc lacks its header.
+@_silgen_name("fgetxattr")
+private func fgetxattr(_ file: Int32, _ name: UnsafePointer<CChar>, _ value: UnsafeMutableRawPointer, _ size: Int)
+    -> Int
 
 private func failure(_ action: String, _ name: String) -> LocalFileError {
     // glibc's texts for known errors are constants.

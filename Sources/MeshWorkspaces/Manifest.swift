@@ -1,5 +1,4 @@
 package import MeshStore
-internal import Synchronization
 
 /// The entries of a snapshot. Every entry's parent is a directory among them.
 ///
@@ -25,51 +24,72 @@ package struct Manifest: Sendable {
         }
     }
 
-    package static let countMax = 50_000
-    package static let bytesMax = 2 << 30
-    package static let limits = "50,000 files and directories, or 2 GiB"
+    /// The buckets with their totals, so that no use of a large snapshot has to visit all entries.
+    final class Content: Sendable {
+        let root: Piece?
+        let buckets: [UInt8: Bucket]
+        let count: Int
+        let size: Int
+        /// How many buckets need each pack.
+        let uses: [String: Int]
 
-    private static let cachedEntriesMax = 4 * countMax
-    /// The buckets that this node has used lately.
-    private static let cache = Mutex<(buckets: [Piece: Bucket], entries: Int)>(([:], 0))
-
-    package let snapshot: Snapshot
-    let buckets: [UInt8: Bucket]
-
-    init(_ snapshot: Snapshot, buckets: [UInt8: Bucket]) {
-        self.snapshot = snapshot
-        self.buckets = buckets
-        Self.cache.withLock { cache in
-            if cache.entries > Self.cachedEntriesMax { cache = ([:], 0) }
-            for bucket in buckets.values where cache.buckets.updateValue(bucket, forKey: bucket.piece) == nil {
-                cache.entries += bucket.entries.count
+        /// It counts only the buckets that differ from those of `earlier`.
+        init(_ buckets: [UInt8: Bucket], at root: Piece?, after earlier: Content? = nil) {
+            var uses = earlier?.uses ?? [:]
+            for (index, old) in earlier?.buckets ?? [:] where buckets[index] !== old {
+                for pack in old.packs { uses[pack] = uses[pack].flatMap { $0 > 1 ? $0 - 1 : nil } }
             }
+            for (index, new) in buckets where earlier?.buckets[index] !== new {
+                for pack in new.packs { uses[pack, default: 0] += 1 }
+            }
+            self.root = root
+            self.buckets = buckets
+            self.count = buckets.values.reduce(0) { $0 + $1.entries.count }
+            self.size = buckets.values.reduce(0) { $0 + $1.size }
+            self.uses = uses
+            if root != nil { ManifestCache.add(self) }
         }
     }
 
-    package init(emptyIn store: String) { self.init(Snapshot(emptyIn: store), buckets: [:]) }
+    package let snapshot: Snapshot
+    let content: Content
+
+    init(_ snapshot: Snapshot, content: Content) {
+        self.snapshot = snapshot
+        self.content = content
+    }
+
+    package init(emptyIn store: String) { self.init(Snapshot(emptyIn: store), content: Content([:], at: nil)) }
 
     /// Throws `notFound` if the snapshot is no longer kept.
     package init(loading snapshot: Snapshot, using actors: ActorClient) async throws {
-        let reader = PackReader(actors)
-        func lines(_ piece: Piece) async throws -> [Substring.UTF8View] {
-            try StoredLines.decode(await reader.read(piece))
-        }
-        var listed: [(index: UInt8, piece: Piece)] = []
+        var content = Content([:], at: nil)
         if let root = snapshot.root {
-            listed = try await lines(root).map { line in
-                guard let index = UInt8(Substring(line.prefix(2)), radix: 16) else { throw DamagedSnapshot() }
-                return (index, try Piece(parsing: line.dropFirst(3)))
+            let reader = PackReader(actors)
+            // The cache does not know whether it is still kept.
+            let list = try await reader.read(root)
+            if let known = ManifestCache.content(at: root) {
+                content = known
+            } else {
+                content = Content(try await Self.buckets(listedIn: list, reading: reader), at: root)
             }
+        }
+        self.init(snapshot, content: content)
+    }
+
+    private static func buckets(listedIn list: [UInt8], reading reader: PackReader) async throws -> [UInt8: Bucket] {
+        let listed = try StoredLines.decode(list).map { line -> (index: UInt8, piece: Piece) in
+            guard let index = UInt8(Substring(line.prefix(2)), radix: 16) else { throw DamagedSnapshot() }
+            return (index, try Piece(parsing: line.dropFirst(3)))
         }
         var buckets: [UInt8: Bucket] = [:]
         for (index, piece) in listed.sorted(by: { $0.piece.precedes($1.piece) }) {
-            buckets[index] = Self.cache.withLock { $0.buckets[piece] }
+            buckets[index] = ManifestCache.bucket(at: piece)
             guard buckets[index] == nil else { continue }
-            let entries = try await lines(piece).map(FileEntry.parse)
+            let entries = try StoredLines.decode(await reader.read(piece)).map(FileEntry.parse)
             buckets[index] = Bucket(Dictionary(entries) { $1 }, at: piece)
         }
-        self.init(snapshot, buckets: buckets)
+        return buckets
     }
 
     /// The stored form of the list of buckets.
@@ -89,12 +109,13 @@ package struct Manifest: Sendable {
 
     package subscript(path: WorkPath) -> FileEntry? { self.buckets[Self.bucket(of: path)]?.entries[path] }
 
-    package var count: Int { self.buckets.values.reduce(0) { $0 + $1.entries.count } }
-    package var size: Int { self.buckets.values.reduce(0) { $0 + $1.size } }
+    var buckets: [UInt8: Bucket] { self.content.buckets }
+    package var count: Int { self.content.count }
+    package var size: Int { self.content.size }
+    package var packs: Set<String> { Set(self.content.uses.keys).union([self.snapshot.root?.pack].compactMap(\.self)) }
 
-    package var packs: Set<String> {
-        self.buckets.values.reduce(into: Set([self.snapshot.root?.pack].compactMap(\.self))) { $0.formUnion($1.packs) }
-    }
+    /// The number of its files and links.
+    package var fileCount: Int { self.buckets.values.reduce(0) { $0 + $1.entries.values.count { !$0.isDirectory } } }
 
     /// The entry of a path and those below it, in order. Nil stands for the top directory.
     package func entries(within top: WorkPath? = nil) -> [(path: WorkPath, entry: FileEntry)] {
@@ -108,11 +129,13 @@ package struct Manifest: Sendable {
 
     /// The paths whose entries differ in any way, in order.
     package func changes(since other: Manifest) -> [WorkPath] {
+        guard self.content !== other.content else { return [] }
         var paths: [WorkPath] = []
         for index in UInt8.min...UInt8.max where self.buckets[index]?.piece != other.buckets[index]?.piece {
             let new = self.buckets[index]?.entries ?? [:]
             let old = other.buckets[index]?.entries ?? [:]
-            paths += new.keys.filter { new[$0] != old[$0] } + old.keys.filter { new[$0] == nil }
+            for (path, entry) in new where old[path] != entry { paths.append(path) }
+            paths += old.keys.filter { new.index(forKey: $0) == nil }
         }
         return paths.sorted()
     }

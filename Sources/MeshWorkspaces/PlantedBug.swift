@@ -5,6 +5,7 @@ package enum PlantedBug: String, Sendable {
     case currentCallees = "current_callees"
     case dirtyTree = "dirty_tree"
     case sameStatus = "same_status"
+    case clearDirectory = "clear_directory"
     case canceledFiles = "canceled_files"
     case blindPut = "blind_put"
     case trustedPut = "trusted_put"

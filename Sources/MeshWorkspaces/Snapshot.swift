@@ -9,13 +9,15 @@ package struct Snapshot: Codable, Hashable, Sendable {
     package var root: Piece?
     /// The scratch space that goes with these files. It needs `MeshFeature.scratchSpace`.
     package var scratch: ScratchMark?
+    /// The root of the base with which these files began, which may no longer be kept. It needs `MeshFeature.overlays`.
+    package var base: Piece?
 
     package init(emptyIn store: String) { self.store = store }
 
     /// It says nothing that a session would have to keep.
     package var isBlank: Bool { self.root == nil && self.scratch == nil }
 
-    private enum CodingKeys: String, CodingKey { case store, root, scratch }
+    private enum CodingKeys: String, CodingKey { case store, root, scratch, base }
 }
 
 /// Names the scratch space as one call of a sandbox has left it. A stored format, like `JournalEntry`.
@@ -62,7 +64,7 @@ package struct Piece: Hashable, Sendable {
     var text: String { "\(self.pack):\(self.offset):\(self.size):\(self.digest)" }
 
     /// The store of the base that owns the pack, whose id is then `RANDOM.STORE-CHUNKS`. Nil for a pack of a workspace.
-    static func lender(ofPack id: String) -> String? {
+    package static func lender(ofPack id: String) -> String? {
         guard let dot = id.utf8.firstIndex(of: UInt8(ascii: ".")) else { return nil }
         return String(Substring(id.utf8[dot...].dropFirst().prefix { $0 != UInt8(ascii: "-") }))
     }

@@ -15,13 +15,13 @@ extension SnapshotDraft {
         var members = 0
         while let member = try await archive.next() {
             members += 1
-            guard members <= 2 * Manifest.countMax else { throw Self.tooLarge }
+            guard members <= 2 * self.limits.count else { throw self.limits.refusal }
             guard let path = try place(member.path) else {
                 guard member.kind == .directory else { throw Self.invalid(member, "has no name") }
                 continue
             }
-            let directories = path.ancestors + (member.kind == .directory ? [path] : [])
-            let other = directories.first { self[$0]?.isDirectory == false }
+            let other =
+                member.kind == .directory && self[path]?.isDirectory == false ? path : self.obstacle(above: path)
             if other != nil || member.kind != .directory && self[path]?.isDirectory == true {
                 throw MeshError(
                     .conflict,
@@ -44,7 +44,7 @@ extension SnapshotDraft {
                 content = first.content
             case .file(let size):
                 try self.checkLimits(adding: size - (self[path]?.size ?? 0))
-                guard size <= Manifest.bytesMax - bytes else { throw Self.tooLarge }
+                guard size <= self.limits.bytes - bytes else { throw self.limits.refusal }
                 content = try await self.store(for: path, size: size) { try await archive.read($0) }
             }
             var entry = FileEntry(content, mode: member.mode, modified: member.modified)

@@ -12,9 +12,9 @@ extension SnapshotDraft {
         if self.base.snapshot.scratch == ancestor.snapshot.scratch { self.setScratch(other.snapshot.scratch) }
         let ours = self.base
         // The directories in which this side has put something.
-        let occupied = Set(
-            ours.changes(since: ancestor).filter { ours[$0] != nil && !FileEntry.isSame(ours[$0], ancestor[$0]) }
-                .flatMap(\.ancestors))
+        let occupied = WorkPath.directories(
+            above: ours.changes(since: ancestor).filter { ours[$0] != nil && !FileEntry.isSame(ours[$0], ancestor[$0]) }
+        )
         var conflicts: [Conflict] = []
         var moved: [WorkPath: WorkPath?] = [:]
         func move(_ path: WorkPath) -> WorkPath? {
@@ -35,7 +35,7 @@ extension SnapshotDraft {
                 // Only a time has changed, which a build may depend on.
                 if let new, own == old { self.replace(path, with: new) }
             } else if let new {
-                if let blocked = path.ancestors.first(where: { self[$0]?.isDirectory == false }) {
+                if let blocked = self.obstacle(above: path) {
                     if let target = move(blocked).flatMap({ path.relative(to: blocked)?.below($0) }) {
                         self.set(target, to: new)
                     }

@@ -1,3 +1,4 @@
+internal import MeshAPI
 package import MeshCore
 package import MeshStore
 
@@ -7,12 +8,13 @@ package final class SnapshotDraft {
     private static let chunksMax = 128
     /// Above this, a chunk is worth a search among those of all files.
     private static let searchAfterBytes = 256 << 10
-    /// The ids of a snapshot's packs travel in one message.
+    /// The ids of a snapshot's packs travel in one message. Those that it borrows are limited in their base.
     private static let packsMax = 2_000
 
     /// As of the last `save`.
     package private(set) var base: Manifest
     package let reader: PackReader
+    package let limits: WorkspaceLimits
     private let writer: PackWriter
     private var changes: [WorkPath: FileEntry?] = [:]
     /// By their digests.
@@ -27,19 +29,18 @@ package final class SnapshotDraft {
         self.base = base
         self.reader = PackReader(actors)
         self.writer = PackWriter(actors, lender: isOfBase ? base.snapshot.store : nil)
+        // A node may learn the mesh's version later than the one that has written a larger snapshot.
+        let isLarge = !WorkspaceLimits.ofOlderMembers.admit(count: base.count, bytes: base.size)
+        self.limits = isLarge || actors.mesh.usesSixthRunFormat ? .current : .ofOlderMembers
         self.count = base.count
         self.size = base.size
     }
 
     package subscript(path: WorkPath) -> FileEntry? { self.changes[path] ?? self.base[path] }
 
-    package static var tooLarge: MeshError {
-        MeshError(.tooLarge, "the workspace would have more than \(Manifest.limits)", hint: "leave out some files")
-    }
-
     /// Throws if it has more than a snapshot may.
     package func checkLimits(adding bytes: Int = 0) throws(MeshError) {
-        guard self.count <= Manifest.countMax, bytes <= Manifest.bytesMax - self.size else { throw Self.tooLarge }
+        guard self.count <= self.limits.count, bytes <= self.limits.bytes - self.size else { throw self.limits.refusal }
     }
 
     /// Sets or removes just this entry. The caller sees to it that every entry's parent is a directory.
@@ -49,6 +50,13 @@ package final class SnapshotDraft {
         self.count += (entry == nil ? 0 : 1) - (old == nil ? 0 : 1)
         self.size += (entry?.size ?? 0) - (old?.size ?? 0)
         self.changes[path] = entry == self.base[path] ? nil : .some(entry)
+    }
+
+    /// The file or link that stands where the path needs a directory.
+    func obstacle(above path: WorkPath) -> WorkPath? {
+        // Above an entry there are only directories.
+        let nearest = sequence(first: path, next: \.parent).dropFirst().first { self[$0] != nil }
+        return nearest.flatMap { self[$0]?.isDirectory == true ? nil : $0 }
     }
 
     /// Adds the directories above the entry, and removes what is in its way.
@@ -63,7 +71,7 @@ package final class SnapshotDraft {
     /// Removes the entry and those below it. Nil stands for the top directory.
     package func remove(_ top: WorkPath?) {
         if let top, self[top]?.isDirectory != true { return self.replace(top, with: nil) }
-        for path in self.base.entries(within: top).map(\.path) + self.changes.keys.filter({ $0.isWithin(top) }) {
+        for path in self.base.paths(where: { $0.isWithin(top) }) + self.changes.keys.filter({ $0.isWithin(top) }) {
             self.replace(path, with: nil)
         }
     }
@@ -128,7 +136,11 @@ package final class SnapshotDraft {
         try self.checkLimits()
         self.writer.isForRemoval = followsRemoval || self.onlyRemoves
         defer { self.writer.isForRemoval = false }
-        if self.base.packs.count > Self.packsMax { try await self.emptySmallestPacks() }
+        if case let packs = self.base.content.uses.keys, packs.count > Self.packsMax,
+            packs.count(where: self.owns) > Self.packsMax
+        {
+            try await self.emptySmallestPacks()
+        }
         var buckets = self.base.buckets
         for (index, changes) in Dictionary(grouping: self.changes, by: { Manifest.bucket(of: $0.key) }) {
             var entries = buckets.removeValue(forKey: index)?.entries ?? [:]
@@ -140,7 +152,7 @@ package final class SnapshotDraft {
         var snapshot = self.base.snapshot
         snapshot.root = buckets.isEmpty ? nil : try await self.writer.add(Manifest.root(listing: buckets))
         try await self.writer.flush()
-        self.base = Manifest(snapshot, buckets: buckets)
+        self.base = Manifest(snapshot, content: Manifest.Content(buckets, at: snapshot.root, after: self.base.content))
         self.changes = [:]
         return self.base
     }
@@ -149,7 +161,7 @@ package final class SnapshotDraft {
     package func setScratch(_ mark: ScratchMark?) {
         var snapshot = self.base.snapshot
         snapshot.scratch = mark
-        self.base = Manifest(snapshot, buckets: self.base.buckets)
+        self.base = Manifest(snapshot, content: self.base.content)
     }
 
     /// Puts its further small packs into the actor's partition, whose leader then needs no other node to read them.
@@ -158,13 +170,19 @@ package final class SnapshotDraft {
     /// Frees all that it has stored. None of its snapshots may be used afterwards.
     package func discard() { self.writer.discard() }
 
+    private func owns(_ pack: String) -> Bool {
+        Piece.lender(ofPack: pack).map { $0 == self.base.snapshot.store } ?? true
+    }
+
     private func remember(_ entry: FileEntry?) {
         for piece in entry?.pieces ?? [] { self.known[piece.digest] = piece }
     }
 
     private func piece(for bytes: [UInt8]) async throws -> Piece {
         let digest = contentDigest(of: bytes)
-        if self.known[digest] == nil, !self.knowsAll, self.newBytes + bytes.count > Self.searchAfterBytes {
+        // The search visits every entry, so a large snapshot needs more to gain.
+        let worthBytes = max(Self.searchAfterBytes, 16 * (self.base.count - WorkspaceLimits.ofOlderMembers.count))
+        if self.known[digest] == nil, !self.knowsAll, self.newBytes + bytes.count > worthBytes {
             for bucket in self.base.buckets.values { bucket.entries.values.forEach(self.remember) }
             self.knowsAll = true
         }
@@ -175,11 +193,12 @@ package final class SnapshotDraft {
         return piece
     }
 
-    /// Moves the pieces of the half of the packs that has the fewest bytes in use.
+    /// Moves the pieces of the half of its own packs that has the fewest bytes in use.
     private func emptySmallestPacks() async throws {
         let entries = self.base.entries()
         var used: [String: Int] = [:]
         for piece in entries.flatMap({ $0.entry.pieces ?? [] }) { used[piece.pack, default: 0] += piece.size }
+        used = used.filter { self.owns($0.key) }
         let smallest = Set(used.sorted { $0.value < $1.value }.prefix(used.count / 2).map(\.key))
         for (path, _) in entries {
             guard var entry = self[path], var pieces = entry.pieces else { continue }

@@ -46,7 +46,8 @@ package struct TarHeader: Sendable {
             }
         let (seconds, rest) = self.modified.magnitude.quotientAndRemainder(dividingBy: 1_000_000_000)
         let time = "\(self.modified < 0 ? "-" : "")\(seconds).\(String(1_000_000_000 + rest).dropFirst())"
-        let fields = ["path=" + self.path, "mtime=" + time] + (target.map { ["linkpath=" + $0] } ?? [])
+        var fields = ["path=" + self.path, "mtime=" + time] + (target.map { ["linkpath=" + $0] } ?? [])
+        if size >= 1 << 33 { fields.append("size=\(size)") }
         let records = fields.flatMap { field in
             // The length counts its own digits.
             let rest = field.utf8.count + 2

@@ -2,8 +2,8 @@ internal import Synchronization
 
 /// The snapshots that a node has unpacked on its disk.
 package protocol UnpackedTrees: Sendable {
-    /// The one that was used last is at the end.
-    var unpacked: [(manifest: Manifest, files: LocalDirectory, top: WorkPath?)] { get }
+    /// The one that was used last is at the end. Each file is in the first of the directories that has it.
+    var unpacked: [(manifest: Manifest, files: [LocalDirectory])] { get }
     /// Calls `read` on a thread that may block.
     func perform(_ read: @escaping @Sendable () throws -> [UInt8]) async throws -> [UInt8]
 }
@@ -11,7 +11,7 @@ package protocol UnpackedTrees: Sendable {
 /// Finds pieces in this node's unpacked trees, for a node that has no replica of their packs.
 package struct UnpackedPieces {
     private struct Place: Sendable {
-        var files: LocalDirectory
+        var files: [LocalDirectory]
         var path: WorkPath
         var offset: Int
     }
@@ -29,7 +29,8 @@ package struct UnpackedPieces {
         if self.places[piece.pack] == nil { self.places[piece.pack] = Self.places(of: piece.pack, in: trees) }
         guard let place = self.places[piece.pack]?[piece] else { return nil }
         let bytes = try? await trees.perform {
-            let file = try place.files.directory(place.path.parent).open(place.path.name)
+            let files = place.files.compactMap { try? $0.directory(place.path.parent).open(place.path.name) }
+            guard let file = files.first else { return [] }
             try file.seek(to: place.offset)
             return try file.read(piece.size)
         }
@@ -46,8 +47,8 @@ package struct UnpackedPieces {
                 for (path, entry) in bucket.entries {
                     var offset = 0
                     for piece in entry.pieces ?? [] {
-                        if piece.pack == pack, places[piece] == nil, let whole = path.below(tree.top) {
-                            places[piece] = Place(files: tree.files, path: whole, offset: offset)
+                        if piece.pack == pack, places[piece] == nil {
+                            places[piece] = Place(files: tree.files, path: path, offset: offset)
                         }
                         offset += piece.size
                     }

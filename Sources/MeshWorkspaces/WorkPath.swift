@@ -1,3 +1,4 @@
+internal import Glibc
 package import MeshCore
 
 /// A path inside a workspace: names in UTF-8, separated by single slashes, without `.`, `..` and control characters.
@@ -41,9 +42,22 @@ package struct WorkPath: Hashable, Comparable, Sendable, CustomStringConvertible
     }
 
     /// The outermost first.
-    package var ancestors: [WorkPath] { self.parent.map { $0.ancestors + [$0] } ?? [] }
+    package var ancestors: [WorkPath] { sequence(first: self, next: \.parent).dropFirst().reversed() }
 
-    package var name: String { self.text.names.last ?? "" }
+    /// The ancestors of all these paths. It visits each of them once.
+    package static func directories(above paths: some Sequence<WorkPath>) -> Set<WorkPath> {
+        var directories = Set<WorkPath>()
+        for var path in paths {
+            while let parent = path.parent, directories.insert(parent).inserted { path = parent }
+        }
+        return directories
+    }
+
+    package var name: String {
+        let bytes = self.text.utf8
+        return bytes.lastIndex(of: Self.slash).map { String(decoding: bytes[$0...].dropFirst(), as: UTF8.self) }
+            ?? self.text
+    }
 
     /// The rest of the path. Nil unless it is below `directory`; every path is below nil, the top directory.
     package func relative(to directory: WorkPath?) -> WorkPath? {
@@ -53,7 +67,12 @@ package struct WorkPath: Hashable, Comparable, Sendable, CustomStringConvertible
     }
 
     /// Whether it is `other`, or below it.
-    package func isWithin(_ other: WorkPath?) -> Bool { self == other || self.relative(to: other) != nil }
+    package func isWithin(_ other: WorkPath?) -> Bool {
+        guard let other else { return true }
+        let (own, count) = (self.text.utf8, other.text.utf8.count)
+        return own.count >= count && self.order(against: other) == 0
+            && own.dropFirst(count).first ?? Self.slash == Self.slash
+    }
 
     /// Nil if the result would be too long.
     package func below(_ directory: WorkPath?) -> WorkPath? {
@@ -61,7 +80,9 @@ package struct WorkPath: Hashable, Comparable, Sendable, CustomStringConvertible
     }
 
     /// Whether it belongs to the data of a git repository, which people and models seldom want to see.
-    package var isOfGit: Bool { self.text.names.contains(".git") }
+    package var isOfGit: Bool {
+        self.text.utf8.split(separator: Self.slash).contains { $0.elementsEqual(".git".utf8) }
+    }
 
     /// The directory in which the node saves the output of commands.
     package static let savedOutputs = WorkPath(unchecked: ".meshnode/outputs")
@@ -70,12 +91,18 @@ package struct WorkPath: Hashable, Comparable, Sendable, CustomStringConvertible
     package var isSavedOutput: Bool { self.isWithin(Self.savedOutputs) }
 
     package static func == (left: WorkPath, right: WorkPath) -> Bool {
-        left.text.utf8.count == right.text.utf8.count && left.text.utf8.elementsEqual(right.text.utf8)
+        left.text.utf8.count == right.text.utf8.count && left.order(against: right) == 0
     }
 
     /// A directory comes before all that is in it.
     package static func < (left: WorkPath, right: WorkPath) -> Bool {
-        left.text.utf8.lexicographicallyPrecedes(right.text.utf8)
+        let order = left.order(against: right)
+        return order == 0 ? left.text.utf8.count < right.text.utf8.count : order < 0
+    }
+
+    /// Compares as many bytes as both have. A path has no zero byte, and the call keeps neither text.
+    private func order(against other: WorkPath) -> Int32 {
+        unsafe strncmp(self.text, other.text, min(self.text.utf8.count, other.text.utf8.count))
     }
 }
 

@@ -22,8 +22,8 @@ class DeletedFiles(unittest.TestCase):
         device = os.fstat(file.fileno()).st_dev
         processes = supervisor["Processes"](os.getpid())
         processes.ids = lambda: [str(os.getpid())] * supervisor["ENTRIES_BETWEEN_CHECKS"]
-        self.assertGreaterEqual(processes.deleted_bytes(device, lambda: False), 1 << 20)
-        self.assertIsNone(processes.deleted_bytes(device, lambda: True))
+        self.assertGreaterEqual(processes.deleted_bytes([device], lambda: False), 1 << 20)
+        self.assertIsNone(processes.deleted_bytes([device], lambda: True))
 
 
 if __name__ == "__main__":

@@ -167,7 +167,8 @@ indirect enum TeamFields: Sendable {
             "sandbox": .oneOf(["true"]), "environment": .withoutVariables,
             "builtin": .oneOf(builtins), "url": .withoutVariables, "headers": .withoutVariables,
             "api_key": .withoutVariables, "oauth": .oauth,
-            "config": .fields("pipeline filter ttl max_response_bytes scratch", ["network": .each(.networkRule)]),
+            "config": .fields(
+                "pipeline filter ttl max_response_bytes scratch overlay", ["network": .each(.networkRule)]),
         ])
 
     private static let networkRule = fields("write push ticket", ["url": .publicURL, "headers": .withoutVariables])

@@ -29,5 +29,8 @@ extension Sandbox.Job {
         self.tree = tree.path
         self.used = [tree.manifest.size, tree.manifest.count]
         self.reserve = reserve
+        self.layer = tree.layer.map {
+            tree.path.dropLast(tree.name.count) + $0.claim.name + "/" + SharedLayer.directoryName
+        }
     }
 }

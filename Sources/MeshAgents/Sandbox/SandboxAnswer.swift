@@ -39,6 +39,17 @@ struct SandboxAnswer {
         return lines.isEmpty ? "[no output]" : lines.joined(separator: "\n")
     }
 
+    /// Says what to do if the program has failed to rename a directory of an overlay.
+    mutating func explainRenames(in layer: BaseLayer?) {
+        guard let layer, case let text = String(decoding: self.result.output.suffix(8 << 10), as: UTF8.self),
+            text.contains("ross-device link")
+        else { return }
+        let names = layer.roots.prefix(Self.namesMax).map(\.text).joined(separator: ", ")
+        self.notes.append(
+            "these directories are overlays: \(names). The directories in and above them can be renamed only with mv, "
+                + "which copies them")
+    }
+
     /// Names the written files. Those that git ignores are only counted, unless `git` is nil.
     mutating func note(written: [WorkPath], leavingOut git: GitIgnore?) async throws {
         let files = written.filter { !$0.isOfGit && !$0.isSavedOutput }

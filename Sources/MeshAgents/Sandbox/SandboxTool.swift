@@ -38,8 +38,11 @@ public struct SandboxTool: Sendable {
         self.sandbox.network == nil ? Self.description : Self.description.replacing(" without network", with: "")
     }
 
-    /// The node's environments are for the model's code. A program has the paths of its own definition.
-    var confinement: Sandbox { self.program == nil ? self.sandbox.withOffered : self.sandbox }
+    /// The node's environments are for the model's code, and need the node's programs. A program has the paths of its
+    /// own definition.
+    var confinement: Sandbox {
+        self.program == nil && self.sandbox.image == nil ? self.sandbox.withOffered : self.sandbox
+    }
 
     /// The part of the description that depends on the tool's settings.
     func limits(timeout: Duration) -> String {
@@ -48,7 +51,13 @@ public struct SandboxTool: Sendable {
                 + "says otherwise, and the file tools do not see them. The home directory is /tmp."
         }
         let names = self.variables.keys.sorted().joined(separator: ", ")
-        let settings = [self.sandbox.network?.summary, names.isEmpty ? nil : "These variables are set: \(names)."]
+        let servers =
+            self.sandbox.sharesMemory
+            ? "A server such as PostgreSQL ends with its call, so stop it cleanly before then."
+            : "PostgreSQL and nginx cannot start unless an admin sets shared_memory for this tool."
+        let settings = [
+            servers, self.sandbox.network?.summary, names.isEmpty ? nil : "These variables are set: \(names).",
+        ]
         let limits =
             (scratch ?? "/tmp is the home directory, and lasts for only one call.")
             + " A call has up to \(Self.text(of: timeout)), \(self.sandbox.memory >> 20) MiB of memory, and "
@@ -79,12 +88,24 @@ public struct SandboxTool: Sendable {
         guard let trees = TreeCache.ofNode else { throw AgentError(.toolUnavailable, "a sandbox needs a node") }
         var (job, input) = try self.job(for: arguments, key: step.idempotencyKey)
         let chosen = try self.timeout(for: arguments, upTo: timeout)
+        var image: SharedImage?
+        if let wanted = self.sandbox.image {
+            image = try await trees.image(wanted, for: step, in: workspace, guardian: guardian)
+        }
+        defer { withExtendedLifetime(image) {} }
+        job.image = image?.forJob
         let slot = try await SandboxSlots.take(for: self.confinement, as: step, in: workspace, owner: owner)
         defer { slot.release() }
         let (changed, written) = try await workspace.changeKeepingSecrets { draft in
             let before = draft.base
+            let scratch = self.sandbox.scratch?.paths ?? []
+            let layer =
+                self.sandbox.usesOverlay
+                ? try await trees.layer(under: draft.base, excluding: scratch, for: step, in: workspace) : nil
+            (job.count, job.disk) = (draft.limits.count, draft.limits.bytes)
             // A program that was stopped, or has failed, leaves a tree that can be brought back, unless that is too large.
-            let answer = try await trees.withTree(for: draft) { tree -> Result<SandboxAnswer, AgentError> in
+            let answer = try await trees.withTree(for: draft, over: layer, scratch: scratch) {
+                tree -> Result<SandboxAnswer, AgentError> in
                 if let skills { try await tree.unpack(skills) }
                 job.use(tree, reserve: trees.reserve)
                 job.skills = skills != nil
@@ -95,16 +116,17 @@ public struct SandboxTool: Sendable {
                 defer { SavedOutput.removeFile(from: tree) }
                 let result = try await call.run(input: input, guardian: guardian, journal: network)
                 if let limit = result.limit, [.files, .scratch, .disk].contains(limit) {
-                    throw call.error(for: limit, printed: result.lastWords)
+                    throw call.error(for: limit, printed: result.lastWords, of: draft)
                 }
                 try await self.sandbox.scratch?.leave(tree)
-                if let error = self.failure(of: call, with: result) {
+                if let error = self.failure(of: call, with: result, in: draft) {
                     // What was built from the dropped changes would look newer than the restored files.
                     try await self.sandbox.scratch?.drop(from: &tree)
                     return .failure(error)
                 }
                 var answer = SandboxAnswer(result: result, notes: notes)
                 if result.limit == .time { answer.notes.insert(Self.timedOut(after: chosen, of: timeout), at: 0) }
+                if self.program == nil { answer.explainRenames(in: layer?.content) }
                 try await self.keep(&tree, of: call, as: step, in: draft, of: workspace, telling: &answer)
                 return .success(answer)
             }.get()
@@ -123,14 +145,18 @@ public struct SandboxTool: Sendable {
     }
 
     /// Nil if the call's changes are kept.
-    private func failure(of call: SandboxCall, with result: SandboxCall.Result) -> AgentError? {
+    private func failure(of call: SandboxCall, with result: SandboxCall.Result, in draft: SnapshotDraft) -> AgentError?
+    {
+        if let missing = call.missingProgram(in: result) { return missing }
         if let limit = result.limit {
-            return limit == .time && self.program == nil ? nil : call.error(for: limit, printed: result.lastWords)
+            return limit == .time && self.program == nil
+                ? nil : call.error(for: limit, printed: result.lastWords, of: draft)
         }
         guard let program = self.program, result.status != 0 else { return nil }
         let status = "the program '\(program.exec.command[0])' exited with status \(result.status) in its sandbox"
         var error = program.failure(.toolFailed, status, lastOutput: ToolSecrets.redact(result.lastWords))
-        error.hint = "of the node it has only /usr, its 'directory', the paths in sandbox.read and its 'environment'"
+        let system = self.sandbox.image == nil ? "/usr, " : ""
+        error.hint = "of the node it has only \(system)its 'directory', the paths in sandbox.read and its 'environment'"
         return error
     }
 
@@ -148,7 +174,7 @@ public struct SandboxTool: Sendable {
             draft.setScratch(mark)
         }
         guard let skipped = try await tree.collect(into: draft) else {
-            throw call.error(for: .files, printed: result.lastWords)
+            throw call.error(for: .files, printed: result.lastWords, of: draft)
         }
         if !skipped.isEmpty { StepActivity.current?.warn("special files or odd names are not kept") }
         if !skipped.isEmpty, self.program == nil {

@@ -85,7 +85,8 @@ struct SavedOutput {
             if index + 1 >= Self.keptMax.files || bytes > Self.keptMax.bytes { draft.remove(path) }
         }
         // A placeholder may be longer than the secret that it replaces.
-        guard draft.base.count + Self.entriesMax <= Manifest.countMax, (try? draft.checkLimits(adding: 2 * size)) != nil
+        guard draft.base.count + Self.entriesMax <= draft.limits.count,
+            (try? draft.checkLimits(adding: 2 * size)) != nil
         else { return false }
         // `git add` in the sandbox must not take them either.
         if let rules = WorkPath(".gitignore")?.below(directory), draft[rules] == nil {

@@ -16,6 +16,10 @@ extension ScratchSpace {
         var replaced: Set<WorkPath> = []
         /// When that call ended, in nanoseconds since 1970.
         let ended = Int(wallClock()) * 1_000_000
+
+        mutating func noteReplaced(among paths: some Sequence<WorkPath>, of old: Manifest, in new: Manifest) {
+            self.replaced.formUnion(paths.filter { new[$0]?.hasContent(of: old[$0]) == false })
+        }
     }
 
     private static let name = "scratch"
@@ -64,6 +68,17 @@ extension ScratchSpace {
         }
     }
 
+    /// Moves the space to another tree of its workspace, whose tool differs in `overlay`.
+    static func move(from old: inout WorkTree, to new: inout WorkTree) async throws {
+        new.scratch = old.scratch.take()
+        let (before, after) = (old.manifest, new.manifest)
+        new.scratch?.noteReplaced(among: after.changes(since: before), of: before, in: after)
+        try await BlockingWork.run { [from = old.top, to = new.top] _ in
+            try to.remove(Array(Self.name.utf8))
+            try from.rename(Self.name, to: Self.name, in: to)
+        }
+    }
+
     func drop(from tree: inout WorkTree) async throws {
         tree.scratch = nil
         try await BlockingWork.run { [top = tree.top] _ in try top.remove(Array(Self.name.utf8)) }
@@ -73,7 +88,9 @@ extension ScratchSpace {
     private static func touchReplacedFiles(in tree: WorkTree) async throws {
         guard let kept = tree.scratch else { return }
         let paths = kept.replaced.filter { path in
-            guard let entry = tree.manifest[path], !path.isOfGit, !path.isSavedOutput else { return false }
+            guard let entry = tree.manifest[path], tree.has(path), !path.isOfGit, !path.isSavedOutput else {
+                return false
+            }
             return entry.pieces != nil && entry.modified <= kept.ended
         }
         let now = Int(wallClock()) * 1_000_000

@@ -3,12 +3,13 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshRuns
+internal import MeshSandbox
 internal import MeshServices
 package import MeshStore
 package import MeshWorkspaces
 internal import Synchronization
 
-/// The workspaces that this node has unpacked. It is never the truth, so it starts empty.
+/// The workspaces, layers and images that this node has unpacked. It is never the truth, so it starts empty.
 package final class TreeCache: Sendable {
     private struct Idle {
         var tree: WorkTree
@@ -18,12 +19,14 @@ package final class TreeCache: Sendable {
     private struct State {
         /// The one that was used last is at the end.
         var idle: [Idle] = []
-        /// The names of all trees that are in use or idle. Everything else in the directory is removed.
+        /// The names of all trees that are in use or idle. Everything else but layers and images is removed.
         var names: Set<String> = []
     }
 
     /// For the trees that are not in use.
-    private static let idleMax = (count: 64, bytes: 8 << 30, time: Duration.seconds(3_600))
+    private static let idleMax = (count: 64, bytes: 16 << 30, time: Duration.seconds(3_600))
+    /// For the layers that no tree has, and again for the images that no call has.
+    private static let sharedMax = (bytes: 16 << 30, time: Duration.seconds(7 * 86_400))
     private static let tidyPeriod = Duration.seconds(2)
     /// A root daemon's sandboxes run as this user.
     private static let nobody: UInt32 = 65_534
@@ -41,8 +44,12 @@ package final class TreeCache: Sendable {
 
     /// The free bytes that a sandbox must leave on the disk.
     let reserve: Int
-    private let path: String
-    private let actors: ActorClient
+    let path: String
+    let actors: ActorClient
+    let layers = SharedTrees<SharedLayer.Unpacked>()
+    /// By their digests.
+    let images = SharedTrees<ImagePull.Unpacked>()
+    let overlayProbe = Mutex<(works: Task<Bool, Never>, until: ContinuousClock.Instant)?>(nil)
     private let state = Mutex(State())
 
     /// `path` is absolute, and is created when it is needed.
@@ -55,36 +62,81 @@ package final class TreeCache: Sendable {
     var emptyDraft: SnapshotDraft { SnapshotDraft(Manifest(emptyIn: "trial"), using: self.actors) }
 
     /// Lends a tree that has the draft's files. If `body` throws, a process may still be writing, so the tree is removed.
-    func withTree<Value>(for draft: SnapshotDraft, _ body: (inout WorkTree) async throws -> Value) async throws -> Value
-    {
+    func withTree<Value>(
+        for draft: SnapshotDraft, over layer: SharedLayer? = nil, scratch: [WorkPath] = [],
+        _ body: (inout WorkTree) async throws -> Value
+    ) async throws -> Value {
         let wanted = draft.base
         let name = randomID()
-        let known = self.state.withLock { state -> WorkTree? in
-            let mark = wanted.snapshot.scratch
-            let index =
-                state.idle.lastIndex {
-                    mark != nil && $0.tree.scratch?.mark == mark
-                        && $0.tree.manifest.snapshot.store == wanted.snapshot.store
-                }
-                ?? state.idle.lastIndex { $0.tree.manifest.snapshot == wanted.snapshot }
-                ?? state.idle.lastIndex { $0.tree.manifest.snapshot.store == wanted.snapshot.store }
-            if index == nil { state.names.insert(name) }
-            return index.map { state.idle.remove(at: $0).tree }
-        }
+        let (known, holder) = self.takeTrees(for: wanted.snapshot, over: layer, orReserve: name)
         do {
-            let directory = try self.directory()
-            try await self.makeRoom(for: wanted.size - (known?.manifest.size ?? 0), in: directory)
-            var tree = try known ?? WorkTree(named: name, in: directory, at: self.path, store: wanted.snapshot.store)
-            try await tree.restore(wanted, reading: draft.reader)
+            try await self.makeRoom(for: wanted.size - (known?.manifest.size ?? layer?.content.size ?? 0))
+            var tree =
+                try known
+                ?? WorkTree(named: name, in: self.directory(), at: self.path, store: wanted.snapshot.store, over: layer)
+            try await tree.restore(wanted, reading: draft.reader, scratch: scratch)
+            if var holder {
+                try await ScratchSpace.move(from: &holder, to: &tree)
+                self.state.withLock { [holder] in $0.idle.append(Idle(tree: holder)) }
+            }
             let value = try await body(&tree)
             self.state.withLock { [tree] in $0.idle.append(Idle(tree: tree)) }
             self.evict()
             return value
         } catch {
-            self.state.withLock { _ = $0.names.remove(known?.name ?? name) }
-            guard let failure = error as? LocalFileError else { throw error }
-            throw AgentError(.toolUnavailable, "the workspace does not work on this node's disk: \(failure)")
+            self.state.withLock { state in
+                state.names.remove(known?.name ?? name)
+                if let holder, !state.idle.contains(where: { $0.tree.name == holder.name }) {
+                    state.names.remove(holder.name)
+                }
+            }
+            throw Self.explained(error)
         }
+    }
+
+    /// The idle tree that is nearest to the snapshot, and the one that has its scratch space if that is another.
+    private func takeTrees(for wanted: Snapshot, over layer: SharedLayer?, orReserve name: String) -> (
+        known: WorkTree?, holder: WorkTree?
+    ) {
+        func fits(_ tree: WorkTree) -> Bool { tree.layer?.claim.name == layer?.claim.name }
+        return self.state.withLock { state in
+            func take(_ isWanted: (WorkTree) -> Bool) -> WorkTree? {
+                state.idle.lastIndex { $0.tree.manifest.snapshot.store == wanted.store && isWanted($0.tree) }
+                    .map { state.idle.remove(at: $0).tree }
+            }
+            let holder = take { wanted.scratch != nil && $0.scratch?.mark == wanted.scratch }
+            if let holder, fits(holder) { return (holder, nil) }
+            let known = take { fits($0) && $0.manifest.snapshot == wanted } ?? take(fits)
+            if known == nil { state.names.insert(name) }
+            return (known, holder)
+        }
+    }
+
+    /// Lends an empty directory with its path, and removes it afterwards.
+    func withDirectory<Value>(_ body: (LocalDirectory, String) async throws -> Value) async throws -> Value {
+        let name = randomID()
+        self.state.withLock { _ = $0.names.insert(name) }
+        defer { self.state.withLock { _ = $0.names.remove(name) } }
+        let value = try await self.filling(name) { try await body($0, self.path + "/" + name) }
+        await self.remove(name)
+        return value
+    }
+
+    /// Creates a directory with a name that the cache keeps. If `body` throws, it is removed at once.
+    func filling<Value>(_ name: String, _ body: (LocalDirectory) async throws -> Value) async throws -> Value {
+        do {
+            let directory = try self.directory()
+            try directory.createDirectory(name)
+            return try await body(directory.directory(WorkPath(name)))
+        } catch {
+            await self.remove(name)
+            throw Self.explained(error)
+        }
+    }
+
+    private static func explained(_ error: any Error) -> any Error {
+        guard let failure = error as? LocalFileError else { return error }
+        return AgentError(.toolUnavailable, "the workspace does not work on this node's disk: \(failure)")
     }
 
     /// Removes the trees whose snapshots were deleted or erased, and what earlier processes have left, until it is canceled.
@@ -98,16 +150,36 @@ package final class TreeCache: Sendable {
                 if (try? await Self.isNeeded(idle, using: actors)) != true { gone.insert(idle.tree.name) }
             }
             self.evict { gone.contains($0.tree.name) && .now - $0.since >= Self.tidyPeriod }
+            await self.dropDeletedLayers()
+            self.layers.trim(to: Self.sharedMax)
+            self.images.trim(to: Self.sharedMax)
             await self.removeUnused()
         } while (try? await Task.sleep(for: Self.tidyPeriod * 2)) != nil
     }
 
-    /// Removes the tree that has been idle longest. Returns false if none is idle.
+    /// Removes the tree that has been idle longest, or else such a layer or image. Returns false if none is idle.
     package func dropOldest() async -> Bool {
-        guard let name = self.state.withLock({ $0.idle.first?.tree.name }) else { return false }
-        self.evict { $0.tree.name == name }
+        if let name = self.state.withLock({ $0.idle.first?.tree.name }) {
+            self.evict { $0.tree.name == name }
+        } else if let key = self.layers.idle.first?.key {
+            self.layers.drop(key)
+        } else if let key = self.images.idle.first?.key {
+            self.images.drop(key)
+        } else {
+            return false
+        }
         await self.removeUnused()
         return true
+    }
+
+    /// Removes all that is idle. Returns false if that has gained no room worth another try.
+    func dropIdle() async -> Bool {
+        let before = self.freeBytes
+        self.evict { _ in true }
+        self.layers.trim(to: (-1, .zero))
+        self.images.trim(to: (-1, .zero))
+        await self.removeUnused()
+        return self.freeBytes - before > 16 << 20
     }
 
     /// Removes what an earlier process has left, before there is a cache.
@@ -124,16 +196,20 @@ package final class TreeCache: Sendable {
     }
 
     private func directory() throws -> LocalDirectory {
-        // The path lasts for the call. If it fails, opening the directory says why.
+        // The path lasts for the calls. If they fail, opening the directory says why.
         _ = unsafe mkdir(self.path, 0o700)
-        return try LocalDirectory(at: self.path, owner: geteuid() == 0 ? Self.nobody : nil)
+        guard geteuid() == 0 else { return try LocalDirectory(at: self.path) }
+        // The supervisor goes from its tree to a layer or an image by their names, which that user cannot list.
+        _ = unsafe chmod(self.path, 0o711)
+        return try LocalDirectory(at: self.path, owner: Self.nobody)
     }
 
-    private func makeRoom(for bytes: Int, in directory: LocalDirectory) async throws {
-        guard directory.freeBytes - max(0, bytes) < self.reserve else { return }
-        self.evict { _ in true }
-        await self.removeUnused()
-        guard bytes > 1 << 20, directory.freeBytes - bytes < self.reserve else { return }
+    private var freeBytes: Int { (try? self.directory().freeBytes) ?? .max }
+
+    func makeRoom(for bytes: Int) async throws {
+        guard self.freeBytes - max(0, bytes) < self.reserve else { return }
+        _ = await self.dropIdle()
+        guard bytes > 1 << 20, self.freeBytes - bytes < self.reserve else { return }
         throw AgentError(
             .toolUnavailable, "this node's disk has no room for the workspace, which needs \(bytes >> 20) MiB more",
             hint: "free some space on the disk of its data directory")
@@ -144,7 +220,7 @@ package final class TreeCache: Sendable {
             var kept = [Idle]()
             var bytes = 0
             for idle in state.idle.reversed() {
-                let size = idle.tree.manifest.size + idle.tree.manifest.count * 4_096 + (idle.tree.scratch?.bytes ?? 0)
+                let size = idle.tree.bytes + (idle.tree.scratch?.bytes ?? 0)
                 if isGone(idle) || kept.count == Self.idleMax.count || bytes + size > Self.idleMax.bytes
                     || .now - idle.since > Self.idleMax.time
                 {
@@ -162,17 +238,25 @@ package final class TreeCache: Sendable {
     private func removeUnused() async {
         _ = try? await BlockingWork.run { _ in
             let directory = try LocalDirectory(at: self.path)
-            for (name, _) in try directory.list()
-            where !self.state.withLock({ $0.names.contains(String(decoding: name, as: UTF8.self)) }) {
+            let found = try directory.list()
+            let needed = self.state.withLock { $0.names }.union(self.layers.names + self.images.names)
+            for (name, _) in found where !needed.contains(String(decoding: name, as: UTF8.self)) {
                 try? directory.remove(name)
             }
         }
     }
+
+    private func remove(_ name: String) async {
+        _ = try? await BlockingWork.run { _ in try LocalDirectory(at: self.path).remove(Array(name.utf8)) }
+    }
 }
 
 extension TreeCache: UnpackedTrees {
-    package var unpacked: [(manifest: Manifest, files: LocalDirectory, top: WorkPath?)] {
-        self.state.withLock { $0.idle.map { ($0.tree.manifest, $0.tree.top, WorkPath("state")) } }
+    package var unpacked: [(manifest: Manifest, files: [LocalDirectory])] {
+        self.state.withLock { $0.idle.map(\.tree) }.map { tree in
+            let upper = try? tree.top.directory(WorkPath("state"))
+            return (tree.manifest, [upper, tree.layer?.files].compactMap(\.self))
+        }
     }
 
     package func perform(_ read: @escaping @Sendable () throws -> [UInt8]) async throws -> [UInt8] {

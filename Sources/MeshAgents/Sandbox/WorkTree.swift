@@ -6,87 +6,114 @@ internal import MeshWorkspaces
 
 /// A snapshot, unpacked on this node's disk for a sandbox. It finds a program's changes as git's index does.
 ///
+/// Over a `layer`, its `state` is an overlay's upper directory, and has only what the layer lacks or has otherwise.
 /// It has one user at a time. After an error nothing is known about it, and it must be removed.
 struct WorkTree: Sendable {
-    /// How the disk differs from the manifest.
-    private struct Scan: Sendable {
-        var changed: [(path: WorkPath, status: LocalDirectory.Status, target: String?)] = []
-        var removed: [WorkPath] = []
-        /// Some of the names that a snapshot cannot have, in quotes. The scan removes all of them.
-        var skipped: [String] = []
-        var fits = true
-    }
+    /// What an entry is taken to need on the disk besides its bytes.
+    static let entryBytes = 4_096
 
     let name: String
-    /// Has `state`, `skills` if those were unpacked, and what `ScratchSpace` and `SavedOutput` keep there.
+    /// Has `state`, `skills` if those were unpacked, and what `ScratchSpace`, `SavedOutput` and the supervisor keep there.
     let path: String
     let top: LocalDirectory
+    let layer: SharedLayer?
     private(set) var manifest: Manifest
-    /// The status of each entry that is as the manifest says, by its directory and the bytes of its name.
-    private var statuses: [WorkPath?: [[UInt8]: LocalDirectory.Status]] = [:]
-    /// A snapshot has separate files for the names of a hard link, so these are written anew before the next program runs.
-    private var linked: Set<WorkPath> = []
+    /// What `state` takes on the disk.
+    private(set) var bytes = 0
+    /// Of each entry in `state` that is as the manifest says.
+    private var statuses: TreeScan.Statuses = [:]
+    /// These are written before the next program runs. They include the names of a hard link, since a snapshot has
+    /// separate files for those.
+    private var unwritten: Set<WorkPath> = []
+    /// The layer's directories whose entries do not show, because a program has removed or replaced them.
+    private var covered: Set<WorkPath> = []
     private var latestChange = 0
     private var skills: String?
     /// A program has run, and its changes were not collected.
     var isDirty = false
     var scratch: ScratchSpace.Kept?
 
-    init(named name: String, in cache: LocalDirectory, at path: String, store: String) throws {
+    init(named name: String, in cache: LocalDirectory, at path: String, store: String, over layer: SharedLayer?) throws
+    {
         try cache.createDirectory(name)
         self.name = name
         self.path = path + "/" + name
-        self.manifest = Manifest(emptyIn: store)
+        self.layer = layer
+        self.manifest = layer?.content.base ?? Manifest(emptyIn: store)
+        self.unwritten = layer?.content.plain ?? []
         self.top = try cache.directory(WorkPath(name))
         try self.top.createDirectory("state")
     }
 
     // MARK: Unpacking
 
-    /// Writes only what differs from the files that it has.
-    mutating func restore(_ wanted: Manifest, reading reader: PackReader) async throws {
+    /// Writes only what differs from the files that it has. Afterwards `state` has the directories above `scratch`.
+    mutating func restore(_ wanted: Manifest, reading reader: PackReader, scratch: [WorkPath] = []) async throws {
         var paths = Set(wanted.changes(since: self.manifest))
-        let replaced = paths.filter { wanted[$0]?.hasContent(of: self.manifest[$0]) == false }
-        self.scratch?.replaced.formUnion(replaced)
-        var stale = exchange(&self.linked, with: [])
+        self.scratch?.noteReplaced(among: paths, of: self.manifest, in: wanted)
+        var stale = exchange(&self.unwritten, with: [])
         if self.isDirty, PlantedBug.current != .dirtyTree {
-            let scan = try await self.scan(limit: .max)
+            let scan = try await self.scan(countMax: .max)
             stale.formUnion(scan.changed.map(\.path) + scan.removed)
         }
         paths.formUnion(stale)
-        let kept = paths.filter { !stale.contains($0) && wanted[$0]?.hasContent(of: self.manifest[$0]) == true }
-        let state = try self.state()
-        let sorted = paths.sorted()
-        try await BlockingWork.run { _ in try Self.prepare(sorted.filter { !kept.contains($0) }, for: wanted, in: state)
+        // A directory of the layer must show again. Beginning anew costs less than a copy of it.
+        if let layer = self.layer?.content,
+            paths.contains(where: { self.covered.contains($0) && wanted[$0]?.isDirectory == true })
+        {
+            try await self.empty(leaving: layer)
+            return try await self.restore(wanted, reading: reader, scratch: scratch)
         }
-        let files = paths.subtracting(kept).compactMap { path in wanted[path]?.pieces?.first.map { (path, $0) } }
-        for (path, _) in files.sorted(by: { $0.1.precedes($1.1) }) {
-            var file: LocalDirectory.File?
-            for piece in wanted[path]?.pieces ?? [] {
-                let bytes = try await reader.read(piece)
-                file = try await BlockingWork.run { [file] _ in
-                    let open = try file ?? state.directory(path.parent).createFile(path.name)
-                    try open.write(bytes)
-                    return open
-                }
+        if self.layer != nil { self.addMissingParents(of: paths + scratch, to: &paths, in: wanted) }
+        if !paths.isEmpty {
+            let kept = paths.filter {
+                !stale.contains($0) && self.has($0) && wanted[$0]?.hasContent(of: self.manifest[$0]) == true
             }
+            let sorted = paths.sorted()
+            let hidden = self.cover(sorted, for: wanted)
+            let statuses = try await TreeWriter(wanted: wanted, directory: self.state())
+                .write(sorted, keeping: kept, hiding: hidden, reading: reader)
+            for path in paths where wanted[path] == nil { self.note(nil, of: path) }
+            for (path, status) in statuses { self.note(status, of: path) }
         }
-        // Writing has changed the times of the directories.
-        let touched = paths.union(paths.compactMap(\.parent)).filter { wanted[$0] != nil }
-        let statuses = try await BlockingWork.run { _ in
-            try Dictionary(grouping: touched, by: \.parent).flatMap { parent, paths in
-                let directory = try state.directory(parent)
-                return try paths.map { path in
-                    try directory.set(path.name, mode: wanted[path]?.mode, modified: wanted[path]?.modified)
-                    return (path, directory.status(of: path.name))
-                }
-            }
-        }
-        for path in paths where wanted[path] == nil { self.note(nil, of: path) }
-        for (path, status) in statuses { self.note(status, of: path) }
         self.manifest = wanted
         self.isDirty = false
         try await self.awaitClock()
+    }
+
+    /// Whether `state` itself has the entry.
+    func has(_ path: WorkPath) -> Bool { self.statuses[path.parent]?[Array(path.name.utf8)] != nil }
+
+    private mutating func empty(leaving layer: BaseLayer) async throws {
+        try await BlockingWork.run { [top = self.top] _ in
+            try top.remove(Array("state".utf8))
+            try top.createDirectory("state")
+        }
+        (self.manifest, self.unwritten) = (layer.base, layer.plain)
+        (self.statuses, self.covered, self.bytes, self.isDirty) = ([:], [], 0, false)
+    }
+
+    private func addMissingParents(of entries: [WorkPath], to paths: inout Set<WorkPath>, in wanted: Manifest) {
+        for var path in entries {
+            while let parent = path.parent, wanted[parent]?.isDirectory == true, !self.has(parent),
+                paths.insert(parent).inserted
+            {
+                path = parent
+            }
+        }
+    }
+
+    /// Notes which directories of the layer will not show once these paths are written. Returns those that need a whiteout.
+    private mutating func cover(_ sorted: [WorkPath], for wanted: Manifest) -> Set<WorkPath> {
+        guard let layer = self.layer?.content else { return [] }
+        var hidden = Set<WorkPath>()
+        for path in sorted {
+            guard let lower = layer[path] else { continue }
+            let shows = path.parent.map { !self.covered.contains($0) } ?? true
+            if shows, wanted[path] == nil { hidden.insert(path) }
+            if lower.isDirectory, !shows || wanted[path]?.isDirectory != true { self.covered.insert(path) }
+        }
+        return hidden
     }
 
     mutating func unpack(_ skills: SkillSet) async throws {
@@ -95,7 +122,7 @@ struct WorkTree: Sendable {
             try top.remove(Array("skills".utf8))
             try top.createDirectory("skills", mode: 0o755)
             let root = try top.directory(WorkPath("skills"))
-            for path in Set(skills.files.keys.flatMap(\.ancestors)).sorted() {
+            for path in WorkPath.directories(above: skills.files.keys).sorted() {
                 try root.directory(path.parent).createDirectory(path.name, mode: 0o755)
             }
             for (path, file) in skills.files {
@@ -105,22 +132,6 @@ struct WorkTree: Sendable {
             }
         }
         self.skills = skills.version
-    }
-
-    /// Removes what is in the way of the wanted entries, and creates those that have no bytes. Parents come first.
-    private static func prepare(_ paths: [WorkPath], for wanted: Manifest, in state: LocalDirectory) throws {
-        for path in paths where path.parent.map({ wanted[$0]?.isDirectory == true }) ?? true {
-            let directory = try state.directory(path.parent)
-            let entry = wanted[path]
-            if entry?.isDirectory == true, directory.status(of: path.name)?.kind == .directory { continue }
-            try directory.remove(Array(path.name.utf8))
-            switch entry?.content {
-            case .directory: try directory.createDirectory(path.name)
-            case .link(let target): try directory.createLink(path.name, to: target)
-            case .file(let pieces) where pieces.isEmpty: _ = try directory.createFile(path.name)
-            case .file, nil: break
-            }
-        }
     }
 
     /// A file that changes within the same tick of the disk's clock as its last change would keep its status.
@@ -137,9 +148,9 @@ struct WorkTree: Sendable {
     /// Saves the changes in a draft of its manifest. Returns the names that were left out, or nil if the files exceed a
     /// limit.
     mutating func collect(into draft: SnapshotDraft) async throws -> [String]? {
-        let scan = try await self.scan(limit: Manifest.countMax)
-        let state = try self.state()
-        guard scan.fits else { return nil }
+        let scan = try await self.scan(countMax: draft.limits.count)
+        guard !scan.isCut, self.fits(scan, into: draft.limits) else { return nil }
+        var cursor = LocalDirectory.Cursor(in: try self.state())
         for path in scan.removed {
             draft.replace(path, with: nil)
             self.note(nil, of: path)
@@ -149,17 +160,18 @@ struct WorkTree: Sendable {
             if status.kind == .file {
                 var file: LocalDirectory.File?
                 content = try await draft.store(for: path, size: status.size) { count in
-                    let (open, bytes) = try await BlockingWork.run { [file] _ in
-                        let open = try file ?? state.directory(path.parent).open(path.name)
-                        return (open, try open.read(count))
+                    let (open, bytes, moved) = try await BlockingWork.run { [file, cursor] _ in
+                        var cursor = cursor
+                        let open = try file ?? cursor.directory(path.parent).open(path.name)
+                        return (open, try open.read(count), cursor)
                     }
-                    file = open
+                    (file, cursor) = (open, moved)
                     return bytes
                 }
             }
             draft.replace(path, with: FileEntry(content, mode: status.mode, modified: status.modified))
             self.note(status, of: path)
-            if status.isHardLinked { self.linked.insert(path) }
+            if status.isHardLinked { self.unwritten.insert(path) }
         }
         self.manifest = try await draft.save()
         self.isDirty = false
@@ -172,81 +184,30 @@ struct WorkTree: Sendable {
     }
 
     private mutating func note(_ status: LocalDirectory.Status?, of path: WorkPath) {
-        self.statuses[path.parent, default: [:]][Array(path.name.utf8)] = status
+        func bytes(_ status: LocalDirectory.Status?) -> Int { status.map { $0.size + Self.entryBytes } ?? 0 }
+        let old = exchange(&self.statuses[path.parent, default: [:]][Array(path.name.utf8)], with: status)
+        self.bytes += bytes(status) - bytes(old)
         if self.statuses[path.parent]?.isEmpty == true { self.statuses[path.parent] = nil }
         self.latestChange = max(self.latestChange, status?.changed ?? 0)
     }
 
-    /// No process of a sandbox may be left. It stops once it has seen more than `limit` entries.
-    private func scan(limit: Int) async throws -> Scan {
+    private func fits(_ scan: TreeScan, into limits: WorkspaceLimits) -> Bool {
+        var count = self.manifest.count - scan.removed.count { self.manifest[$0] != nil }
+        var bytes = scan.removed.reduce(self.manifest.size) { $0 - (self.manifest[$1]?.size ?? 0) }
+        for (path, status, _) in scan.changed {
+            let old = self.manifest[path]
+            if old == nil { count += 1 }
+            bytes += (status.kind == .file ? min(status.size, limits.bytes + 1) : 0) - (old?.size ?? 0)
+        }
+        return limits.admit(count: count, bytes: bytes)
+    }
+
+    private mutating func scan(countMax: Int) async throws -> TreeScan {
         let state = try self.state()
-        let statuses = self.statuses
-        return try await BlockingWork.run { _ in
-            var scan = Scan()
-            var count = 0
-            var bytes = 0
-            var pending = [WorkPath?.none]
-            var visited = Set<WorkPath?>()
-            func path(_ name: [UInt8], in parent: WorkPath?) -> WorkPath? {
-                String(validating: name, as: UTF8.self).flatMap { WorkPath($0) }?.below(parent)
-            }
-            while let parent = pending.popLast() {
-                let directory = try state.directory(parent)
-                let known = statuses[parent] ?? [:]
-                var found = try directory.list()
-                var matched = 0
-                visited.insert(parent)
-                for (index, (name, status)) in found.enumerated() {
-                    let old = known[name]
-                    let isHidden =
-                        PlantedBug.current == .sameStatus
-                        && (old?.size, old?.modified) == (status.size, status.modified)
-                    if old != status && !isHidden || status.kind == .directory {
-                        guard let path = path(name, in: parent), let now = try Self.keep(path, status, in: directory)
-                        else {
-                            let shown = (parent.map { $0.text + "/" } ?? "") + String(decoding: name, as: UTF8.self)
-                            if scan.skipped.count < 10 { scan.skipped.append(Self.quoted(shown)) }
-                            try directory.remove(name)
-                            found[index].name = []
-                            continue
-                        }
-                        if old != now.status { scan.changed.append((path, now.status, now.target)) }
-                        if status.kind == .directory { pending.append(path) }
-                    }
-                    if old != nil { matched += 1 }
-                    if status.kind == .file { bytes += min(status.size, Manifest.bytesMax + 1) }
-                    count += 1
-                }
-                if matched < known.count {
-                    scan.removed += Set(known.keys).subtracting(found.map(\.name)).compactMap { path($0, in: parent) }
-                }
-                scan.fits = count <= Manifest.countMax && bytes <= Manifest.bytesMax
-                guard count <= limit else { return scan }
-            }
-            for (parent, known) in statuses where !visited.contains(parent) {
-                scan.removed += known.keys.compactMap { path($0, in: parent) }
-            }
-            return scan
+        let scan = try await BlockingWork.run { [tree = self] _ in
+            try TreeScan(of: state, with: tree.manifest, tree.statuses, over: tree.layer?.content, countMax: countMax)
         }
-    }
-
-    /// Gives the entry a mode that a snapshot can have. Nil if a snapshot cannot have the entry.
-    private static func keep(_ path: WorkPath, _ status: LocalDirectory.Status, in directory: LocalDirectory) throws
-        -> (status: LocalDirectory.Status, target: String?)?
-    {
-        switch status.kind {
-        case .special: return nil
-        case .link:
-            return try directory.target(of: path.name).flatMap { FileEntry.mayLink(to: $0) ? (status, $0) : nil }
-        case .file, .directory:
-            let mode = FileEntry(status.kind == .file ? .file([]) : .directory, mode: status.mode, modified: 0).mode
-            guard mode != status.mode else { return (status, nil) }
-            try directory.set(path.name, mode: mode)
-            return (directory.status(of: path.name) ?? status, nil)
-        }
-    }
-
-    private static func quoted(_ name: String) -> String {
-        "'" + name.unicodeScalars.suffix(64).map { $0.escaped(asASCII: false) }.joined() + "'"
+        self.covered.formUnion(scan.covered)
+        return scan
     }
 }

@@ -49,8 +49,10 @@ struct FileReading {
     }
 
     private func listing(of directory: WorkPath?, in files: Manifest) throws -> String {
-        let names = files.entries(within: directory).filter { $0.path.parent == directory }.map { path, entry in
-            path.name + (entry.isDirectory ? "/" : entry.target.map { " -> \($0)" } ?? " (\(entry.size) bytes)")
+        let names = files.paths { $0.parent == directory }.compactMap { path in
+            files[path].map { entry in
+                path.name + (entry.isDirectory ? "/" : entry.target.map { " -> \($0)" } ?? " (\(entry.size) bytes)")
+            }
         }
         guard !names.isEmpty else { return "[the directory is empty]" }
         return try Page(self.arguments, of: names.joined(separator: "\n"), isNumbered: false).text()

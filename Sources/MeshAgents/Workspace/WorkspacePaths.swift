@@ -60,7 +60,7 @@ struct WorkspacePaths {
         if let entry = self.manifest[path] { return entry }
         func stem(_ path: WorkPath) -> Substring? { path.name.lowercased().split(separator: ".").first }
         let wanted = stem(path)
-        let similar = self.manifest.entries().map(\.path).filter { stem($0) == wanted && !$0.isOfGit }.prefix(5)
+        let similar = self.manifest.paths { stem($0) == wanted && !$0.isOfGit }.prefix(5)
         throw AgentError(
             .notFound, "the workspace has no \(path)",
             hint: similar.isEmpty

@@ -19,7 +19,7 @@ package enum Doctor {
         return DoctorView(
             node: configuration.name, running: false,
             findings: self.usability(of: configuration.data) + machine + (await ExtractorChecks.findings())
-                + [await SandboxCheck.finding()]
+                + (await SandboxCheck.findings())
                 + (await PortChecks(configuration: configuration).findings()))
     }
 
@@ -36,7 +36,7 @@ package enum Doctor {
                 && ($0.state == .alive || $0.state == .suspect && node.mayHoldReplicas($0))
         }
         async let peers = self.peers(live, of: node)
-        async let sandbox = SandboxCheck.finding()
+        async let sandbox = SandboxCheck.findings()
         async let keys = node.keys()
         async let secrets = self.secrets(of: node)
         async let extractors = ExtractorChecks.findings()
@@ -47,7 +47,7 @@ package enum Doctor {
         let absences = node.disk.refusal == nil ? roster.findings : []
         return DoctorView(
             node: node.facts.name, running: true,
-            findings: machine + (await extractors) + [await sandbox] + absences + self.joining(node)
+            findings: machine + (await extractors) + (await sandbox) + absences + self.joining(node)
                 + (await peers)
                 + (await self.neighbours(of: node)) + (await self.warnings(of: node, members, roster, survey))
                 + KeyChecks.findings(await keys, node: node.facts.name) + (await secrets))

@@ -23,8 +23,34 @@ enum SandboxCheck {
         sandbox.proc, and under systemd with this version's sandbox.conf
         """
 
-    static func finding() async -> Finding {
-        guard let reason = await Sandbox.obstacle(in: TreeCache.ofNode) else {
+    /// Overlays can be tried only in the data directory of a running node.
+    static func findings() async -> [Finding] {
+        let obstacle = await Sandbox.obstacle(in: TreeCache.ofNode)
+        var findings = [self.finding(for: obstacle)]
+        guard obstacle == nil else { return findings }
+        if let trees = TreeCache.ofNode { findings.append(self.overlays(obstacle: await trees.obstacleToOverlays())) }
+        return findings + [self.images]
+    }
+
+    private static var images: Finding {
+        let missing = ImagePull.missingPrograms
+        guard !missing.isEmpty else { return Finding(.fine, "images", "skopeo and umoci", "are installed") }
+        return Finding(
+            .warning, "images", missing.joined(separator: " and "),
+            (missing.count == 1 ? "is" : "are") + " missing, so a sandbox with an image cannot start",
+            fix: "apt install " + missing.joined(separator: " "))
+    }
+
+    private static func overlays(obstacle: String?) -> Finding {
+        guard let obstacle else { return Finding(.fine, "overlays", "data directory", "can have overlays") }
+        return Finding(
+            .warning, "overlays", "data directory",
+            "cannot have overlays, so each session copies its whole base even with 'overlay': \(obstacle)",
+            fix: "put it on ext4 or XFS, in a container as a volume, and let the daemon create user namespaces")
+    }
+
+    private static func finding(for obstacle: String?) -> Finding {
+        guard let reason = obstacle else {
             guard Sandbox.hasProc == false else {
                 return Finding(.fine, "sandbox", "bubblewrap", "has confined a program")
             }

@@ -76,6 +76,7 @@ package struct AgentBases: Sendable {
     package func files(of base: Base, in store: String) async throws -> Manifest {
         var snapshot = base.snapshot
         snapshot.store = store
+        if self.actors.mesh.supports(.overlays) { snapshot.base = snapshot.root }
         let files = try await Manifest(loading: snapshot, using: self.actors)
         try await self.actors.lease(files, in: base.snapshot.store, to: store)
         return files

@@ -23,7 +23,7 @@ package struct Base: Codable, Sendable {
     init(_ name: String, with manifest: Manifest) {
         self.name = name
         self.snapshot = manifest.snapshot
-        self.files = manifest.entries().count { !$0.entry.isDirectory }
+        self.files = manifest.fileCount
         self.bytes = manifest.size
         self.modified = wallClock()
     }

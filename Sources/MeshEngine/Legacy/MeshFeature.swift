@@ -64,6 +64,7 @@ package enum MeshFeature: String {
     case slackOptions = "Slack channels with app_token, replies or senders"
     // Need protocol 12.
     case stepTables = "settlements and match_by_input"
+    case overlays = "sandboxes with image, overlay or shared_memory"
     case packageSources
     case webhookTemplates = "webhook channels with input or base"
     case ignoredFiles
@@ -94,6 +95,7 @@ extension MeshClient {
         case .webhookTemplates, .ignoredFiles: self.usesSixthRunFormat
         case .sessionRules, .changedGuidance: self.usesSixthRunFormat
         case .expectedFiles: self.usesSixthRunFormat
+        case .overlays: self.usesSixthRunFormat
         case .skillCategories: self.usesFifthRunFormat
         case .uninvitedNames, .scratchSpace, .sandboxSettings: self.usesFifthRunFormat
         case .bases: self.usesFifthRunFormat

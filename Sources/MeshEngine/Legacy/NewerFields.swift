@@ -59,11 +59,11 @@ enum NewerFields {
         self.first(of: ["tools.*.config.scratch", "tools.*.sandbox.scratch"], in: document) != nil
     }
 
-    static func hasSandboxSettings(_ document: JSONValue) -> Bool {
+    static func hasSandboxSettings(_ document: JSONValue, _ keys: [String] = ["network", "environment"]) -> Bool {
         (document["spec"]?["tools"]?.array ?? []).contains { tool in
             let builtin = tool["type"] == "builtin" ? tool["builtin"] ?? tool["name"] : nil
             let settings = tool[builtin == "run_code" ? "config" : "sandbox"]
-            return settings?["network"] != nil || settings?["environment"] != nil
+            return keys.contains { settings?[$0] != nil }
         }
     }
 
@@ -126,6 +126,13 @@ extension MeshClient {
         if !self.supports(.sessionRules), definitions.contains(where: { NewerFields.hasSessionRules($0.json ?? .null) })
         {
             try await self.awaitSupport(of: .sessionRules)
+        }
+        if !self.supports(.overlays),
+            definitions.contains(where: {
+                NewerFields.hasSandboxSettings($0.json ?? .null, ["image", "overlay", "shared_memory"])
+            })
+        {
+            try await self.awaitSupport(of: .overlays)
         }
         for definition in definitions where !self.supports(.conversations) {
             if definition.kind == NamespaceBudget.kind { try await self.awaitSupport(of: .namespaceBudgets) }

@@ -38,6 +38,8 @@ package struct Workspace: Sendable {
         let state: Mutex<State>
         /// What the children that share the workspace begin with, by the keys of their steps.
         let lent = Mutex<[String: Snapshot]>([:])
+        /// The digests of the sandboxes' images, by their names.
+        let images = Mutex<[String: String]>([:])
         let turn = Permits(1)
         let inputs: [ChatFile]
 

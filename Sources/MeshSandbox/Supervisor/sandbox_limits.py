@@ -87,15 +87,15 @@ class Processes:
             with suppress(OSError):
                 yield from (f"/proc/{process}/fd/{name}" for name in os.listdir(f"/proc/{process}/fd"))
 
-    def deleted_bytes(self, device: int, is_interrupted: Callable[[], bool]) -> int | None:
-        """The size of the files on a device that are deleted but open. None if it was interrupted."""
+    def deleted_bytes(self, devices: Collection[int], is_interrupted: Callable[[], bool]) -> int | None:
+        """The size of the files on these devices that are deleted but open. None if it was interrupted."""
         sizes = {}
         for count, path in enumerate(self.open_files(), 1):
             if count % ENTRIES_BETWEEN_CHECKS == 0 and is_interrupted():
                 return None
             with suppress(OSError):
                 status = os.stat(path)
-                if status.st_nlink == 0 and status.st_dev == device:
+                if status.st_nlink == 0 and status.st_dev in devices:
                     sizes[status.st_ino] = status.st_size
         return sum(sizes.values())
 
@@ -149,6 +149,8 @@ class Tree:
 
     def __init__(self, processes: Processes, is_interrupted: Callable[[], bool]) -> None:
         self.processes, self.is_interrupted = processes, is_interrupted
+        # An overlay's files have a device of its own.
+        self.devices = {os.stat(path).st_dev for path in (".", f"/proc/{processes.first}/root/state")}
         self.room, self.inodes = self.free()
         self.first_room = self.room
         self.size, self.count = JOB["used"]
@@ -165,7 +167,7 @@ class Tree:
         found = usage(below_top, JOB["count"], self.is_interrupted)
         if found is None:
             return None
-        deleted = self.processes.deleted_bytes(os.stat(".").st_dev, self.is_interrupted)
+        deleted = self.processes.deleted_bytes(self.devices, self.is_interrupted)
         return None if deleted is None else (found[0] + deleted, found[1])
 
     def exceeded_limit(self) -> str | None:

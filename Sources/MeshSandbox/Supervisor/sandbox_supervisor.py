@@ -1,8 +1,8 @@
 """Starts bubblewrap, stays outside, and enforces the limits. The daemon embeds this directory.
 
-It is a process of its own because it gives up root. `Sandbox.Job` is in its environment. For a call it reads the
-program's input, and prints a `SandboxCall.Report` as a line of JSON, which the end of the program's output follows.
-It does so only when no process of the sandbox is left. All of the output is in the file `output` of the job's tree.
+It is a process of its own because it gives up root. `Sandbox.Job` is in its environment. A call's answer is a
+`SandboxCall.Report` as a line of JSON, which the end of the program's output follows. It comes only when no process of
+the sandbox is left. All of the output is in the file `output` of the job's tree.
 If it fails, the program has not run unconfined, and standard error has the reason.
 """
 
@@ -18,7 +18,7 @@ import time
 from collections.abc import Sequence
 from contextlib import suppress
 
-from sandbox_job import HAS_SCRIPT, HAS_TREE, IN_MEMORY, IS_CALL, JOB, PIPES, READ_BYTES, Refusal, memory_file
+from sandbox_job import HAS_IMAGE, HAS_SCRIPT, HAS_TREE, IN_MEMORY, JOB, PIPES, READ_BYTES, memory_file
 from sandbox_launcher import Launcher, NotStarted
 from sandbox_limits import Processes, Tree, scratch_bytes, set_limits
 from sandbox_network import open_network
@@ -27,6 +27,9 @@ PARENT = os.getppid()
 # No process shows the buffers of sockets, so their number is limited instead.
 SOCKETS_MAX = 16384
 INODE_BYTES = 1024
+# A mapped file of a directory in memory counts twice with the fields for shared memory.
+RESIDENT_FIELDS = [b"RssAnon", b"RssShmem"] if JOB["sharesMemory"] else [b"RssAnon"]
+SHARE_FIELDS = [b"Pss_Anon", b"Pss_Shmem"] if JOB["sharesMemory"] else [b"Pss_Anon"]
 # The report has this much of the end of each stream.
 REPORTED_BYTES = 128 << 10
 POLL_SECONDS = 0.05
@@ -70,7 +73,9 @@ class Sandbox:
         self.first = os.pidfd_open(first)
         self.processes = Processes(first)
         self.disks = [os.open(f"/proc/{first}/root{path}", os.O_RDONLY) for path in IN_MEMORY]
-        (program,) = set(self.processes.ids()) - {str(first)}
+        self.pipes = launcher.pipes
+        # With an image, the first process has not started the program yet, and passes the limits on.
+        (program,) = [str(first)] if HAS_IMAGE else set(self.processes.ids()) - {str(first)}
         self.tree = Tree(self.processes, self.exceeds_memory) if HAS_TREE else None
         set_limits(int(program))
         open_network(first)
@@ -83,9 +88,9 @@ class Sandbox:
             room -= (disk.f_blocks - disk.f_bfree) * disk.f_frsize + (disk.f_files - disk.f_ffree) * INODE_BYTES
         held = self.processes.held
         # This sum is quick, but counts a page in each process that shares it.
-        if held("status", b"RssAnon", b"VmSwap", b"VmPTE") <= room:
+        if held("status", *RESIDENT_FIELDS, b"VmSwap", b"VmPTE") <= room:
             return False
-        return held("smaps_rollup", b"Pss_Anon", b"SwapPss") + held("status", b"VmPTE") > room
+        return held("smaps_rollup", *SHARE_FIELDS, b"SwapPss") + held("status", b"VmPTE") > room
 
     def exceeded_limit(self) -> str | None:
         if self.exceeds_memory():
@@ -93,6 +98,8 @@ class Sandbox:
         return self.tree.exceeded_limit() if self.tree else None
 
     def pipe(self, path: str) -> int:
+        if HAS_IMAGE:
+            return self.pipes[PIPES.index(path)]
         directory, name = os.path.split(path)
         disk = self.disks[IN_MEMORY.index(directory)]
         os.mkfifo(name, dir_fd=disk)
@@ -100,7 +107,7 @@ class Sandbox:
 
     def run(self, streams: Sequence[Stream] = ()) -> str | None:
         """Returns the limit that has stopped it. No process is left."""
-        self.control.send(b"\n")
+        os.write(self.control, b"\n")
         limit = self.watch({stream.pipe: stream for stream in streams})
         self.stop()
         for stream in streams:
@@ -142,8 +149,7 @@ class Sandbox:
                 os.wait()
 
 
-def call() -> None:
-    given = sys.stdin.buffer.read()
+def call(given: bytes) -> bytes:
     os.chdir(JOB.get("tree", "/"))
     stdin = memory_file(b"" if HAS_SCRIPT else given)
     # What the program wrote there would be memory that nothing counts.
@@ -165,22 +171,15 @@ def call() -> None:
         "scratchBytes": scratch,
         "hasProc": sandbox.has_proc,
     }
-    sys.stdout.buffer.writelines([json.dumps(report).encode(), b"\n", output.end, errors])
+    return b"".join([json.dumps(report).encode(), b"\n", output.end, errors])
 
 
 def serve() -> None:
-    sandbox = Sandbox()
-    limit = sandbox.run()
+    try:
+        sandbox = Sandbox()
+        limit = sandbox.run()
+    except OSError as error:
+        sys.exit(f"the sandbox cannot start: {error}")
     if limit:
         sys.exit(f"the sandbox has stopped it at its limit of {JOB['memory'] >> 20} MiB of memory")
     sys.exit(sandbox.bwrap.returncode)
-
-
-if __name__ == "__main__":
-    try:
-        if IS_CALL:
-            call()
-        else:
-            serve()
-    except (Refusal, OSError) as error:
-        sys.exit(str(error) if IS_CALL else f"the sandbox cannot start: {error}")

@@ -5,14 +5,19 @@ internal import Subprocess
 extension ProgramRun {
     /// Runs a program that exchanges lines, until it closes its output or the task is cancelled. Returns how it ended.
     ///
-    /// The messages of `input` go to its standard input as they are, and the end of `input` closes that.
+    /// The messages of `input` go to its standard input as they are, and the end of `input` closes that. While the
+    /// node is out of file descriptors, it waits.
     public static func exchangeLines(
         with exec: ActorDefinition.Exec, input: MessageQueue, lineBytesMax: Int, guardian: OrphanGuard?,
         receive: @escaping @Sendable (LineSplitter.Line) -> Void
     ) async -> Outcome {
+        var permit = SpawnPermit.take()
+        while permit == nil, (try? await Task.sleep(for: .milliseconds(200))) != nil { permit = SpawnPermit.take() }
+        guard let permit else { return .notStarted(reason: ExecHandlers.shortage("file descriptors").message) }
         do {
             let result = try await ExecHandlers.spawn(exec, guardian: guardian) { execution in
-                await self.relay(execution, input, lineBytesMax, receive)
+                permit.release()
+                return await self.relay(execution, input, lineBytesMax, receive)
             }
             return switch result.terminationStatus {
             case .exited(let code): .failed(status: "exited with status \(code)", lastOutput: result.closureResult)

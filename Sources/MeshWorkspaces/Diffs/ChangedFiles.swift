@@ -84,10 +84,14 @@ package struct ChangedFiles {
     private func obstacles(among omitted: Set<WorkPath>) -> [WorkPath] {
         let added = Set(self.files.filter { $0.old == nil }.map(\.path)).subtracting(omitted)
         guard !added.isEmpty else { return [] }
-        let directories = Set(added.flatMap(\.ancestors))
-        return self.files.filter { $0.new == nil }.map(\.path).filter { path in
-            directories.contains(path) || path.ancestors.contains(where: added.contains)
+        let directories = WorkPath.directories(above: added)
+        let removed = self.files.filter { $0.new == nil }.map(\.path)
+        var replaced = Set<WorkPath?>()
+        for directory in WorkPath.directories(above: removed).sorted()
+        where added.contains(directory) || replaced.contains(directory.parent) {
+            replaced.insert(directory)
         }
+        return removed.filter { directories.contains($0) || replaced.contains($0.parent) }
     }
 
     private static func summary(of paths: [WorkPath], within top: WorkPath?, on sides: [Side]) async throws -> Ignored {

@@ -38,6 +38,7 @@ struct GitIndex {
 
     /// In order. A sparse index has directories, which end with a slash.
     private var paths: [[UInt8]] = []
+    private var isSparse = false
     /// About how many bytes the paths take.
     private(set) var size = 0
     /// The file beside a split index that has most of its entries.
@@ -61,6 +62,7 @@ struct GitIndex {
         for _ in 0..<(try cursor.number(bytes: 4)) {
             let path = try Self.entry(at: &cursor, after: self.paths.last ?? [], version: version, hashBytes: hashBytes)
             self.paths.append(path)
+            if path.last == Self.slash { self.isSparse = true }
             self.size += Self.statusBytes + path.count
             guard self.size <= bytesMax else { throw Malformed() }
         }
@@ -81,6 +83,7 @@ struct GitIndex {
         let bytes = Array(path.text.utf8)
         if self.first(from: bytes) == bytes { return true }
         if self.first(from: bytes + [Self.slash])?.starts(with: bytes + [Self.slash]) == true { return true }
+        guard self.isSparse else { return false }
         return bytes.indices.contains { end in
             bytes[end] == Self.slash && self.first(from: Array(bytes[...end]))?.elementsEqual(bytes[...end]) == true
         }
@@ -90,6 +93,7 @@ struct GitIndex {
     func adding(_ other: GitIndex) -> GitIndex {
         var joined = GitIndex()
         joined.paths = (self.paths + other.paths).sorted { $0.lexicographicallyPrecedes($1) }
+        joined.isSparse = self.isSparse || other.isSparse
         joined.size = self.size + other.size
         return joined
     }

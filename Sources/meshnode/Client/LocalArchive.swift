@@ -77,9 +77,9 @@ final class LocalArchive: Sendable {
                 let header = TarHeader(path: name, kind: kind, mode: status.mode, modified: status.modified)
                 members.append(Member(path: path, header: header))
             }
-            guard members.count <= Manifest.countMax, bytes <= Manifest.bytesMax else {
+            guard WorkspaceLimits.current.admit(count: members.count, bytes: bytes) else {
                 throw CommandFailure(
-                    "\(given) has more than \(Manifest.limits)",
+                    "\(given) has more than \(WorkspaceLimits.current)",
                     hint: "put a copy without build output and installed packages, such as a fresh clone",
                     status: .usage)
             }

@@ -35,6 +35,11 @@ public struct MCPServer: Sendable {
             guard self.sandbox?.scratch == nil else {
                 throw fields.error("sandbox", "cannot have scratch, since a server has no workspace", hint: "remove it")
             }
+            guard self.sandbox?.image == nil, self.sandbox?.usesOverlay != true else {
+                throw fields.error(
+                    "sandbox", "cannot have image or overlay, since these belong to a run, and runs share a server",
+                    hint: "remove it, or use an exec tool")
+            }
             guard self.sandbox?.network == nil else {
                 throw fields.error(
                     "sandbox", "cannot have network, since runs share a server and none could record its writes",
@@ -59,6 +64,7 @@ public struct MCPServer: Sendable {
         var server = self
         server.identity +=
             JSONValue(encoding: [agent, "\(sandbox.memory)", "\(sandbox.processes)"] + sandbox.read).json
+        if sandbox.sharesMemory { server.identity += " shared_memory" }
         return server
     }
 

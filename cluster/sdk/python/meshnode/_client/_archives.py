@@ -19,7 +19,7 @@ from .._errors import InvalidInput, InvalidOutput, TooLarge
 from ._comparison import Comparison
 
 _PIECE_BYTES = 1 << 20
-_COUNT_MAX, _BYTES_MAX = 50_000, 2 << 30
+_COUNT_MAX, _BYTES_MAX = 500_000, 8 << 30
 _TYPES = {stat.S_IFREG: tarfile.REGTYPE, stat.S_IFDIR: tarfile.DIRTYPE, stat.S_IFLNK: tarfile.SYMTYPE}
 _INVALID_NAME = re.compile(r"[\x00-\x1f\x7f\ud800-\udfff]")
 # Windows has drives and a second separator, and drops the dots and spaces at a name's end.
@@ -51,7 +51,7 @@ def members(source: str) -> list[Member]:
         found += [(path, member)] if name else []
         if len(found) > _COUNT_MAX or size > _BYTES_MAX:
             hint = "put a copy without build output and installed packages, such as a fresh clone"
-            raise TooLarge(f"{source} has more than {_COUNT_MAX} entries or 2 GiB", hint=hint)
+            raise TooLarge(f"{source} has more than {_COUNT_MAX} entries or 8 GiB", hint=hint)
     return found
 
 

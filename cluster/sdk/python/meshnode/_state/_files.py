@@ -79,7 +79,7 @@ class _OwnFile(OpenFile):
 
 
 class _Table(dict[str, File]):
-    """Files by path. `put` and `drop` keep an index of the directories, since a workspace has up to 50,000 paths."""
+    """Files by path. `put` and `drop` keep an index of the directories, since a workspace has up to 500,000 paths."""
 
     def __init__(self, files: Mapping[str, File]) -> None:
         super().__init__(files)

@@ -1,0 +1,75 @@
+internal import MeshAPI
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshSandbox
+internal import MeshServices
+internal import MeshWorkers
+internal import MeshWorkspaces
+
+/// An image on this node's disk, for as long as this value lasts.
+struct SharedImage: Sendable {
+    let claim: SharedTrees<ImagePull.Unpacked>.Claim
+    let forJob: Sandbox.Job.Image
+}
+
+extension TreeCache {
+    /// Unpacking takes memory that no sandbox has reserved.
+    private static let pulls = Permits(2)
+
+    /// The image as it was at the run's first call. The call waits while this node pulls it.
+    func image(_ image: SandboxImage, for step: RunStep, in workspace: Workspace, guardian: OrphanGuard?) async throws
+        -> SharedImage
+    {
+        let digest = try await workspace.digest(ofImage: image.name, for: step) {
+            try await self.withRoom(for: image) {
+                try await self.withDirectory { _, path in
+                    try await ImagePull(of: image, in: path, reserve: self.reserve, guardian: guardian).digest()
+                }
+            }
+        }
+        let claim = self.images.claim(digest) { try await self.pull(image, digest, as: $0, guardian: guardian) }
+        let reason = "this node is pulling the image \(image.name)"
+        var outcome = claim.outcome
+        if outcome == nil {
+            outcome = try await workspace.waiting(because: reason, at: step.key + "/wait-image") {
+                await claim.wait(upTo: ImagePull.timeMax * 2)
+            }
+        }
+        try Task.checkCancellation()
+        guard let unpacked = try outcome?.get() else {
+            throw AgentError(.toolUnavailable, reason + ", and has not finished", hint: "try again later")
+        }
+        let root = "\(self.path)/\(claim.name)/\(ImagePull.Unpacked.root)"
+        return SharedImage(claim: claim, forJob: Sandbox.Job.Image(root: root, variables: unpacked.variables))
+    }
+
+    private func pull(_ image: SandboxImage, _ digest: String, as name: String, guardian: OrphanGuard?) async throws
+        -> (
+            value: ImagePull.Unpacked, bytes: Int
+        )
+    {
+        guard let permit = await Self.pulls.wait(in: "", timeout: ImagePull.timeMax) else {
+            throw AgentError(.toolUnavailable, "this node is busy pulling other images", hint: "try again later")
+        }
+        defer { permit.release() }
+        let unpacked = try await self.withRoom(for: image) {
+            try await self.filling(name) { top in
+                let pull = ImagePull(of: image, in: "\(self.path)/\(name)", reserve: self.reserve, guardian: guardian)
+                let unpacked = try await pull.unpack(digest)
+                try await BlockingWork.run { _ in try top.directory(WorkPath("state")).remove(Array("layout".utf8)) }
+                return unpacked
+            }
+        }
+        return (unpacked, unpacked.bytes)
+    }
+
+    /// An image does not say how large it is, so the cache gives way only once the disk has turned out too full.
+    private func withRoom<Value>(for image: SandboxImage, _ body: () async throws -> Value) async throws -> Value {
+        repeat {
+            do { return try await body() } catch is ImagePull.DiskFull {}
+        } while await self.dropIdle()
+        throw AgentError(
+            .toolUnavailable, "this node's disk has no room for the image \(image.name)",
+            hint: "free some space on the disk of its data directory")
+    }
+}

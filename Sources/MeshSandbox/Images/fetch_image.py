@@ -1,0 +1,149 @@
+"""Finds an image's digest with skopeo, or copies the image to `state/layout`. The daemon embeds this file.
+
+It reads an `ImagePull.Request` as JSON, and prints an `ImagePull.Answer`. If it fails, the last line of standard error
+has the reason. The credentials stay in memory, and are in no command line and no variable.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, NoReturn
+
+REQUEST = json.load(sys.stdin)
+LAYOUT = Path("state/layout")
+POLL_SECONDS = 0.05
+# A manifest or a configuration has at most this size.
+DOCUMENT_BYTES_MAX = 4 << 20
+VARIABLES_BYTES_MAX = 64 << 10
+ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+ADVICE = {
+    "unauthorized|authentication required|denied|invalid username": "check the image's name and the tool's image_auth",
+    "manifest unknown|name unknown": "the registry has no such image",
+    "no image found in (manifest list|image index)": "the image lacks this node's architecture",
+    "x509": "the node does not trust the registry's certificate, and SSL_CERT_FILE can name its authority",
+}
+
+
+def answer(**fields: object) -> NoReturn:
+    print(json.dumps(fields))
+    sys.exit(0)
+
+
+def paths() -> Iterator[str]:
+    for parent, directories, files in os.walk("."):
+        yield from (os.path.join(parent, name) for name in directories + files)
+
+
+def exceeded_limit() -> str | None:
+    size = 0
+    for path in paths():
+        with suppress(FileNotFoundError):
+            size += os.lstat(path).st_size
+    disk = os.statvfs(".")
+    # A full disk still lets a node find the digest of an image that it has.
+    if disk.f_bavail * disk.f_frsize < REQUEST["reserve"] and size > DOCUMENT_BYTES_MAX:
+        return "disk"
+    return "files" if size > REQUEST["bytesMax"] else None
+
+
+def credentials() -> int:
+    """skopeo reads only this file, and so none of the logins of the node's user."""
+    logins = {}
+    if "auth" in REQUEST:
+        logins[REQUEST["registry"]] = {"auth": base64.b64encode(REQUEST["auth"].strip().encode()).decode()}
+    file = os.memfd_create("credentials")
+    os.write(file, json.dumps({"auths": logins}).encode())
+    return file
+
+
+def reason_in(errors: str) -> str:
+    """skopeo's last words are a line of a log. The cause is at their end, and a long text gets cut."""
+    last = (errors.strip().splitlines() or ["it has failed"])[-1]
+    said = last.partition('msg="')[2].removesuffix('"').replace('\\"', '"').replace("\\n", " ") or last
+    advice = next((text + "; " for pattern, text in ADVICE.items() if re.search(pattern, said)), "")
+    return f"{advice}skopeo says: {said if len(said) < 200 else '...' + said[-200:]}"
+
+
+def skopeo(command: str, *arguments: str) -> bytes:
+    login, here = credentials(), os.getcwd()
+    # A node's policy for signatures applies if it has one.
+    policy = [] if os.path.exists("/etc/containers/policy.json") else ["--insecure-policy"]
+    options = [f"--authfile=/proc/self/fd/{login}", "--retry-times=2"]
+    if REQUEST["isOnLoopback"]:
+        options.append("--src-tls-verify=false" if command == "copy" else "--tls-verify=false")
+    # With the last variable, root too keeps skopeo's own cache in the home directory.
+    variables = {**os.environ, "HOME": here, "TMPDIR": here, "_CONTAINERS_ROOTLESS_UID": "65534"}
+    with tempfile.TemporaryFile(dir=here) as output, open(os.memfd_create("errors"), "w+", errors="replace") as errors:
+        words = [REQUEST["skopeo"], *policy, "--tmpdir", here, command, *options, *arguments]
+        process = subprocess.Popen(words, env=variables, pass_fds=[login], stdout=output, stderr=errors)
+        while process.returncode is None:
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(POLL_SECONDS)
+            if limit := exceeded_limit():
+                process.kill()
+                process.wait()
+                answer(limit=limit)
+        errors.seek(0)
+        if process.returncode:
+            sys.exit(reason_in(errors.read()))
+        output.seek(0)
+        return output.read(DOCUMENT_BYTES_MAX)
+
+
+def current_digest() -> str:
+    return "sha256:" + hashlib.sha256(skopeo("inspect", "--raw", REQUEST["source"])).hexdigest()
+
+
+def document(reference: dict[str, str]) -> Any:
+    with open(LAYOUT / "blobs" / reference["digest"].replace(":", "/"), "rb") as file:
+        return json.loads(file.read(DOCUMENT_BYTES_MAX))
+
+
+def variables() -> dict[str, str]:
+    """Those of the copied image, which must be for this node's machine."""
+    image = document(document(json.loads((LAYOUT / "index.json").read_bytes())["manifests"][0])["config"])
+    own = "linux/" + ARCHITECTURES.get(os.uname().machine, os.uname().machine)
+    if (found := f"{image.get('os')}/{image.get('architecture')}") != own:
+        sys.exit(f"it has the wrong architecture: it is for {found[:40]}, and this node is {own}; build it for that")
+    settings = (image.get("config") or {}).get("Env") or []
+    if len(json.dumps(settings)) > VARIABLES_BYTES_MAX:
+        sys.exit(f"its variables have more than {VARIABLES_BYTES_MAX >> 10} KiB")
+    if not all(re.fullmatch("[^=\0]+=[^\0]*", setting) for setting in settings):
+        sys.exit("one of its variables is not of the form NAME=VALUE")
+    return dict(setting.split("=", 1) for setting in settings)
+
+
+def copy() -> None:
+    is_archive = "registry" not in REQUEST
+    os.mkdir(LAYOUT.parent)
+    # umoci reads no zstd.
+    form = "--dest-oci-accept-uncompressed-layers" if is_archive else "--dest-compress-format=gzip"
+    skopeo("copy", "--quiet", "--remove-signatures", form, REQUEST["source"], f"oci:{LAYOUT}:image")
+    if is_archive and (digest := current_digest()) != REQUEST["digest"]:
+        sys.exit(f"the file has the image {digest}, and this run needs {REQUEST['digest']}; give all nodes one file")
+    owner = os.stat(".")
+    for path in paths():
+        os.lchown(path, owner.st_uid, owner.st_gid)
+
+
+if __name__ == "__main__":
+    try:
+        os.chdir(REQUEST["directory"])
+        if "digest" not in REQUEST:
+            answer(digest=current_digest())
+        copy()
+        answer(variables=variables())
+    except OSError as error:
+        sys.exit(str(error))
+    except (ValueError, LookupError, TypeError, AttributeError):
+        sys.exit("its configuration cannot be read")
