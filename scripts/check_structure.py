@@ -1,7 +1,7 @@
 """Checks that the engine names no framework or provider.
 
 It also checks that the TypeScript client imports nothing that a browser lacks, that no TypeScript files import each
-other in a circle, and that no Swift code has a form that the compiler gets wrong.
+other in a circle, that no Swift code has a form that the compiler gets wrong, and that no test imports another.
 """
 
 import re
@@ -18,6 +18,9 @@ FUNCTION_ALIAS = re.compile(r"typealias (\w+) =\s+(?:@\w+ )*\(.*->")
 MUTEX_CONTENT = re.compile(r"\bMutex<(.*)>")
 TASK_LOCAL_TYPE = re.compile(r"@TaskLocal\s[^:=]*:([^=\n]*)")
 COLLECTION = re.compile(r"\[[^][]*\]")
+TEST_IMPORT = re.compile(r"(?m)^\s*(?:from|import) (test_\w+)")
+# These are older than the rule. Do not add to them.
+IMPORTING_TESTS = {"test_sandbox_hosts.py", "test_shipped_deploys.py"}
 TUPLE_TOKEN = re.compile(r"[][(){},]|\bawait\b")
 
 
@@ -82,6 +85,12 @@ def misplaced_functions() -> Iterator[str]:
     yield from bare_functions(TASK_LOCAL_TYPE, "a task-local value")
 
 
+def imported_tests() -> Iterator[str]:
+    for path in sorted((SOURCES.parent / "Tests").rglob("*.py")):
+        if path.name not in IMPORTING_TESTS and (found := TEST_IMPORT.search(path.read_text())):
+            yield f"{path.relative_to(SOURCES.parent)} imports {found[1]}; move what they share to a support module"
+
+
 if __name__ == "__main__":
-    checks = problems, not_for_browsers, import_circles, tuples_that_await, misplaced_functions
+    checks = problems, not_for_browsers, import_circles, tuples_that_await, misplaced_functions, imported_tests
     sys.exit("\n".join(problem for check in checks for problem in check()) or None)

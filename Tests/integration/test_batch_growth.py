@@ -4,9 +4,9 @@ import json
 import os
 import time
 
+from engine_support import EngineCase
 from scripted import echo
 from support import PATIENCE, wait_until
-from test_run_engine import EngineCase
 
 
 class Growth(EngineCase):

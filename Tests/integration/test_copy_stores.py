@@ -16,9 +16,9 @@ from urllib.parse import unquote
 from access_support import AccessCase
 from copy_search import Search
 from copy_support import KINDS, Copied, Rows, SQLite, grouped
+from postgres_support import install_postgres
 from scripted import Call
 from support import wait_until
-from test_vector_stores import install_postgres
 
 # isort: split
 import real_model

@@ -11,9 +11,9 @@ from urllib.parse import parse_qsl, urlsplit
 from cryptography.hazmat.primitives import serialization
 
 from deployment_support import run
+from jwt_support import SIGNERS
 from login_support import LoginCase, call
 from support import wait_until
-from test_access_tls import SIGNERS
 
 # isort: split
 import real_model

@@ -5,8 +5,8 @@ import itertools
 import threading
 import unittest
 
+from engine_support import EngineCase
 from support import wait_until
-from test_run_engine import EngineCase
 
 # Neither version can replay the other's journal, and each notes its effects.
 ORDERS = """

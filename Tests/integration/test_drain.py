@@ -3,7 +3,7 @@ import json
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from test_partitions import Load, PartitionCase
+from partition_support import Load, PartitionCase
 
 
 class DrainCase(PartitionCase):

@@ -14,12 +14,11 @@ from pydantic_ai.models.openai import OpenAIChatModel
 from pydantic_ai.providers.openai import OpenAIProvider
 
 import agents
-import test_eval
 from agent_support import webhook_tool
+from eval_support import EvalCase, calling
+from framework_support import IdentifyingHandler
 from scripted import Call, Status
 from sdk_support import with_mesh
-from test_eval import calling
-from test_frameworks import IdentifyingHandler
 
 # isort: split
 from meshnode import Context
@@ -56,7 +55,7 @@ class Text(TypedDict):
     text: str
 
 
-class Kinds(test_eval.EvalCase):
+class Kinds(EvalCase):
     def replayed(self, run):
         """The failures of the case that the run becomes."""
         (case,) = self.cases(run["id"])

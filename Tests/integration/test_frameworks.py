@@ -6,8 +6,9 @@ import signal
 from pathlib import Path
 
 from agent_support import AgentCase
+from framework_support import IdentifyingHandler
 from released_support import FIXTURES, released_sdk
-from scripted import Call, ModelHandler, ScriptedServer
+from scripted import Call, ScriptedServer
 from sdk_support import sockets, spawn_python
 from support import PATIENCE
 
@@ -153,17 +154,6 @@ async def asking(text: str, ctx: Context) -> list:
 
 mesh.run()
 """
-
-
-class IdentifyingHandler(ModelHandler):
-    """Gives each call an id of its own, which the frameworks need."""
-
-    def send_call(self, call):
-        function = {"name": call.name, "arguments": call.arguments}
-        self.send_delta({"tool_calls": [{"index": 0, "id": call.name, "type": "function", "function": function}]})
-
-    def send_delta(self, delta, finish_reason=None):
-        super().send_delta({"role": "assistant", **delta}, finish_reason)
 
 
 class Frameworks(AgentCase):

@@ -8,7 +8,7 @@ import unittest
 import tutorial_reader
 from scripted import ModelHandler, ScriptedServer
 from support import MARK, ROOT, MeshCase
-from test_tutorial import reply
+from tutorial_support import reply
 
 
 class Install(MeshCase):

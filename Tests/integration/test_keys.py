@@ -4,7 +4,7 @@ import signal
 import threading
 
 from support import MeshCase, wait_until
-from test_paths import WireCase
+from wire_support import WireCase
 
 
 class Load:

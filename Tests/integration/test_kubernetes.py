@@ -8,10 +8,10 @@ import tempfile
 import unittest
 from pathlib import Path
 
+from chart_support import APART, ARGO, CHART, EVERYTHING
 from deployment_support import require_sandbox, run
 from one_node_cluster import PLUGINS, Cluster, skip
 from support import ROOT
-from test_deployments import APART, ARGO, CHART, EVERYTHING
 
 sys.path.append(str(ROOT / "Tests/testbed"))
 from runs import Remote

@@ -2,7 +2,7 @@
 
 import unittest
 
-from test_batches import BatchCase
+from batch_support import BatchCase
 
 
 class LargeRetry(BatchCase):

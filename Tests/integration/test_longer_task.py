@@ -2,10 +2,11 @@
 
 import unittest
 
-import test_long_task
+from agent_support import AgentCase
+from long_task_support import LongTaskTests
 
 
-class LongerTask(test_long_task.LongTask):
+class LongerTask(LongTaskTests, AgentCase):
     calls, killed_at, corrected_at = 300, 130, 170
 
 

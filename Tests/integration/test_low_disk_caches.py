@@ -7,10 +7,10 @@ import unittest
 from http.server import ThreadingHTTPServer
 
 from disks import MIB, small_node, unavailable
+from model_hub import WEIGHTS, Hub
 from project_support import ProjectCase
 from serving_support import ENGINE
 from support import Mesh
-from test_serving import WEIGHTS, Hub
 
 # isort: split
 from scripted import Call

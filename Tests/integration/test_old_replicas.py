@@ -7,7 +7,7 @@ import os
 import random
 import unittest
 
-from test_worker_rollouts import ShopCase, has_old_and_new
+from rollout_support import ShopCase, has_old_and_new
 
 SEED = int(os.environ.get("ROLLOUT_SEED", "1"))
 

@@ -18,7 +18,7 @@ from deployment_support import require_sandbox, run
 from real_model import cached, python_with
 from scripted import ModelHandler, ScriptedServer, echo
 from support import ROOT
-from test_tutorial import reply as tutorial_reply
+from tutorial_support import reply as tutorial_reply
 
 # For every script. The root shares this machine's network, so nodes take free ports on loopback.
 PRELUDE = """

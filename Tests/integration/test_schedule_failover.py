@@ -5,9 +5,9 @@ import os
 import pathlib
 import unittest
 
+from schedule_support import ECHO, document, due
 from sdk_support import start_worker
 from support import MeshCase
-from test_schedules import ECHO, document, due
 
 ENDLESS = """
 from meshnode import AgentMesh, Context

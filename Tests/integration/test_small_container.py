@@ -6,9 +6,9 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import document_samples
+from document_case import DocumentCase
 from document_support import docx
 from support import Mesh
-from test_documents import DocumentCase
 
 
 @unittest.skipIf(subprocess.run(["unshare", "-m", "true"], capture_output=True).returncode, "needs root")

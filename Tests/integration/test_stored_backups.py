@@ -16,14 +16,14 @@ import threading
 import time
 import unittest
 
+from chart_support import render
 from deployment_support import conda_program, run
 from machines_support import Load, MachineCase, call
 from released_support import FIXTURES, released_sdk
+from restore_support import binary, gauge
 from sdk_support import sockets, spawn_python, start_worker
 from seaweed import BUCKET, Seaweed
 from support import PATIENCE, ROOT, wait_until
-from test_deployments import render
-from test_restore import binary, gauge
 
 # isort: split
 from agent_client import start_run

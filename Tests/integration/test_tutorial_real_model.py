@@ -3,7 +3,7 @@
 import unittest
 
 import real_model
-from test_tutorial import TutorialCase
+from tutorial_support import TutorialCase
 
 
 class RealModel(TutorialCase):

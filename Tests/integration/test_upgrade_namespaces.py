@@ -5,8 +5,8 @@ import pathlib
 import unittest
 
 from access_support import AccessCase
+from event_support import next_event
 from support import Mesh
-from test_access_namespaces import next_event
 
 
 class UpgradeNamespaces(AccessCase):

@@ -5,8 +5,8 @@ import subprocess
 import unittest
 from pathlib import Path
 
+from layout_support import LAYOUTS, NODE_AGENT, LayoutCase, project
 from support import PATIENCE, ROOT, wait_until
-from test_project_layouts import LAYOUTS, NODE_AGENT, LayoutCase, project
 
 
 class UpgradeProjects(LayoutCase):

@@ -10,17 +10,13 @@ from pathlib import Path
 import httpx
 
 from memory_support import MemoryCase
+from postgres_support import install_postgres
 from support import wait_until
 
 # isort: split
 import real_model
 
 GUIDES = Path(__file__).resolve().parents[2] / "docs/guides"
-
-
-def install_postgres(directory, scratch):
-    flags = ["--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix", directory]
-    real_model.run("micromamba", "create", *flags, "pgvector=0.8.1", "postgresql", CONDA_PKGS_DIRS=str(scratch))
 
 
 class RealServers(MemoryCase):

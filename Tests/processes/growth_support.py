@@ -6,7 +6,7 @@ from typing import Any
 
 from access_support import AccessCase
 from agent_support import NUMBERS
-from test_run_engine import EngineCase
+from engine_support import EngineCase
 
 ECHO = {"map": "input"}
 WAIT = {"receive": "go"}

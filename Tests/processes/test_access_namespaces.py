@@ -10,6 +10,7 @@ import subprocess
 
 from access_support import AccessCase
 from agent_support import NUMBERS, webhook_tool
+from event_support import next_event
 from scripted import echo
 from sdk_support import eventually, spawn_python
 from serving_support import ENGINE
@@ -21,13 +22,6 @@ from meshnode import ActorContext, AgentMesh, Context, MeshError
 
 HANDLERS = pathlib.Path(__file__).resolve().with_name("asya_handlers.py")
 EPHEMERAL = {"Meshnode-Delivery": "ephemeral"}
-
-
-def next_event(stream, name):
-    """The data of the next server-sent event with this name."""
-    while (line := stream.readline()) != f"event: {name}\n".encode():
-        assert line, f"the stream ended before '{name}'"
-    return json.loads(stream.readline().removeprefix(b"data: "))
 
 
 class Namespaces(AccessCase):

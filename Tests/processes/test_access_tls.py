@@ -13,9 +13,10 @@ from unittest import mock
 from urllib.parse import urlsplit
 
 import jwt
-from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from access_support import AccessCase, write_certificate
+from jwt_support import AUDIENCE, ISSUER, SIGNERS, public_jwk, token
 from scripted import Handler, ScriptedServer, Status, echo
 from sdk_support import eventually
 from support import PATIENCE
@@ -23,27 +24,10 @@ from support import PATIENCE
 # isort: split
 from meshnode import ActorContext, AgentMesh, BudgetExceeded, ConnectionDenied, ConnectionFailed, MeshError
 
-ISSUER, AUDIENCE = "https://login.example", "mesh"
-SIGNERS = {
-    "RS256": rsa.generate_private_key(65537, 2048),
-    "ES256": ec.generate_private_key(ec.SECP256R1()),
-    "EdDSA": ed25519.Ed25519PrivateKey.generate(),
-}
-
 
 class JWKSHandler(Handler):
     def do_GET(self):
         self.send_status(Status(200, {"keys": self.server.keys}))
-
-
-def public_jwk(key, algorithm, kid):
-    return {**jwt.get_algorithm_by_name(algorithm).to_jwk(key.public_key(), as_dict=True), "kid": kid}
-
-
-def token(algorithm="RS256", key=None, kid=None, **claims):
-    usual = {"iss": ISSUER, "aud": AUDIENCE, "sub": "ann", "exp": time.time() + 600, "scope": "email meshnode:invoker"}
-    claims = {name: value for name, value in {**usual, **claims}.items() if value is not None}
-    return jwt.encode(claims, key or SIGNERS.get(algorithm), algorithm, {"kid": kid or algorithm})
 
 
 class TLSAndJWT(AccessCase):

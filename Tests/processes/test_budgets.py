@@ -9,12 +9,11 @@ import aiohttp
 
 from access_support import AccessCase
 from agent_support import NUMBERS
-from protocol_support import rpc
+from jwt_support import AUDIENCE, ISSUER, SIGNERS, public_jwk, token
+from protocol_support import META, rpc
 from scripted import TOKENS_IN, TOKENS_OUT, echo
 from serving_support import ENGINE
 from support import PATIENCE, Mesh
-from test_access_tls import AUDIENCE, ISSUER, SIGNERS, public_jwk, token
-from test_protocol_callers import META
 
 # isort: split
 from meshnode import AgentMesh, Context, MeshError

@@ -9,7 +9,7 @@ import threading
 import time
 import unittest
 
-from test_partitions import PartitionCase
+from partition_support import PartitionCase
 
 
 class Impatient(http.server.BaseHTTPRequestHandler):

@@ -3,7 +3,7 @@ import json
 import sys
 import unittest
 
-from test_partitions import PartitionCase
+from partition_support import PartitionCase
 
 # Fails on everything for as long as its file is there.
 PICKY = r"""

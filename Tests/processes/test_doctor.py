@@ -5,10 +5,11 @@ import socket
 import unittest
 
 from namespaces import run
-from disks import MIB, SmallDisk
+from disks import MIB, SmallDisk, unavailable
 from support import MeshCase
-from test_disk import WHY_NOT as NO_DISK
-from test_paths import WireCase
+from wire_support import WireCase
+
+NO_DISK = unavailable()
 
 
 def findings(result):

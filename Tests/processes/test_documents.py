@@ -6,40 +6,18 @@ import re
 import shutil
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 from typing import Any
 
 import document_samples
 import document_support
+from document_case import DocumentCase
 from document_support import PNG, PNG_URL, docx, pdf
-from memory_support import MemoryCase
 from scripted import Call
 from support import PATIENCE
 
 # isort: split
 from meshnode import InputFile, SyncClient
-
-
-class DocumentCase(MemoryCase):
-    def directory(self, files: dict[str, bytes]) -> Path:
-        root = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
-        for name, content in files.items():
-            (root / name).parent.mkdir(parents=True, exist_ok=True)
-            (root / name).write_bytes(content)
-        return root
-
-    def rag(self, directory: Path, *arguments: str, status: int = 0) -> subprocess.CompletedProcess[str]:
-        command = [self.mesh.binary, "rag", *arguments, "--data", str(self.node.data)]
-        result = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=PATIENCE, check=False)
-        self.assertEqual(result.returncode, status, result.stderr)
-        return result
-
-    def stored(self, pipeline: str) -> dict[str, str]:
-        return {each["source"]: each["content"] for each in self.search(pipeline, "anything", top_k=100)}
-
-    def read_file(self, directory: Path) -> dict[str, Any]:
-        return {"name": "read_file", "type": "builtin", "config": {"directory": str(directory)}}
 
 
 class Documents(DocumentCase):

@@ -9,8 +9,8 @@ import signal
 import subprocess
 from xml.etree import ElementTree
 
-from access_support import AccessCase
-from agent_support import NUMBERS, agent_tool, webhook_tool
+from agent_support import agent_tool, webhook_tool
+from eval_support import EvalCase, calling
 from scripted import TOKENS_IN, TOKENS_OUT, Call, echo
 from sdk_support import start_worker
 from support import PATIENCE, wait_until
@@ -44,36 +44,6 @@ async def checkout(order: int, ctx: Context) -> dict:
 async def clerk(text: str, ctx: Context) -> str:
     return await ctx.chat("clerk_model", text, tools=[lookup])
 """
-
-
-def calling(*calls):
-    """A model that makes these calls, and then repeats their results."""
-    return lambda request: ["re: ", " ".join(request.contents("tool"))] if request.contents("tool") else list(calls)
-
-
-class EvalCase(AccessCase):
-    def save(self, content, suffix=".jsonl"):
-        if isinstance(content, list):
-            content = "".join(json.dumps(each) + "\n" for each in content)
-        path = self.mesh.folder / f"file{next(NUMBERS)}{suffix}"
-        path.write_bytes(content if isinstance(content, bytes) else content.encode())
-        return path
-
-    def report(self, agent, cases, *flags, status=0):
-        result = self.node.command("eval", agent, self.save(cases), "-o", "json", *flags)
-        self.assertEqual(result.returncode, status, result.stdout + result.stderr)
-        return json.loads(result.stdout)
-
-    def failures(self, agent, cases, *flags, status=1):
-        return [each["results"][0]["failures"] for each in self.report(agent, cases, *flags, status=status)["cases"]]
-
-    def cases(self, *arguments):
-        return list(map(json.loads, self.succeed(self.node.command("runs", "cases", *arguments)).stdout.splitlines()))
-
-    def flow(self, body):
-        name = f"flow{next(NUMBERS)}"
-        self.apply_as(None, "Flow", name, {"flow": body})
-        return name
 
 
 class Evaluation(EvalCase):

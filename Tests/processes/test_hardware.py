@@ -7,7 +7,7 @@ import unittest
 
 import jsonschema
 from support import MeshCase
-from test_status import status_schema
+from status_support import status_schema
 
 FAKE = pathlib.Path(__file__).resolve().parent / "fake_nvml" / "nvml.c"
 

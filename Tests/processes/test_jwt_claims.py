@@ -3,7 +3,7 @@
 import json
 
 from access_support import AccessCase
-from test_access_tls import AUDIENCE, ISSUER, SIGNERS, public_jwk, token
+from jwt_support import AUDIENCE, ISSUER, SIGNERS, public_jwk, token
 
 AUTH0, LDAP = "https://shop.example/roles", "CN=Mesh Admins,OU=IT"
 CLAIMS = ["roles", "groups", "permissions", "realm_access.roles", "resource_access.my.app.roles", AUTH0, "scope"]

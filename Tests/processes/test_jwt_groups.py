@@ -5,8 +5,8 @@ import json
 
 from access_support import AccessCase
 from agent_support import NUMBERS
+from jwt_support import AUDIENCE, ISSUER, SIGNERS, public_jwk, token
 from support import wait_until
-from test_access_tls import AUDIENCE, ISSUER, SIGNERS, public_jwk, token
 
 ROLES = ("approver", "observer", "invoker", "worker", "admin")
 TEAMS = ("sales", "legal")

@@ -5,9 +5,9 @@ import hashlib
 from urllib.parse import parse_qsl, quote, urlsplit
 
 from access_support import AccessCase
+from jwt_support import SIGNERS, public_jwk, token
 from scripted import Handler, ScriptedServer, Status
 from support import wait_until
-from test_access_tls import SIGNERS, public_jwk, token
 
 CLIENT, SECRET = "dash:board", "s3cret+/ &é"
 

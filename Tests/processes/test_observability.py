@@ -12,11 +12,11 @@ from opentelemetry.sdk.trace import TracerProvider
 
 from agent_support import agent_tool, webhook_tool
 from memory_support import MemoryCase
+from metric_support import expressions, families, named_in, promtool
 from otlp_support import Collector
 from scripted import TOKENS_IN, TOKENS_OUT, Call, Status
 from sdk_support import with_mesh
 from support import PATIENCE, ROOT, Mesh, wait_until
-from test_metrics import expressions, families, named_in, promtool
 
 # isort: split
 from meshnode import Context

@@ -4,15 +4,10 @@ import unittest
 
 from access_support import AccessCase
 from agent_support import webhook_tool
-from protocol_support import rpc
+from protocol_support import META, rpc
 
 # isort: split
 from scripted import Call, echo
-
-META = {
-    "io.modelcontextprotocol/protocolVersion": "2026-07-28",
-    "io.modelcontextprotocol/clientCapabilities": {"elicitation": {}},
-}
 
 
 class Callers(AccessCase):

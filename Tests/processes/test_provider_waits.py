@@ -13,10 +13,10 @@ import unittest
 from datetime import datetime
 
 from agent_support import NUMBERS
+from engine_support import PRELUDE, EngineCase
 from scripted import ModelHandler, ScriptedServer, Status, echo
 from sdk_support import start_worker
 from support import PATIENCE, wait_until
-from test_run_engine import PRELUDE, EngineCase
 
 # isort: split
 import agent_client

@@ -3,15 +3,15 @@
 import gzip
 import json
 import math
-import re
 import subprocess
 import sys
 import time
 import unittest
 
 from agent_support import AgentCase, webhook_tool
+from restore_support import binary, gauge
 from sdk_support import start_worker
-from support import PATIENCE, Mesh, NodeCase, wait_until
+from support import Mesh, NodeCase, wait_until
 
 # isort: split
 from scripted import Call
@@ -52,18 +52,6 @@ for line in sys.stdin:
         time.sleep(0.05)
     print(json.dumps({"id": json.loads(line)["id"]}), flush=True)
 """
-
-
-def gauge(node, name):
-    return float(re.search(rf"^{name} (\S+)$", node.request("GET", "/metrics").body.decode(), re.MULTILINE)[1])
-
-
-def binary(mesh, *arguments, **options):
-    """A command whose input and output are bytes."""
-    options = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **options}
-    result = subprocess.run([mesh.binary, *map(str, arguments)], timeout=PATIENCE, **options)
-    result.stderr = result.stderr.decode()
-    return result
 
 
 class Pipes(NodeCase):

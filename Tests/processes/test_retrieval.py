@@ -6,10 +6,10 @@ from typing import Any
 from urllib.parse import urlencode
 
 from agent_support import NUMBERS
+from document_case import DocumentCase
 from memory_support import MemoryCase, embed
 from scripted import Request, Status, echo
 from sdk_support import start_worker
-from test_documents import DocumentCase
 
 # isort: split
 from meshnode import SyncClient

@@ -5,14 +5,12 @@ import os
 import random
 import unittest
 
-from released_support import send
-from test_run_engine import EngineCase
+from retry_support import EXECUTE, RetryCase
 
 # A copied child fails the run (26), a task calls a child after its failure (35), and tasks change their numbers (61).
 KNOWN_SEEDS = (26, 35, 61)
 # A new `once` step follows the copy of a resumed child.
 KNOWN_SHARING_SEEDS = (44,)
-EXECUTE = {"execute": True}
 AGENTS = """
 async def need(gate: str) -> None:
     if not os.path.exists(gate):
@@ -119,40 +117,6 @@ def is_done(program, effects):
         return all(is_done(branch, effects) for branch in operation[1:])
 
     return all(map(holds, program))
-
-
-class RetryCase(EngineCase):
-    def retry(self, run, body=None):
-        return self.request("POST", f"/v1/runs/{run['id']}/retry", body or {}, status=202)
-
-    def at_rest(self, run):
-        """The run once it has ended, or it or a descendant has stalled. `doubts` has the steps that keep it open."""
-
-        def resting():
-            view = self.view(run)
-            if view["ended"]:
-                return view | {"doubts": []}
-            doubts = send(self.node, "GET", f"/v1/runs/{run}/retry")[1].get("unsettled") or []
-            if view["stalled"]:
-                return view | {"doubts": doubts}
-            # The run may have ended or stalled between the two requests.
-            view = self.view(run)
-            return view | {"doubts": doubts} if doubts and not view["ended"] and not view["stalled"] else None
-
-        return self.node.wait_until(f"run {run} ends or stalls", resting)
-
-    def wait_run(self, run, status="completed"):
-        """Fails at once if the run stalls."""
-        view = self.at_rest(run)
-        self.assertEqual((view["doubts"], view["stalled"], view["status"]), ([], None, status), view)
-        return view
-
-    def stalled_at(self, run, step):
-        """A run that has stalled at this one unsettled step."""
-        view = self.at_rest(run)
-        self.assertEqual((view["stalled"] or {}).get("unsettled"), [step], view)
-        self.assertEqual([doubt["step"] for doubt in view["doubts"]], [step])
-        return view
 
 
 class RetryChains(RetryCase):

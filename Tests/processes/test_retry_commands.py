@@ -4,7 +4,7 @@ import re
 import shlex
 import unittest
 
-from test_run_engine import EngineCase
+from engine_support import EngineCase
 
 AGENTS = """
 async def send(tag: str, text: str) -> str:

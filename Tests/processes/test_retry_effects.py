@@ -4,8 +4,8 @@ import json
 import random
 import unittest
 
+from retry_support import EXECUTE, RetryCase
 from support import wait_until
-from test_retry_chains import EXECUTE, RetryCase
 
 # isort: split
 import agent_client

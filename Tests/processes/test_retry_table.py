@@ -4,11 +4,11 @@ import json
 import unittest
 
 from agent_support import webhook_tool
+from engine_support import EngineCase
 from released_conversations import start_typescript
 from released_support import document, send
 from scripted import Call, Status
 from support import ROOT
-from test_run_engine import EngineCase
 from typescript_support import needs_typescript
 
 # isort: split

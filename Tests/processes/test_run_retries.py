@@ -2,8 +2,8 @@
 
 import unittest
 
+from engine_support import EngineCase
 from support import wait_until
-from test_run_engine import EngineCase
 
 AGENTS = """
 async def effect(ctx: Context, name: str) -> None:

@@ -13,23 +13,13 @@ import time
 import unittest
 import zoneinfo
 
+from schedule_support import ECHO, WAIT, document, due
 from support import Mesh, NodeCase, actor_yaml
 
 # isort: split
 from meshnode import AgentMesh, MeshError, SyncClient
 
-ECHO, WAIT = {"map": "input"}, {"approval": "Go on?"}
 YEARLY = "0 0 1 1 *"
-
-
-def document(kind, name, **spec):
-    return json.dumps({"apiVersion": "meshnode/v1", "kind": kind, "metadata": {"name": name}, "spec": spec})
-
-
-def due(run):
-    """The run's due time, in milliseconds since 1970."""
-    text = run["labels"]["scheduled_for"].replace("Z", "+00:00")
-    return round(datetime.datetime.fromisoformat(text).timestamp() * 1000)
 
 
 def zone_file(change, offset):

@@ -7,21 +7,8 @@ import socket
 import time
 
 import jsonschema
-from support import PATIENCE, ROOT, MeshCase
-
-
-def status_schema():
-    """Readers of status must ignore what they do not know; we must not send what the schema does not tell."""
-    schema = json.loads((ROOT / "docs" / "reference" / "status.schema.json").read_text())
-    return close(schema)
-
-
-def close(schema):
-    if isinstance(schema, dict):
-        if "properties" in schema:
-            schema = {"additionalProperties": False, **schema}
-        return {key: close(value) for key, value in schema.items()}
-    return schema
+from status_support import status_schema
+from support import PATIENCE, MeshCase
 
 
 class Status(MeshCase):

@@ -10,7 +10,7 @@ import unittest
 import tutorial_reader
 from scripted import ModelHandler, ScriptedServer
 from support import PATIENCE, ROOT, MeshCase, Spawned, wait_until
-from test_tutorial import reply
+from tutorial_support import reply
 from typescript_support import GUIDE, examples, install, needs_typescript, npm_archive, user_environment
 
 # It serves an agent that it does not export, and a value that it imports.

@@ -2,9 +2,9 @@
 
 import unittest
 
+from engine_support import PRELUDE, EngineCase
 from sdk_support import spawn_python
 from support import wait_until
-from test_run_engine import PRELUDE, EngineCase
 
 # Every version takes another first step, so a run stalls on any code but its own.
 VERSIONED = """

@@ -5,7 +5,7 @@ import time
 import unittest
 
 from support import PATIENCE
-from test_partitions import PartitionCase
+from partition_support import PartitionCase
 
 # Does as the body says, and keeps what comes back: {"send": [...], "timers": [...]} are passed on as they are, "read" answers
 # with all that was heard since.
