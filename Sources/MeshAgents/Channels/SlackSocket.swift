@@ -24,7 +24,7 @@ struct SlackSocket: Sendable {
     private static let pauseMax = Duration.seconds(30)
     /// So many conversations proceed at once. The messages of one keep their order.
     private static let laneCount = 8
-    private static let disabled = SlackSockets.Trouble(
+    private static let disabled = ChannelTrouble(
         text: "Socket Mode is turned off for its app", fix: "turn it on in the app's settings, or remove app_token")
 
     let api: SlackAPI
@@ -34,7 +34,7 @@ struct SlackSocket: Sendable {
     /// Returns once the payload's effect is durable.
     let deliver: @Sendable (_ payload: JSONValue) async throws -> Void
     /// Gets nil when a connection has opened.
-    let report: @Sendable (SlackSockets.Trouble?) -> Void
+    let report: @Sendable (ChannelTrouble?) -> Void
 
     /// Runs until the task is cancelled.
     func run() async {
@@ -131,7 +131,7 @@ struct SlackSocket: Sendable {
         return Int((conversation ?? envelope.string(at: "envelope_id")).hashValue.magnitude % UInt(self.laneCount))
     }
 
-    private static func trouble(_ error: any Error) -> SlackSockets.Trouble {
+    private static func trouble(_ error: any Error) -> ChannelTrouble {
         let (text, hint): (String, String) =
             switch error {
             case let failure as SlackAPI.Failure where failure.isRefusal:
@@ -141,6 +141,6 @@ struct SlackSocket: Sendable {
             case let failure as AgentError: (failure.message, failure.hint)
             default: (plainText(of: error), "")
             }
-        return SlackSockets.Trouble(text: text, fix: hint.isEmpty ? "check that this node can reach Slack" : hint)
+        return ChannelTrouble(text: text, fix: hint.isEmpty ? "check that this node can reach Slack" : hint)
     }
 }
