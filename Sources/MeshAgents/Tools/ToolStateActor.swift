@@ -5,8 +5,17 @@ internal import MeshEngine
 internal import MeshRuns
 internal import MeshStore
 
-/// One value that all nodes share and that expires: the recent calls under a rate limit, or an entry of `cache_store`.
+/// One value that all nodes share: the recent calls under a rate limit, an entry of `cache_store`, or a `KeptValue`.
+/// Only the last never expires.
 struct ToolStateActor: CommandActor {
+    /// The stored form of a `KeptValue`.
+    struct Revised: Codable, Sendable {
+        var revision: String
+        var value: JSONValue
+
+        private enum CodingKeys: String, CodingKey { case revision, value }
+    }
+
     enum Command: Codable, Sendable {
         /// Answers 0 if the call may go ahead, and otherwise the milliseconds until one may. A repeat counts once.
         case admit(call: String, limit: RateLimit)
@@ -14,6 +23,8 @@ struct ToolStateActor: CommandActor {
         /// `user` is the key of the end user that the value belongs to. It goes with its `session` too.
         case write(
             JSONValue, milliseconds: UInt64, user: String? = nil, isErasure: Bool? = nil, session: SessionTrace? = nil)
+        /// Answers false, and changes nothing, if the value has another revision. It needs `MeshFeature.forgeChannels`.
+        case replace(revision: String?, with: Revised)
         case remove
         case expire
     }
@@ -53,6 +64,11 @@ struct ToolStateActor: CommandActor {
             guard let user else { return }
             turn.store(user, as: Self.userKey)
             turn.trace(user: user)
+        case .replace(let revision, let next):
+            // The command may come twice.
+            let stored = try turn.load(Self.valueKey, as: Revised.self)?.revision
+            guard stored == revision || stored == next.revision else { return turn.reply(false) }
+            turn.store(next, as: Self.valueKey)
         case .remove:
             try self.remove(in: &turn)
             turn.cancelTimer(Self.endKey)

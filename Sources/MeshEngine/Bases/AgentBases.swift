@@ -5,6 +5,9 @@ package import MeshWorkspaces
 
 /// Reads and changes the bases of one agent. It checks no permissions.
 package struct AgentBases: Sendable {
+    /// In place of a base's name, it lets a session's workspace begin empty although there is a default base.
+    package static let noBase = "(none)"
+
     private let agent: String
     private let actors: ActorClient
 
@@ -55,6 +58,7 @@ package struct AgentBases: Sendable {
 
     /// The base with which a session's workspace must begin now. Nil if it has begun, or if it begins empty.
     package func base(named name: String?, forSessionAt gate: ActorPath) async throws -> Base? {
+        guard name != Self.noBase else { return nil }
         guard name != nil || self.actors.mesh.supports(.bases) || Self.mayExist(of: self.agent, in: self.actors.mesh)
         else { return nil }
         let table = try await FileTable.read(at: gate, using: self.actors)

@@ -38,7 +38,7 @@ struct BaseStart {
 }
 
 extension Agent {
-    var takesBases: Bool { self.hasWorkspace || self.contract.kind == WorkerRegistry.kind }
+    package var takesBases: Bool { self.hasWorkspace || self.contract.kind == WorkerRegistry.kind }
 
     package func checkTakesBases() throws(MeshError) {
         guard !self.takesBases else { return }

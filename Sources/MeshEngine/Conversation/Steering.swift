@@ -103,8 +103,9 @@ extension RunHistory.Step {
 extension RunStart {
     /// A turn has no way to obey the other options of a run.
     var canSteer: Bool {
-        self.onBusy == .steer && self.variables.isEmpty && self.files.isEmpty && self.earlierFiles.isEmpty
+        self.onBusy == .steer && self.files.isEmpty && self.earlierFiles.isEmpty
             && self.budget == nil && self.priority == 0 && self.delay == nil && self.webhooks?.isEmpty != false
-            && self.providerKey == nil && self.draft == nil && self.spec == nil && self.base == nil
+            && self.providerKey == nil && self.draft == nil && self.spec == nil
+            && (self.sharesSessionsSettings || self.variables.isEmpty && self.base == nil)
     }
 }

@@ -66,6 +66,7 @@ package enum MeshFeature: String {
     case stepTables = "settlements and match_by_input"
     case overlays = "sandboxes with image, overlay or shared_memory"
     case packageSources
+    case forgeChannels = "channels of the types gitea and github"
     case webhookTemplates = "webhook channels with input or base"
     case ignoredFiles
     case reranking = "RAG pipelines that rerank"
@@ -91,7 +92,7 @@ extension MeshClient {
     package func supports(_ feature: MeshFeature) -> Bool {
         switch feature {
         case .stepTables, .packageSources, .markedVariables: self.usesSixthRunFormat
-        case .reranking, .contentClassifiers: self.usesSixthRunFormat
+        case .reranking, .contentClassifiers, .forgeChannels: self.usesSixthRunFormat
         case .webhookTemplates, .ignoredFiles: self.usesSixthRunFormat
         case .sessionRules, .changedGuidance: self.usesSixthRunFormat
         case .expectedFiles: self.usesSixthRunFormat

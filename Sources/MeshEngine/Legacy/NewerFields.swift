@@ -153,6 +153,9 @@ extension MeshClient {
         {
             try await self.awaitSupport(of: .webhookTemplates)
         }
+        if !self.supports(.forgeChannels), definitions.contains(where: \.hasForgeChannel) {
+            try await self.awaitSupport(of: .forgeChannels)
+        }
         if !self.supports(.slackOptions), definitions.contains(where: \.hasSlackOptions) {
             try await self.awaitSupport(of: .slackOptions)
         }
@@ -168,6 +171,13 @@ extension MeshClient {
 }
 
 extension ActorDefinition {
+    package var hasForgeChannel: Bool {
+        let document = self.json ?? .null
+        return ((document["spec"] ?? document)["channels"]?.array ?? []).contains {
+            $0["type"] == "gitea" || $0["type"] == "github"
+        }
+    }
+
     /// Whether one of its Slack channels has a field that 0.4.0 lacks.
     package var hasSlackOptions: Bool {
         let document = self.json ?? .null

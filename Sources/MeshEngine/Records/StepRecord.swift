@@ -56,6 +56,15 @@ extension ActorClient {
         return (record, input.value)
     }
 
+    /// Nil if there is no such run. It reads only the start of the journal.
+    package func variables(ofRun id: String) async throws -> JSONValue? {
+        let (_, lines) = try await self.call(SystemPath.run(id), RunActor.Command.read(from: 0), as: RunRecord?.self)
+        guard let first = lines.first,
+            case .accepted(_, let variables, _) = try await self.loadingLargeValues(of: JSON.decode(from: first), .all)
+        else { return nil }
+        return variables?.value ?? [:]
+    }
+
     /// The steps that a retry copies, with records that need neither the other steps nor the children.
     package func completingRecords(of steps: [RunHistory.Step], in history: RunHistory) async throws -> [RunHistory
         .Step]

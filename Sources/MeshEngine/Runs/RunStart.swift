@@ -57,6 +57,8 @@ public struct RunStart: Sendable {
     public var onBusy = OnBusy.queue
     /// The base with which a new workspace begins, in place of the default one.
     package var base: String?
+    /// All runs of its session have such variables and such a base, so these do not keep it from steering.
+    package var sharesSessionsSettings = false
     /// The client waits, and retries by itself, so the run does not wait for a model's provider.
     package var failsFast = false
 

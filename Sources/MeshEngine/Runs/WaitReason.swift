@@ -3,7 +3,7 @@ internal import MeshRuns
 internal import MeshStore
 
 /// Why an open run cannot go on, in one word. Unlike `WaitingText` it names nothing, so a browser may read it.
-enum WaitReason: String {
+package enum WaitReason: String {
     /// A model's provider is down, overloaded or at a limit.
     case model
     /// Other runs hold its session, or the slots of a limit.
@@ -15,7 +15,7 @@ enum WaitReason: String {
     case paused
 
     /// Nil while the run executes, or waits for one of its own steps.
-    init?(of record: RunRecord) {
+    package init?(of record: RunRecord) {
         guard let open = record.open, open.hold == nil, record.joined == nil else { return nil }
         if case .delayed = open.phase {
             self = .delay

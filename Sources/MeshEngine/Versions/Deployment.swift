@@ -21,7 +21,7 @@ package struct Deployment: Sendable {
 }
 
 extension Engine {
-    func agent(_ name: String) -> Agent? { try? self.catalog.current(name, in: self.mesh)?.agent }
+    package func agent(_ name: String) -> Agent? { try? self.catalog.current(name, in: self.mesh)?.agent }
 
     package func deployment(of agent: String) -> Deployment? { self.agent(agent)?.deployment }
 

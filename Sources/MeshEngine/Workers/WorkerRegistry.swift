@@ -201,7 +201,8 @@ public struct WorkerRegistry: Sendable {
         let channels: [JSONValue] = (hello.agents ?? []).flatMap { $0["channels"]?.array ?? [] }
         let namesVariable = channels.contains { channel in
             let slackField = channel["config"]?["app_token"]?.string == nil ? "signing_secret" : "app_token"
-            let field: String = channel["type"]?.string == "slack" ? slackField : "secret"
+            let fields = ["slack": slackField, "gitea": "token", "github": "token"]
+            let field = fields[channel["type"]?.string ?? ""] ?? "secret"
             guard let secret = channel["config"]?[field]?.string else { return true }
             return SecretReference.name(in: secret) == nil
         }

@@ -58,6 +58,9 @@ extension HTTPHeaders {
         }.max()
     }
 
+    /// The server's time in the header `Date`, in seconds since 1970.
+    package var serverTime: Int? { self.first(name: "date").flatMap(Self.date).map { Int($0.timeIntervalSince1970) } }
+
     /// Reads `Sun, 06 Nov 1994 08:49:37 GMT`.
     private static func date(_ text: String) -> Date? {
         let months = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(separator: " ")
