@@ -84,7 +84,8 @@ let testing = Context.environment["MESHNODE_TESTABLE"] == "1" ? ["-enable-testin
 
 /// Above the engine, inlining across modules would only lengthen the build.
 let notInlined: Set = [
-    "MeshAgents", "MeshAstromesh", "MeshDaemon", "MeshGateway", "MeshKnowledge", "MeshModels", "MeshProtocols",
+    "MeshAgents", "MeshAstromesh", "MeshChannels", "MeshDaemon", "MeshGateway", "MeshKnowledge", "MeshModels",
+    "MeshProtocols",
     "MeshSandbox", "MeshServices", "MeshServing", "MeshWorkspaces",
 ]
 
@@ -133,7 +134,8 @@ let programs: [Target] = [
         "MeshDaemon",
         [
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshWorkers",
-            "MeshModels", "MeshAgents", "MeshGateway", "MeshProtocols", "MeshServing", "CNVML", "CLZ4Frame", signals,
+            "MeshModels", "MeshAgents", "MeshChannels", "MeshGateway", "MeshProtocols", "MeshServing", "CNVML",
+            "CLZ4Frame", signals,
             lifecycle,
             logging, metrics,
         ] + nio),
@@ -181,6 +183,7 @@ let programs: [Target] = [
             "MeshAgents", "MeshEngine", "MeshStore", "MeshAstromesh", "MeshCore", "MeshAPI", "MeshDocuments",
             "MeshModels", "MeshWorkers", http1, logging,
         ] + nio),
+    tests("MeshChannels", ["MeshChannels"]),
     tests("MeshDaemon", ["MeshDaemon", "MeshAPI", "MeshDocuments", "MeshCore", "MeshRuntime", "MeshTransport"]),
     tests(
         "meshnode",
@@ -299,6 +302,7 @@ let package = Package(
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
                 "MeshSandbox", logging, metrics,
             ] + nio),
+        module("MeshChannels", ["MeshAgents", httpClient, http1, logging] + nio),
         module(
             "MeshGateway",
             [

@@ -1,4 +1,4 @@
-internal import MeshAPI
+package import MeshAPI
 
 extension JSONValue {
     var texts: [LabeledText] { self.texts(label: "") }
@@ -24,5 +24,5 @@ extension JSONValue {
     }
 
     /// A string member, which the tool's schema has checked. Empty if it is absent.
-    func string(at key: String) -> String { self[key]?.string ?? "" }
+    package func string(at key: String) -> String { self[key]?.string ?? "" }
 }

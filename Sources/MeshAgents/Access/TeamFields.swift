@@ -47,12 +47,13 @@ indirect enum TeamFields: Sendable {
         case .channel:
             // An Astromesh file's invalid app_token is ignored, and its channel would read the node's signing secret.
             let usesSocket = value["config"]?["app_token"]?.string.flatMap(SecretReference.name(in:)) != nil
-            let needed =
-                value["type"] == "webhook"
-                ? ["secret"]
-                : value["type"] == "slack"
-                    ? [usesSocket ? "app_token" : "signing_secret", "bot_token"]
-                    : ["app_secret", "verify_token", "access_token", "phone_number_id"]
+            let needed: [String] =
+                switch value["type"]?.string {
+                case "webhook": ["secret"]
+                case "slack": [usesSocket ? "app_token" : "signing_secret", "bot_token"]
+                case "gitea", "github": ["token"]
+                default: ["app_secret", "verify_token", "access_token", "phone_number_id"]
+                }
             return Self.channelFields.violation(in: value, at: path)
                 ?? needed.first { value["config"]?[$0] ?? .null == .null }.map { "\(path) without config.\($0)" }
         case .publicURL:
@@ -180,8 +181,9 @@ indirect enum TeamFields: Sendable {
         "type rate_limit events when session user labels input base",
         [
             "config": .fields(
-                "reply_url api_url replies senders",
+                "reply_url api_url replies senders repositories users label poll",
                 [
+                    "url": .publicURL, "token": .withoutVariables,
                     "secret": .withoutVariables, "app_secret": .withoutVariables, "verify_token": .withoutVariables,
                     "access_token": .withoutVariables, "phone_number_id": .withoutVariables,
                     "signing_secret": .withoutVariables, "bot_token": .withoutVariables, "app_token": .withoutVariables,

@@ -7,10 +7,10 @@ internal import MeshKnowledge
 internal import MeshModels
 internal import MeshRuns
 
-/// One element of an agent's `spec.channels`: a service that posts signed messages to the mesh, and gets the answers.
+/// One element of an agent's `spec.channels`: a service whose messages start runs, and which gets the answers.
 struct Channel: Sendable, Decodable {
     enum Kind: String, Sendable {
-        case webhook, whatsapp, slack
+        case webhook, whatsapp, slack, gitea, github
 
         /// The prefix for the route that names no agent.
         static let sharedPrefix = "wa_"
@@ -28,7 +28,7 @@ struct Channel: Sendable, Decodable {
     }
 
     let kind: Kind
-    /// Signs the requests to the mesh, and a webhook's answers. Nil if the channel uses only Slack's Socket Mode.
+    /// Signs the requests to the mesh, and a webhook's answers. Nil if the channel takes no requests.
     let secret: APIKey.Source?
     /// For each sender.
     let limit: RateLimit?
@@ -37,15 +37,25 @@ struct Channel: Sendable, Decodable {
     private(set) var whatsApp: WhatsApp?
     private(set) var slack: SlackAPI?
     private(set) var audience = SlackAudience()
+    private(set) var forge: ForgeSettings?
     let rules: EventRules
 
     init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
-        self.kind =
-            Kind(rawValue: try fields.requiredChoice("type", among: ["slack", "webhook", "whatsapp"])) ?? .webhook
+        let types = ["gitea", "github", "slack", "webhook", "whatsapp"]
+        self.kind = Kind(rawValue: try fields.requiredChoice("type", among: types)) ?? .webhook
+        if let forge = ForgeSettings.Kind(rawValue: self.kind.rawValue) {
+            do { self.forge = try ForgeSettings(forge, channel: fields) } catch var error as DocumentError {
+                // Older releases have stored Astromesh files with a channel of any type, and those must still load.
+                error.isUnsupported = true
+                throw error
+            }
+        }
         self.rules = try EventRules(fields, isSlack: self.kind == .slack)
         self.limit = try fields.section("rate_limit").map { try RateLimit($0) }
-        if self.kind == .webhook {
+        if self.forge != nil {
+            self.secret = nil
+        } else if self.kind == .webhook {
             let config = try fields.requiredSection("config")
             self.replyURL = try config.optional("reply_url")
             // The receiver of a signature can test guesses of the secret.
@@ -71,12 +81,14 @@ struct Channel: Sendable, Decodable {
     }
 
     /// The namespace that has given the secret, and so decides who may post.
-    var team: String? { self.secret?.reference?.namespace ?? self.slack?.appToken?.reference?.namespace }
+    var team: String? {
+        [self.secret, self.slack?.appToken, self.forge?.token].compactMap { $0?.reference?.namespace }.first
+    }
 
     /// Those that it has.
     var secrets: [APIKey.Source] {
         [self.secret, self.whatsApp?.verifyToken, self.whatsApp?.accessToken, self.slack?.token, self.slack?.appToken]
-            .compactMap(\.self)
+            .compactMap(\.self) + [self.forge?.token].compactMap(\.self)
     }
 
     /// A team's senders must not reach the sessions and the memory of the admin token, so their runs have an owner.

@@ -81,9 +81,14 @@ public struct ChannelInbox: Sendable {
                 .invalidArgument, "a function's slack channel needs stored secrets",
                 hint: "give config.bot_token, and config.signing_secret or config.app_token, as ${secret:NAME}")
         }
+        guard channels.allSatisfy({ $0.forge == nil || $0.storedSecrets.count == $0.secrets.count }) else {
+            throw MeshError(
+                .invalidArgument, "a function's gitea or github channel needs a stored secret",
+                hint: "give config.token as ${secret:NAME}")
+        }
         guard channels.allSatisfy({ $0.kind != .whatsapp && $0.replyURL == nil }) else {
             throw MeshError(
-                .invalidArgument, "a function's channel is slack, or a webhook without reply_url",
+                .invalidArgument, "a function's channel is gitea, github, slack, or a webhook without reply_url",
                 hint: "give the channel to a flow that calls the function")
         }
     }

@@ -14,7 +14,7 @@ public protocol ExternalTool: Sendable {
 
 /// What tools need from their node. A node has one, because it holds the limit on programs.
 public struct ToolEnvironment: Sendable {
-    let http: OutboundClient
+    package let http: OutboundClient
     package let guardian: OrphanGuard?
     let programs: ProgramSlots
     let servers: MCPPool

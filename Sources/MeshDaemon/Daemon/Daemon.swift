@@ -3,6 +3,7 @@ internal import Glibc
 internal import Logging
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshChannels
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
@@ -54,6 +55,7 @@ package struct Daemon: Sendable {
     let probe: HardwareProbe
     let sandbox = SandboxProbe()
     let slack = SlackSockets()
+    let tickets = TicketPollers()
     let serving: ServingService
     let audit: AuditLog
     let releases: ReleaseStore
@@ -255,6 +257,9 @@ package struct Daemon: Sendable {
             self.part("workspaces") { await TreeCache.ofNode?.run() },
             self.part("workers") { await workers.hub.run() },
             self.part("Slack") { await self.slack.run(agents, tools: tools) },
+            self.part("tickets") {
+                await self.tickets.run(agents, tools: tools, publicURL: self.configuration.access.publicURL)
+            },
             self.part("free space") { await self.watchRoom(projects) },
             self.part("compaction") { await self.reclaimSpace() },
             self.part("purging") { await self.purgeErasures(tools) },

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshChannels
 internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
@@ -20,7 +21,7 @@ struct TroubleSurvey: MeshService {
 
     private struct Report: Codable, Sendable {
         var runs: RunTroubles.Report
-        /// Notes about the member's machine, certificate and connections to Slack.
+        /// Notes about the member's machine, certificate and channels.
         var own: [Note]
         /// Notes about partitions that have no leader.
         var partitions: [Note]
@@ -85,6 +86,7 @@ struct TroubleSurvey: MeshService {
     let tls: TLSCertificate?
     let sandboxes: SandboxWarnings
     let slack: SlackSockets
+    let tickets: TicketPollers
     let leaks: LeakWatch
 
     var name: String { "troubles" }
@@ -106,8 +108,9 @@ struct TroubleSurvey: MeshService {
     var certificateSecondsLeft: Int? { self.tls?.expiry.map { $0 - Int(wallClock() / 1_000) } }
 
     var ownWarnings: [Warning] {
-        let slack = self.slack.troubles.prefix(Self.warningsMax).map { Warning($0.text, fix: $0.fix) }
-        return self.room.warnings + self.leaks.warnings + self.certificateWarnings + slack
+        let channels = (self.slack.troubles + self.tickets.troubles).prefix(Self.warningsMax)
+        return self.room.warnings + self.leaks.warnings + self.certificateWarnings
+            + channels.map { Warning($0.text, fix: $0.fix) }
     }
 
     private var certificateWarnings: [Warning] {

@@ -1,0 +1,168 @@
+internal import AsyncHTTPClient
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshModels
+internal import MeshRuns
+internal import MeshSupport
+internal import NIOCore
+internal import NIOHTTP1
+
+/// Sends the requests for one repository, one at a time. It reads pages, and respects rate limits.
+final class ForgeClient {
+    private struct Answer {
+        var json: JSONValue
+        var headers: HTTPHeaders
+        var bytes: Int
+    }
+
+    static let timeout = Duration.seconds(20)
+    private static let answerBytesMax = 16 << 20
+    private static let listBytesMax = 64 << 20
+    private static let cacheBytesMax = 8 << 20
+    private static let pagesMax = 200
+    /// GitHub asks for this pause when it names no other, and its limits last for an hour at most.
+    private static let pauses = Duration.seconds(60) ... .seconds(3_600)
+
+    let source: TicketSource
+    /// The address of the API.
+    var root: String
+    /// The forge's time at its latest answer, in seconds since 1970.
+    private(set) var now = 0
+    /// The scopes of GitHub's classic token, as its latest answer has named them.
+    private(set) var scopes: [String]?
+    private let http: OutboundClient
+    /// Answers with an `ETag`. GitHub does not count a request that finds one unchanged.
+    private var cache: [String: Answer] = [:]
+    private var limitedUntil: ContinuousClock.Instant?
+
+    init(_ source: TicketSource, http: OutboundClient) {
+        self.source = source
+        self.root = source.forge.api
+        self.http = http
+    }
+
+    var isGitHub: Bool { self.source.forge.kind == .github }
+
+    /// A path is relative to the repository, unless it begins with `/orgs/`.
+    func get(_ path: String) async throws -> JSONValue { try await self.exchange(.GET, path, body: nil).json }
+
+    func getIfPresent(_ path: String) async throws -> JSONValue? {
+        do { return try await self.get(path) } catch let failure as ForgeFailure where failure.isGone { return nil }
+    }
+
+    @discardableResult
+    func send(_ method: HTTPMethod, _ path: String, _ body: JSONValue) async throws -> JSONValue {
+        try await self.exchange(method, path, body: body).json
+    }
+
+    /// The items of all pages, and the forge's time at the first.
+    ///
+    /// - Parameters:
+    ///   - key: the field that has the items, if a page is no array.
+    ///   - pages: the number of pages after which the rest is left out.
+    func list(_ path: String, key: String? = nil, pages: Int? = nil) async throws -> (items: [JSONValue], time: Int) {
+        let start = path + (path.contains("?") ? "&" : "?") + (self.isGitHub ? "per_page=100" : "limit=50")
+        var items: [JSONValue] = []
+        var time: Int?
+        var bytes = 0
+        for page in 1...Self.pagesMax where bytes <= Self.listBytesMax {
+            let answer = try await self.exchange(.GET, "\(start)&page=\(page)", body: nil)
+            let added = (key == nil ? answer.json : answer.json[key ?? ""])?.array ?? []
+            time = time ?? self.now
+            items += added
+            bytes += answer.bytes
+            // Gitea's timeline has no link, and counts only the items of the page.
+            let hasMore =
+                answer.headers["link"].contains { $0.contains("rel=\"next\"") }
+                || answer.headers.first(name: "x-total-count").flatMap { Int($0) } ?? 0 > items.count
+                || !self.isGitHub && path.hasSuffix("/timeline")
+            if added.isEmpty || !hasMore || page == pages { return (items, time ?? self.now) }
+        }
+        throw ForgeFailure(
+            .status(413), "the list \(path.prefix { $0 != "?" }) is too long to read",
+            fix: "continue in a new issue, or rename the agent so that its channel begins at the present")
+    }
+
+    private func exchange(_ method: HTTPMethod, _ path: String, body: JSONValue?) async throws -> Answer {
+        if let end = self.limitedUntil, end > .now { throw Self.limited(.notSent) }
+        let token: APIKey
+        do { token = try await self.source.forge.token.resolve() } catch {
+            throw ForgeFailure(.notSent, error.message, fix: error.hint)
+        }
+        let url = self.root + (path.hasPrefix("/orgs/") ? "" : "/repos/\(self.source.repository)") + path
+        var request = HTTPClientRequest(posting: body ?? .null, to: try Endpoint(url), key: token, in: "Authorization")
+        request.method = method
+        if body == nil { request.body = nil }
+        request.headers.add(name: "Accept", value: self.isGitHub ? "application/vnd.github+json" : "application/json")
+        if self.isGitHub { request.headers.add(name: "X-GitHub-Api-Version", value: "2022-11-28") }
+        let cached = method == .GET ? self.cache[url] : nil
+        if let tag = cached?.headers.first(name: "etag") { request.headers.add(name: "If-None-Match", value: tag) }
+
+        let (status, headers, bytes) = try await self.execute(request, hiding: token)
+        self.now = headers.serverTime ?? Int(wallClock() / 1_000)
+        self.scopes = headers.first(name: "x-oauth-scopes")?.split { ", ".contains($0) }.map(String.init)
+        if status == 304, let cached { return cached }
+        let json = bytes.isEmpty ? .null : try? JSON.decode(JSONValue.self, from: bytes)
+        let name = "\(method.rawValue) \(url.prefix { $0 != "?" })"
+        guard (200..<300).contains(status) else {
+            let reasons = [json?["message"]] + (json?["errors"]?.array ?? []).map { $0["message"] }
+            let message = excerpt(of: reasons.compactMap { $0?.string }.joined(separator: "; ").utf8, hiding: token)
+            if let pause = self.pause(after: status, headers, message) {
+                self.limitedUntil = .now + pause
+                throw Self.limited(.status(429))
+            }
+            throw ForgeFailure(
+                status: status, message: message,
+                permission: headers.first(name: "x-accepted-github-permissions").map {
+                    excerpt(of: $0.utf8, hiding: token)
+                },
+                to: name, of: self.source)
+        }
+        guard let json else {
+            throw ForgeFailure(.noAnswer, "\(name) got an answer that is not JSON", fix: "check config.url")
+        }
+        let answer = Answer(json: json, headers: headers, bytes: bytes.count)
+        if method == .GET, headers.contains(name: "etag") { self.keep(answer, of: url) }
+        return answer
+    }
+
+    private func execute(_ request: HTTPClientRequest, hiding token: APIKey) async throws -> (Int, HTTPHeaders, [UInt8])
+    {
+        do {
+            return try await withTimeout(Self.timeout) { [http = self.http] in
+                let response = try await http.execute(request, deadline: .distantFuture)
+                let bytes = try await response.body.first(bytes: Self.answerBytesMax)
+                return (Int(response.status.code), response.headers, bytes)
+            }
+        } catch {
+            try Task.checkCancellation()
+            let cause = error is TimedOut ? "it did not answer" : NetworkFailure(error, hiding: token).message
+            throw ForgeFailure(
+                .noAnswer, "\(self.source.forge.site) cannot be reached: \(cause)",
+                fix: "check config.url and the server; no event is lost, and the channel tries again at each poll")
+        }
+    }
+
+    private func keep(_ answer: Answer, of url: String) {
+        if self.cache.values.reduce(answer.bytes, { $0 + $1.bytes + 1_024 }) > Self.cacheBytesMax { self.cache = [:] }
+        self.cache[url] = answer
+    }
+
+    /// Nil unless a rate limit has refused the request.
+    private func pause(after status: Int, _ headers: HTTPHeaders, _ message: String) -> Duration? {
+        guard status == 403 || status == 429 else { return nil }
+        if let wait = headers.retryAfter(isLimited: false) { return min(wait, Self.pauses.upperBound) }
+        if headers.first(name: "x-ratelimit-remaining") == "0",
+            let reset = headers.first(name: "x-ratelimit-reset").flatMap({ UInt32($0) })
+        {
+            return min(.seconds(max(1, Int(reset) - self.now + 1)), Self.pauses.upperBound)
+        }
+        return status == 429 || message.lowercased().contains("rate limit") ? Self.pauses.lowerBound : nil
+    }
+
+    private static func limited(_ cause: ForgeFailure.Cause) -> ForgeFailure {
+        ForgeFailure(
+            cause, "the token has reached its rate limit",
+            fix: "the channel waits until the limit ends; raise config.poll, or give the agent an account of its own")
+    }
+}

@@ -1,0 +1,48 @@
+internal import MeshAPI
+internal import MeshRuns
+
+/// Records a run when a check of a ticket's branch has failed.
+///
+/// A check does not change the issue, so the branch is read at each poll for a while after its last activity.
+struct BranchChecks {
+    /// In milliseconds.
+    static let watch: UInt64 = 24 * 3_600_000
+    static let failuresInARowMax = 3
+
+    private let ticket: Ticket
+
+    init(_ ticket: Ticket) { self.ticket = ticket }
+
+    /// Returns whether the ticket has got a run or a notice.
+    func read() async throws -> Bool {
+        let ticket = self.ticket
+        // An open run may be about to replace the commit.
+        guard let end = ticket.record.branch.watchedUntil, ticket.record.openRuns.isEmpty else { return false }
+        guard ticket.record.isActive, wallClock() < end, let checks = try await ticket.client.checks(of: ticket.branch)
+        else {
+            ticket.record.branch.watchedUntil = nil
+            try await ticket.save()
+            return false
+        }
+        var branch = ticket.record.branch
+        // A slow check may still fail, so a commit counts as passed only once another has replaced it.
+        if let passed = branch.passed, passed != checks.commit { branch.failuresInARow = 0 }
+        let newest = checks.failures.last { !branch.failures.contains($0.key) }
+        branch.passed = checks.havePassed ? checks.commit : nil
+        branch.failures = Set(checks.failures.map(\.key))
+        if newest != nil { branch.failuresInARow += 1 }
+        ticket.record.branch = branch
+
+        let place = ticket.record.pulls.max() ?? ticket.number
+        if let newest, branch.failuresInARow <= Self.failuresInARowMax {
+            ticket.record.runs.append(
+                TicketRecord.Run(
+                    event: newest.key, sender: "", input: TicketInput.text(of: checks, on: ticket.branch), messages: [],
+                    comment: PostedComment(place: place)))
+        } else if newest != nil, branch.failuresInARow == Self.failuresInARowMax + 1 {
+            ticket.addNotice(CommentText.checksKeepFailing, at: place)
+        }
+        try await ticket.save()
+        return newest != nil
+    }
+}

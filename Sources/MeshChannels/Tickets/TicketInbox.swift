@@ -1,0 +1,144 @@
+internal import Logging
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshStore
+
+/// Reads a ticket that has changed, and records the run that its new events ask for.
+struct TicketInbox {
+    /// Further messages stay on the forge until a run has ended.
+    private static let openRunsMax = 16
+    /// For so many seconds, a timeline may lag behind its issue.
+    private static let lagMax = 60
+    /// A forge gives the parts of one action times that differ by up to so many seconds.
+    private static let skew = 1
+
+    private let ticket: Ticket
+    private let began: Int
+
+    init(_ ticket: Ticket, began: Int) {
+        self.ticket = ticket
+        self.began = began
+    }
+
+    private var forge: ForgeSettings { self.ticket.source.forge }
+
+    /// Returns false if the ticket must be read again, even without a further change.
+    func read() async throws -> Bool {
+        let ticket = self.ticket
+        // The issue comes first, so its text is no newer than the events.
+        guard let issue = try await ticket.client.getIfPresent("/issues/\(ticket.number)").map(Issue.init),
+            !issue.isPull
+        else {
+            try await self.stop()
+            try await ticket.save()
+            return true
+        }
+        let timeline = try await ticket.client.timeline(of: ticket.number)
+        let hasLabel = issue.has(label: self.forge.label)
+        let label = timeline.last { $0.kind == .labeled || $0.kind == .unlabeled }.flatMap {
+            $0.kind == .labeled ? $0 : nil
+        }
+        let grant = label.flatMap { hasLabel && self.admits(label: $0) ? $0 : nil }
+        let endings = timeline.filter { $0.kind == .closed || $0.kind == .unlabeled }
+        if grant == nil || !issue.isOpen || endings.contains(where: { !ticket.record.seen.contains($0.key) }) {
+            try await self.stop()
+        }
+        ticket.record.seen.formUnion(endings.map(\.key))
+
+        var events = timeline
+        for pull in ticket.record.pulls.sorted() { events += try await ticket.client.discussion(ofPull: pull) }
+        events = events.enumerated().sorted { ($0.element.time, $0.offset) < ($1.element.time, $1.offset) }.map(
+            \.element)
+        ticket.record.participants = Set(([issue.author] + events.map(\.author)).map { $0.lowercased() })
+        try await TicketAnswers(ticket).take(from: events)
+        guard ticket.record.openRuns.count < Self.openRunsMax else {
+            try await ticket.save()
+            return false
+        }
+        try await self.take(events, of: issue, grant: issue.isOpen ? grant : nil)
+        let awaitsGrant = hasLabel && (label == nil || grant != nil && grant?.key != ticket.record.grant)
+        if !awaitsGrant, !self.forge.admits(issue.author) { ticket.record.texts.seen = issue.textDigest }
+        try await ticket.save()
+        return hasLabel == (label != nil) || ticket.client.now > issue.updated + Self.lagMax
+    }
+
+    private func admits(label: TicketEvent) -> Bool {
+        let isMember = self.forge.admits(label.author)
+        if label.key == self.ticket.record.grant || isMember && label.time >= self.began { return true }
+        if self.ticket.record.seen.insert(label.key).inserted {
+            let reason = isMember ? "it is older than the channel" : "\(printable(label.author)) is not in config.users"
+            self.ticket.service.logger.warning(
+                "a label starts no run", metadata: ["ticket": "\(self.ticket.name)", "reason": "\(reason)"])
+        }
+        return false
+    }
+
+    /// `grant` is nil unless the issue is open and has a member's label.
+    private func take(_ events: [TicketEvent], of issue: Issue, grant: TicketEvent?) async throws {
+        let ticket = self.ticket
+        let written = events.filter { $0.isMessage && TicketAnswers.Command($0) == nil }
+        let messages = written.filter { self.forge.admits($0.author) }
+        let unseen = events.filter { !ticket.record.seen.contains($0.key) }
+        let fresh = messages.filter { !ticket.record.seen.contains($0.key) }
+        ticket.record.seen.formUnion((fresh + unseen.filter { $0.kind == .reopened }).map(\.key))
+        ticket.record.unsent.formUnion(fresh.map(\.key))
+        guard let grant else { return }
+
+        let isNewGrant = grant.key != ticket.record.grant
+        if isNewGrant { self.accept(issue, with: grant) }
+        ticket.record.isActive = self.forge.admits(issue.author) || ticket.record.texts.accepted == issue.textDigest
+        // The button that reopens an issue with a comment posts the comment first.
+        let reopening = unseen.last { $0.kind == .reopened }.flatMap { event in
+            messages.last { ticket.record.unsent.contains($0.key) && $0.time >= event.time - Self.skew }
+        }
+        guard let trigger = isNewGrant ? grant : fresh.last ?? reopening else { return }
+        guard ticket.record.isActive else {
+            return ticket.addNotice(CommentText.needsLabel(self.forge.label), at: trigger.place)
+        }
+        (ticket.record.title, ticket.record.url) = (VisibleText.ofTitle(issue.title), issue.url)
+
+        // The session may have expired, or somebody may have deleted it.
+        let gate = try await ticket.service.sessionQueue.gate(at: ticket.sessionPath())
+        let isBlank = gate.conversation.count == 0 && gate.running.isEmpty && ticket.record.openRuns.isEmpty
+        let included = messages.filter { isBlank || ticket.record.unsent.contains($0.key) }
+        let others = written.count - messages.count
+        let input = TicketInput(
+            ticket: ticket.name, issue: isBlank || ticket.record.texts.sent != issue.textDigest ? issue : nil,
+            isByMember: self.forge.admits(issue.author), labeler: isNewGrant ? grant.author : nil, messages: included,
+            number: ticket.number, othersCount: isBlank ? others : max(0, others - ticket.record.othersCount))
+        ticket.record.runs.append(
+            TicketRecord.Run(
+                event: trigger.key, sender: trigger.author, input: input.text, messages: Set(included.map(\.key)),
+                comment: PostedComment(place: trigger.place)))
+        ticket.record.texts.sent = issue.textDigest
+        ticket.record.unsent = []
+        ticket.record.othersCount = others
+        ticket.record.branch.failuresInARow = 0
+    }
+
+    /// An outsider's text counts only if it is known to have been the same when the label was added.
+    private func accept(_ issue: Issue, with grant: TicketEvent) {
+        let seen = self.ticket.record.texts.seen
+        let isUnchanged = seen.map { $0 == issue.textDigest } ?? (issue.updated <= grant.time + Self.skew)
+        self.ticket.record.texts.accepted = isUnchanged ? issue.textDigest : nil
+        self.ticket.record.grant = grant.key
+    }
+
+    /// Cancels the newest run first, so that none of those that wait begins.
+    private func stop() async throws {
+        let ticket = self.ticket
+        for run in ticket.record.runs.reversed() {
+            guard try await ticket.service.record(of: ticket.id(of: run)) != nil else {
+                if run.input != nil { ticket.record.takeBack(run) }
+                ticket.record.runs.removeAll { $0.event == run.event && $0.input != nil }
+                continue
+            }
+            let path = SystemPath.run(ticket.id(of: run))
+            _ = try await ticket.service.actors.call(path, RunActor.Command.cancel, as: Ignored.self)
+        }
+        ticket.record.isActive = false
+        ticket.record.branch.watchedUntil = nil
+    }
+}

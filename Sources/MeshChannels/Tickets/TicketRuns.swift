@@ -1,0 +1,172 @@
+internal import Logging
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshServices
+internal import MeshStore
+
+/// Starts the runs that a ticket's record names, and keeps the comment of each true.
+struct TicketRuns {
+    /// So many runs that have failed are watched for a retry.
+    private static let endedMax = 3
+    /// The input has caused these, so it would fail the next run too.
+    private static let refusals: [AgentError.Code] = [.guardrailBlocked, .modelContentFiltered, .modelContextLength]
+
+    private let ticket: Ticket
+
+    init(_ ticket: Ticket) { self.ticket = ticket }
+
+    private var service: AgentService { self.ticket.service }
+    private var source: TicketSource { self.ticket.source }
+
+    /// Returns the status of each run that is still open. A failure with one run does not hold up the others.
+    func update() async throws -> [String: RunStatus] {
+        var failure: (any Error)?
+        do { try await self.startRuns() } catch let error where !(error is KeptValueHasChanged) { failure = error }
+        var open: [String: RunStatus] = [:]
+        var finished: Set<String> = []
+        for (index, entry) in self.ticket.record.runs.enumerated() where entry.input == nil {
+            let id = try await self.service.latest(of: self.ticket.id(of: entry))
+            let record = try await self.service.record(of: id)
+            if let record, record.open != nil { open[id] = record.status }
+            do {
+                if entry.ended != id { try await self.show(id, record, at: index) }
+            } catch let error as ForgeFailure where !error.stopsPoll { failure = error }
+            guard self.ticket.record.runs[index].ended == id else { continue }
+            if record == nil || record?.status == .completed || !self.ticket.record.isActive {
+                finished.insert(entry.event)
+            }
+        }
+        finished.formUnion(self.ticket.record.runs.filter { $0.ended != nil }.dropLast(Self.endedMax).map(\.event))
+        self.ticket.record.runs.removeAll { finished.contains($0.event) }
+        while let notice = self.ticket.record.notices.first,
+            try await self.ticket.show(notice.text, in: \.notices[0].comment)
+        {
+            self.ticket.record.notices.removeFirst()
+        }
+        try await self.ticket.save()
+        if let failure { throw failure }
+        return open
+    }
+
+    // MARK: Starting
+
+    private func startRuns() async throws {
+        let ticket = self.ticket
+        while let index = ticket.record.runs.firstIndex(where: { $0.input != nil }) {
+            let entry = ticket.record.runs[index]
+            if ticket.record.branch.head == nil {
+                ticket.record.branch.head = try await ticket.client.head(of: ticket.branch) ?? ""
+            }
+            try await ticket.save()
+            do {
+                if try await self.service.record(of: ticket.id(of: entry)) == nil { try await self.start(entry) }
+                ticket.record.runs[index].input = nil
+                let title = GateActor.Command.rename(title: "\(ticket.name) \(ticket.record.title)".clipped(to: 200))
+                _ = try await self.service.actors.call(ticket.sessionPath(), title, as: Ignored.self)
+            } catch let error as MeshError where [.invalidArgument, .tooLarge].contains(error.code) {
+                self.service.logger.warning(
+                    "a ticket's message starts no run",
+                    metadata: ["ticket": "\(ticket.name)", "reason": "\(error.message)"])
+                ticket.record.runs.remove(at: index)
+                ticket.record.texts.sent = nil
+                ticket.addNotice(CommentText.notStarted(code: error.code.rawValue), at: entry.comment.place)
+            }
+            try await ticket.save()
+        }
+    }
+
+    private func start(_ entry: TicketRecord.Run) async throws {
+        let ticket = self.ticket
+        let origin: JSONValue = [
+            "type": .string(self.source.forge.kind.rawValue), "id": .string(entry.event),
+            "sender": .string(entry.sender),
+            "repository": .string(self.source.repository), "number": .integer(ticket.number),
+            "title": .string(ticket.record.title), "url": .string(ticket.record.url),
+            "clone_url": .string(self.source.cloneURL), "branch": .string(ticket.branch),
+        ]
+        var start = RunStart(
+            agent: self.source.agent, input: .string(entry.input ?? ""), variables: ["channel": origin],
+            session: ticket.session, idempotencyKey: ticket.idempotencyKey(of: entry))
+        start.labels = ["ticket": ticket.name]
+        start.labels["sender"] = entry.sender.isEmpty ? nil : entry.sender
+        start.onBusy = .steer
+        start.sharesSessionsSettings = true
+        start.isNeverResent = true
+        if self.service.engine.agent(self.source.agent)?.takesBases == true,
+            try await FileTable.read(at: ticket.sessionPath(), using: self.service.actors).takesBase
+        {
+            let bases = try await AgentBases(of: self.source.agent, using: self.service.actors).all()
+            start.base = self.source.base(among: Set(bases.keys))
+        }
+        try await self.source.bindSession(of: ticket.number, using: self.service.actors)
+        _ = try await self.service.start(start)
+    }
+
+    // MARK: Comments
+
+    private func show(_ id: String, _ record: RunRecord?, at index: Int) async throws {
+        let ticket = self.ticket
+        let text = CommentText(run: id, of: ticket)
+        // A retry has taken over.
+        ticket.record.runs[index].ended = nil
+        if let record, record.open != nil, record.status != .inputRequired {
+            ticket.record.runs[index].refusal = nil
+            _ = try await ticket.show(text.progress(of: record), in: \.runs[index].comment)
+            return
+        }
+        guard let run = try await self.service.find(id) else {
+            if try await ticket.show(text.deleted, in: \.runs[index].comment) { ticket.record.runs[index].ended = id }
+            return
+        }
+        // The run has just continued as a new one.
+        guard run.record.lineage?.next == nil else { return }
+        guard run.end != nil else {
+            guard !run.questions.isEmpty else { return }
+            // The repository may have become public since the last question.
+            let isPrivate = try await ticket.client.get("")["private"] == true
+            let shown = text.asking(run.questions, of: ticket.record.runs[index], showsPrompts: isPrivate)
+            _ = try await ticket.show(shown, in: \.runs[index].comment)
+            return
+        }
+        var failure: ForgeFailure?
+        if run.status == .completed, run.record.joined == nil {
+            do { try await PullRequest(ticket).propose(after: run, at: index) } catch let error as ForgeFailure
+                where !error.stopsPoll
+            { failure = error }
+        }
+        let note = failure == nil ? ticket.record.runs[index].proposal : CommentText.pullRequestIsLate
+        guard try await ticket.show(text.ending(of: run.view, note: note), in: \.runs[index].comment) else { return }
+        if let failure { throw failure }
+        if try await self.hasLostInput(run) { self.takeBack(run.input.text, at: index) }
+        if run.status == .completed { ticket.record.unsent.subtract(ticket.record.runs[index].messages) }
+        ticket.record.runs[index].ended = id
+    }
+
+    /// A later run may rely on the lost input, so that gets it at once. Otherwise it waits for the next message.
+    private func takeBack(_ input: String, at index: Int) {
+        let runs = self.ticket.record.runs
+        guard self.ticket.record.isActive, index < runs.count - 1, !runs.contains(where: { $0.event.hasSuffix("+") })
+        else {
+            return self.ticket.record.takeBack(runs[index])
+        }
+        let lost = runs[index]
+        self.ticket.record.runs.append(
+            TicketRecord.Run(
+                event: lost.event + "+", sender: lost.sender, input: input, messages: lost.messages,
+                comment: PostedComment(place: lost.comment.place)))
+    }
+
+    /// A session gets nothing of a run that is canceled before it begins, or that fails before its first tool.
+    private func hasLostInput(_ run: RunHistory) async throws -> Bool {
+        guard run.status != .completed,
+            self.service.engine.agent(run.record.agent)?.contract.kind == AgentDefinitions.kind,
+            let turn = try await run.record.joined == nil ? run : self.service.find(run.record.joined ?? "")
+        else { return false }
+        guard turn.status == .failed else { return turn.view.attempts == 0 }
+        return !Self.refusals.contains { turn.end?.error?.has($0) == true }
+            && !turn.steps.values.contains { $0.start.kind == .tool || $0.start.kind == .agent }
+    }
+}
