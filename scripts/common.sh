@@ -89,6 +89,7 @@ command -v promtool >/dev/null || export MESHNODE_TEST_PROMTOOL="$MESHNODE_CACHE
 export MESHNODE_TEST_PYTHON="${MESHNODE_TEST_PYTHON:-$MESHNODE_CACHE/venv/bin/python3}"
 export MESHNODE_BIOME="$MESHNODE_CACHE/biome/bin/biome"
 export MESHNODE_TYPESCRIPT="$MESHNODE_CACHE/typescript" # bin/node, bin/npm and TypeScript's compiler
+export MESHNODE_TEST_GITEA="${MESHNODE_TEST_GITEA:-$MESHNODE_CACHE/gitea/bin/gitea}"
 export MESHNODE_OLDER_CLIENTS="$MESHNODE_CACHE/older-clients/bin/python3"
 
 tsc() { "$MESHNODE_TYPESCRIPT/bin/node" "$MESHNODE_TYPESCRIPT/lib/node_modules/typescript/bin/tsc" "$@"; }

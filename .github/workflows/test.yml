@@ -19,7 +19,7 @@ jobs:
         with:
           persist-credentials: false
 
-      # With it, scripts/setup installs Node, TypeScript, Biome and other versions of Python.
+      # With it, scripts/setup installs Node, TypeScript, Biome, Gitea and other versions of Python.
       - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
