@@ -107,10 +107,12 @@ struct ProjectArchive {
         guard path.hasSuffix(".py") || WorkerLanguage.isScript(path), !path.hasPrefix("test") else { return }
         for line in content.split(separator: 0x0A) where line.contains(UInt8(ascii: ":")) {
             let text = String(decoding: line.drop { $0 <= 0x20 }, as: UTF8.self)
-            guard !text.hasPrefix("#"), !text.hasPrefix("//") else { continue }
-            for quoted in text.split(whereSeparator: { $0 == "\"" || $0 == "'" }).dropFirst() where quoted.contains(":")
-            {
-                if let key = Self.modelKeys[String(quoted.prefix { $0 != ":" })] { self.keys.insert(key) }
+            let parts = text.split(omittingEmptySubsequences: false) { $0 == "\"" || $0 == "'" }
+            for (index, part) in parts.enumerated() {
+                // Outside quotes, the rest of the line is a comment.
+                if index.isMultiple(of: 2), part.contains("#") || part.contains("//") { break }
+                guard index > 0, part.contains(":") else { continue }
+                if let key = Self.modelKeys[String(part.prefix { $0 != ":" })] { self.keys.insert(key) }
             }
         }
     }
