@@ -114,11 +114,12 @@ class Projects(ProjectCase):
         (self.project.parent / ".git").mkdir()
         (self.project.parent / ".gitignore").write_text("*.log\n")
         kept = {".gitignore": "drafts/", "list.py": LISTER, "list.yaml": actor_yaml("list", ["python3", "list.py"])}
-        kept["models.py"] = 'MODEL = "openai:gpt-5-mini"'
+        kept["models.py"] = 'MODEL = "openai:gpt-5-mini"  # or "anthropic:NAME"'
         others = {".env": "TOKEN=1", "a.log": "", "drafts/bad.yaml": "apiVersion: [", "tools/pyvenv.cfg": ""}
         said = self.succeed(self.try_deploy(kept | others)).stderr
         self.assertIn("variables of .env: TOKEN; configure the nodes", said)
         self.assertIn("OPENAI_API_KEY is not set on alpha", said)
+        self.assertNotIn("ANTHROPIC_API_KEY", said)
         self.project = shutil.move(self.project, self.project.with_name("elsewhere"))
         self.assertEqual(self.request("POST", "/v1/call/list/1", {}), sorted(kept))
         self.assertIn("is unchanged", self.succeed(self.try_deploy({"b.log": ""}, "--name", "shop")).stdout)
