@@ -4,7 +4,7 @@ begin_checks() { # NAME [WHAT_IS_OMITTED]
     records="$PWD/.build/test-logs/$1" omitted="${2:-}" job="" has_ended="" shows_all=""
     rm -rf "$records"
     mkdir -p "$records"
-    touch "$records"/{times,failed,ended}
+    touch "$records"/{times,failed}
     trap report_checks EXIT
 }
 
@@ -36,7 +36,6 @@ check() {
         without_progress "$log" | sed 1d
         echo "$1" >>"$records/failed"
     fi
-    echo "$1" >>"$records/ended"
 }
 
 timed_step() (
@@ -65,22 +64,6 @@ wait_beside() { # WHAT
     job=""
     cat "$records/beside"
     return "$status"
-}
-
-# Waits for a step of the job beside this shell, or in that job for a step of the main shell. Fails if that has ended.
-wait_step() { # NAME
-    until grep -qxF "$1" "$records/ended"; do
-        kill -0 "${job:-$$}" 2>/dev/null || { grep -qxF "$1" "$records/ended"; return; }
-        sleep 1
-    done
-}
-
-# Waits for a step of the job beside this shell, and exits unless it has passed.
-require_beside() { # NAME
-    echo "== waiting for the step '$1'"
-    wait_step "$1" && ! grep -qxF "$1" "$records/failed" && return
-    wait_beside "the steps beside these" || true
-    exit 1
 }
 
 # SwiftPM ends its compilers only after SIGINT. A shell that ignores that signal gets SIGTERM.
