@@ -25,7 +25,7 @@ function result(run) {
   return run.output != null && h("p.clip.small.muted", line(run.output));
 }
 
-const columns = (titles) => [
+const columnsWith = (titles) => [
   ["Run", (run) => h("a.cover", { href: url`#/runs/${run.id}` }, h("strong.clip", run.agent),
     h("span.mono.muted.small", format.shortID(run.id), run.parent ? " · child" : run.forked_from && " · fork"))],
   ["Status", (run) => [runBadge(run), h("p", failedLink(run))]],
@@ -146,7 +146,7 @@ export function runsPage({ query, caller, signal }) {
     const { runs, next } = page;
     const columns = [
       [selection.checkbox(runs, "Select this page"), (run) => selection.checkbox([run], `Select run ${format.shortID(run.id)}`), "picker"],
-      ...columns(titles).filter(([, , , isUsed]) => !isUsed || runs.some(isUsed)),
+      ...columnsWith(titles).filter(([, , , isUsed]) => !isUsed || runs.some(isUsed)),
     ];
     const hasMore = Boolean(next || after);
     patch(list, (runs.length > 0 || hasMore) && selection.bar(runs, hasMore),
