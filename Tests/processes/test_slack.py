@@ -164,6 +164,16 @@ class Threads(SlackCase):
         for rule in {"session": "s"}, {"user": "u"}, {"labels": {"sender": CFO}}, {"labels": {"slack_channel": "C1"}}:
             self.apply_as(None, "Flow", self.name, {"flow": [], "channels": self.channels(**rule)}, 400)
 
+    def test_channels_with_one_secret_are_asked_in_turn(self):
+        channels = self.channels(when="'one' in event.text") + self.channels(when="'two' in event.text")
+        tool = webhook_tool(self.webhook(["paid"]), "pay", approvers=[f"slack:{CFO}"])
+        self.desk([Call("pay", {"order": 7})], echo, tools=[tool], channels=channels)
+        (event, _) = self.slack.events_of(self.slack.write(ANN, f"{MENTION} three"))
+        self.assertRegex(self.slack.dispatch(event)["reason"], "channel 1: .*'one'.*channel 2: .*'two'")
+        root = self.mention("two")
+        (question,) = self.slack.posts(root, 1)
+        self.assertEqual(self.slack.click(CFO, question, "Approve")["runs"], [self.only_run()])
+
     def test_a_sender_over_the_limit_is_told(self):
         self.flow([], rate_limit={"max_calls": 1, "window": 600})
         self.mention()

@@ -1,0 +1,197 @@
+"""Which channel takes an event, what the sender is told, and who else reaches a channel's session."""
+
+import base64
+import hmac
+import json
+import time
+
+from access_support import AccessCase
+from agent_support import NUMBERS
+from scripted import echo
+from support import Mesh, wait_until
+from workspace_support import WORKSPACE, of_run, tar
+
+KEY = bytes(range(32))
+SECRET = "whsec_" + base64.b64encode(KEY).decode()
+OTHER = "another secret"
+
+
+def channel(variable="HOOK", **rules):
+    return {"type": "webhook", "config": {"secret": f"${{{variable}}}"}, **rules}
+
+
+def hub(body):
+    return {"X-Hub-Signature-256": "sha256=" + hmac.digest(SECRET.encode(), body.encode(), "sha256").hex()}
+
+
+def standard(body, id):
+    now = str(int(time.time()))
+    signature = base64.b64encode(hmac.digest(KEY, f"{id}.{now}.{body}".encode(), "sha256")).decode()
+    return {"webhook-id": id, "webhook-timestamp": now, "webhook-signature": f"v1,{signature}"}
+
+
+class Delivery(AccessCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.mesh = Mesh()
+        cls.addClassCleanup(cls.mesh.close)
+        environment = {"HOOK": SECRET, "OTHER": OTHER}
+        cls.node = cls.mesh.create("alpha", "--http", f"{cls.mesh.address}:0", environment=environment)
+        cls.nodes, cls.url = [cls.node], cls.node.addresses["http"]
+
+    def flow(self, *channels, **spec):
+        name = f"flow{next(NUMBERS)}"
+        self.apply_as(None, "Flow", name, {"flow": [], "channels": channels, **spec})
+        return name
+
+    def post(self, agent, body, headers, status=200, type="webhook"):
+        path = f"/v1/agents/{agent}/channels/{type}/webhook"
+        return self.fetch(None, "POST", path, body.encode(), status, headers=headers).json
+
+    def github(self, agent, name, event, id=None, status=200):
+        body = json.dumps(event)
+        headers = {**hub(body), "X-GitHub-Event": name, "X-GitHub-Delivery": id or str(next(NUMBERS))}
+        return self.post(agent, body, headers, status)
+
+    def output(self, answer):
+        (run,) = answer["runs"]
+        return self.wait_run(run)["output"]
+
+    def test_each_channel_with_the_secret_is_asked_and_the_answer_has_each_reason(self):
+        agent = self.flow(
+            channel(events=["issues"], input="first"),
+            channel("OTHER", input="never"),
+            channel(when="event.action == 'created'", input="third"),
+            channel("UNSET"),
+        )
+        self.assertEqual(self.output(self.github(agent, "issues", {"action": "created"})), "first")
+        answer = self.github(agent, "issue_comment", {"action": "created"}, "same")
+        self.assertEqual((self.output(answer), set(answer)), ("third", {"status", "runs"}))
+        self.assertEqual(self.github(agent, "issue_comment", {"action": "created"}, "same"), answer)
+        answer = self.github(agent, "push", {})
+        self.assertEqual((answer["status"], answer["runs"]), ("ok", []))
+        self.assertRegex(answer["reason"], "1: the event 'push'.*issues; .* 3: .*'created'; .* 4: .*lacks its secret")
+        self.assertIn("ping", self.github(self.flow(channel()), "ping", {})["reason"])
+        body = json.dumps({"id": "1", "sender": "ann", "text": "Hi", "action": "created"})
+        self.assertEqual(self.post(agent, body, hub(body))["output"], "third")
+
+    def test_a_channel_whose_rules_fail_passes_the_event_on(self):
+        failing = channel(input="{{ event.n + 1 }}")
+        error = self.github(self.flow(failing), "issues", {"n": "one"}, status=400)["error"]
+        self.assertEqual(error["hint"], "correct its input")
+        answer = self.github(self.flow(failing, channel()), "issues", {"n": "one"})
+        self.assertEqual(self.output(answer), {"n": "one"})
+        self.assertIn("channel 1: the channel's rules fail", answer["warnings"][0])
+
+    def test_each_channel_has_its_own_rate_limit(self):
+        limit = {"max_calls": 1, "window": 600}
+        agent = self.flow(channel(events=["a"], rate_limit=limit), channel(rate_limit=limit), channel())
+        for name, status in ("a", 200), ("b", 200), ("a", 429), ("b", 429):
+            self.github(agent, name, {}, status=status)
+
+    def test_whatsapp_channels_share_an_app(self):
+        api = self.webhook(["{}"])
+        config = dict.fromkeys(["app_secret", "access_token", "verify_token"], "${HOOK}") | {"api_url": api.url}
+        agent = self.flow(*({"type": "whatsapp", "config": {**config, "phone_number_id": each}} for each in "12"))
+
+        def send(number):
+            message = {"id": number, "from": "351", "type": "text", "text": {"body": "hi"}}
+            value = {"metadata": {"phone_number_id": number}, "messages": [message]}
+            body = json.dumps({"entry": [{"changes": [{"value": value}]}]})
+            return self.post(agent, body, hub(body), type="whatsapp")
+
+        self.assertEqual(self.output(send("2")), "hi")
+        self.assertEqual(api.requests[0].path, "/2/messages")
+        self.assertIn("phone number", send("3")["reason"])
+        self.post(agent, "{}", {"X-Gitlab-Token": SECRET}, 401, "whatsapp")
+
+    def test_the_input_is_a_template(self):
+        agent = self.flow(channel(input="{{ event.title }}\n{{ event.body or '' }}", labels={"t": "{{ event.title }}"}))
+        answer = self.github(agent, "issues", {"title": "é" * 200, "body": "{{ 1 }}"})
+        self.assertEqual((self.output(answer), answer.get("warnings")), ("é" * 200 + "\n{{ 1 }}", None))
+        answer = self.github(agent, "issues", {"title": "Cart", "body": None})
+        self.assertEqual((self.output(answer), len(answer["warnings"])), ("Cart\n", 1))
+        self.assertIn("input is empty", self.github(agent, "issues", {})["reason"])
+        schema = {"type": "object"}
+        agent = self.flow(channel(input="{{ event.issue | tojson }}"), input_schema=schema)
+        self.assertEqual(self.output(self.github(agent, "issues", {"issue": {"n": None}})), {"n": None})
+        agent = self.flow(channel(input="text"), input_schema=schema)
+        self.assertIn("tojson", self.github(agent, "issues", {}, status=400)["error"]["hint"])
+
+    def test_the_base_is_a_template(self):
+        agent = self.agent(self.model(echo), tools=[WORKSPACE], channels=[channel(base="{{ event.repo }}")])
+        for name in "default", "shop":
+            response = self.node.request("PUT", f"/v1/agents/{agent}/bases/{name}/workspace", tar({name: "x"}))
+            self.assertEqual(response.status, 200, response.body)
+        for event, name, warnings in ({"repo": "shop"}, "shop", 0), ({}, "default", 1):
+            answer = self.github(agent, "issues", event)
+            self.output(answer)
+            self.assertEqual([file["path"] for file in self.get(of_run(answer["runs"][0]))["files"]], [name])
+            self.assertEqual(len(answer.get("warnings", [])), warnings)
+        self.assertIn("no base 'docs'", str(self.github(agent, "issues", {"repo": "docs"}, status=404)))
+        self.assertIn("not a valid name", str(self.github(agent, "issues", {"repo": "a/b"}, status=400)))
+
+    def test_wrong_templates_are_refused_when_they_are_applied(self):
+        for rule, cause in [
+            (channel(input="{{ issue.title }}"), "names 'issue'"),
+            (channel(input=" "), "is empty"),
+            (channel(base="a/b"), "not a valid name"),
+            (channel(base="shop"), "no workspace"),
+            ({"type": "slack", "input": "x"}, "input"),
+        ]:
+            self.assertIn(cause, str(self.apply_as(None, "Flow", "wrong", {"flow": [], "channels": [rule]}, 400)))
+
+    def test_gitlab_sends_a_token_a_signature_or_both(self):
+        body, hook = json.dumps({"object_kind": "issue"}), {"X-Gitlab-Event": "Issue Hook"}
+        for events in ["issue"], ["Issue Hook"]:
+            agent = self.flow(channel(events=events, input="{{ channel.sender }} {{ channel.event }} {{ channel.id }}"))
+            token = {**hook, "X-Gitlab-Token": SECRET, "Idempotency-Key": "a"}
+            first = self.post(agent, body, token)
+            self.assertEqual(self.output(first), "gitlab issue a")
+            self.assertEqual(self.post(agent, body, {**hook, **standard(body, "a")}), first)
+            self.assertEqual(self.output(self.post(agent, body, {**hook, **standard(body, "b")})), "standard issue b")
+        for wrong in "", SECRET[:-1], SECRET + "x":
+            self.post(agent, body, {**token, "X-Gitlab-Token": wrong}, 401)
+        push = self.post(agent, '{"object_kind": "push"}', {"X-Gitlab-Token": SECRET, "X-Gitlab-Event": "Push Hook"})
+        self.assertIn("'push' or 'Push Hook'", push["reason"])
+
+        agent = self.flow(channel("OTHER"))
+        self.output(self.post(agent, body, {**hook, **standard(body, "c"), "X-Gitlab-Token": OTHER}))
+        older = {"X-Gitlab-Token": OTHER, "X-Gitlab-Event-UUID": "u"}
+        one, again, caused = (self.post(agent, each, older)["runs"] for each in ('{"id": "1"}', '{"id": "1"}', "{}"))
+        self.assertEqual((one == again, one == caused), (True, False))
+
+    def test_a_person_is_told_of_a_channels_session_and_an_admin_continues_it(self):
+        agent = self.agent(self.model(echo), channels=[channel(session="issue-{{ event.n }}", input="Ticket")])
+        self.output(self.github(agent, "issues", {"n": 1}))
+        admin, invoker = self.key("admin"), self.key()
+
+        def command(key, *arguments):
+            return self.mesh.command(*arguments, environment={"MESHNODE_NODE": self.url, "MESHNODE_API_KEY": key})
+
+        def found(key, session):
+            return self.fetch(key, "GET", f"/v1/agents/{agent}?session={session}").json.get("channel_session")
+
+        self.assertEqual(found(admin, "issue-1"), {"type": "webhook", "owner": ""})
+        self.assertEqual([found(admin, "issue-2"), found(invoker, "mine")], [None, None])
+        self.assertEqual([found(invoker, "issue-1"), found(invoker, "issue-2")], [{"type": "webhook"}] * 2)
+        self.assertNotIn("channel_session", self.get(f"/v1/agents/{agent}?session=issue-1"))
+
+        self.assertIn("--owner ''", command(admin, "sessions", "show", "issue-1", "--agent", agent).stderr)
+        run = ["run", agent, "More", "--session", "issue-1"]
+        self.assertIn("only an admin", self.succeed(command(invoker, *run)).stderr)
+        self.assertNotIn("warning", self.succeed(command(admin, *run, "--owner", "")).stderr)
+        self.assertEqual(
+            [text for role, text in self.conversation(agent, "issue-1") if role == "user"], ["Ticket", "More"]
+        )
+        wait_until("the entry", lambda: self.name_of(admin) in str(self.get("/v1/audit?action=admin.request")))
+
+        path = f"/v1/agents/{agent}/run?owner="
+        for key, session, status in (invoker, "issue-1", 403), (admin, "issue-2", 404), (admin, None, 400):
+            self.fetch(key, "POST", path, {"input": "x", "session": session}, status)
+        poor = self.key("admin", tokens_per_day=1)
+        self.fetch(poor, "POST", path, {"input": "x", "session": "issue-1"}, None)
+        wait_until(
+            "the admin's budget is used up",
+            lambda: self.fetch(poor, "POST", path, {"input": "x", "session": "issue-1"}, None).status == 429,
+        )
