@@ -1,6 +1,7 @@
 """Injects faults that the manual names, in a seeded order. Within a minute, `status` must name each cause.
 
-MESHNODE_TEST_SEED chooses the order, the victims and the node that is asked. Needs root and loop devices.
+MESHNODE_TEST_SEED chooses the order, the victims and the node that is asked. FAULTS=low_memory,cut_off injects only
+those faults. Needs root, loop devices and network namespaces.
 """
 
 import contextlib
@@ -8,26 +9,51 @@ import json
 import os
 import random
 import re
+import shutil
 import signal
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
-from fault_support import DAY, WrongClock, apply_flows, flow
+from fault_support import DAY, WrongClock, apply_flows, flow, warns
 from freezable_disk import freezable_node
+from namespaces import Wire, unavailable
 from support import MeshCase
 
 SEED = int(os.environ.get("MESHNODE_TEST_SEED", "1"))
 MINUTE = 60
+# Each of these strikes one machine, and at another time two.
+OF_MACHINES = ["killed", "stopped", "paused", "hung_disks", "low_disks", "wrong_clocks", "low_memory", "cut_off"]
+OF_MACHINES += ["damaged_replicas", "corrupt_databases"]
+OF_ONE = ["slow_disk", "lost_packets", "blocked_udp", "evicted", "paused_queue", "failing_agent", "no_fitting_node"]
+FAULTS = [(name, count) for name in OF_MACHINES for count in (1, 2)] + [(name, 1) for name in OF_ONE]
+FAULTS += [("broken_link", 2)]
+
+
+def chosen_faults():
+    known = sorted({name for name, _ in FAULTS})
+    names = os.environ["FAULTS"].split(",") if os.environ.get("FAULTS") else known
+    if unknown := sorted(set(names) - set(known)):
+        raise ValueError(f"FAULTS has {', '.join(unknown)}; choose among {', '.join(known)}")
+    return [(name, count) for name, count in FAULTS if name in names]
 
 
 class FaultsAndStatus(MeshCase):
     def setUp(self):
+        self.faults = chosen_faults()
+        if reason := unavailable():
+            self.skipTest(f"NOT TESTED HERE: {reason}")
+        wire = Wire(3)
+        self.addCleanup(wire.close)
         super().setUp()
         self.random, self.disks, self.clocks, self.completed = random.Random(SEED), {}, {}, {}
-        self.nodes = []
-        for name in "alpha", "beta", "gamma":
+        self.nodes, self.hosts = [], dict(zip(("alpha", "beta", "gamma"), wire.hosts, strict=True))
+        for name, host in self.hosts.items():
             self.disks[name], node = freezable_node(self, name, mib=1024)
+            node.host = SimpleNamespace(address=host.address, prefix=host.prefix + self.disks[name].prefix)
+            meminfo = self.leave_memory(node, mib=900)
+            self.succeed(self.disks[name].command("mount", "--bind", meminfo, "/proc/meminfo"))
             self.clocks[name] = WrongClock(self.mesh, name=name)
             node.environment |= {**self.clocks[name].environment, "MESHLOCAL_PARTITIONS": "16"}
             if self.nodes:
@@ -39,6 +65,25 @@ class FaultsAndStatus(MeshCase):
         self.mesh.wait_settled()
         apply_flows(self.nodes, echo={"map": "input"})
         self.agent = "echo"
+
+    def leave_memory(self, node, mib):
+        """Of 1 GiB. The node reads the file meanwhile, so it keeps its length."""
+        meminfo = self.mesh.folder / f"{node.name}.meminfo"
+        meminfo.touch()
+        with meminfo.open("r+b", buffering=0) as file:
+            file.write(f"MemTotal: {1 << 20} kB\nMemAvailable: {mib << 10:9} kB\n".encode())
+        return meminfo
+
+    @contextlib.contextmanager
+    def dropping(self, victims, peers, packets=""):
+        """Both directions between each victim and each peer lose these packets."""
+        for victim in victims:
+            for peer in set(peers) - {victim}:
+                self.hosts[victim.name].drop(f"ip saddr {peer.host.address} {packets}")
+                self.hosts[peer.name].drop(f"ip saddr {victim.host.address} {packets}")
+        yield
+        for host in self.hosts.values():
+            host.heal()
 
     # Each fault lasts for its `with` block. It yields what the status must say, and whether work must go on.
 
@@ -91,6 +136,93 @@ class FaultsAndStatus(MeshCase):
         yield [f"the clock of {victims[0].name} is .* ahead" if len(victims) == 1 else "has jumped forward"], True
         for node in victims:
             self.clocks[node.name].set(0)
+
+    @contextlib.contextmanager
+    def low_memory(self, victims):
+        for node in victims:
+            self.leave_memory(node, mib=50)
+        yield [f"on {node.name}, .* of memory left" for node in victims], len(victims) == 1
+        for node in victims:
+            self.leave_memory(node, mib=900)
+
+    @contextlib.contextmanager
+    def cut_off(self, victims):
+        with self.dropping(victims, self.nodes):
+            yield [f"{node.name} at .* is dead" for node in victims], len(victims) == 1
+
+    @contextlib.contextmanager
+    def broken_link(self, victims):
+        first, second = sorted(node.name for node in victims)
+        with self.dropping(victims[:1], victims[1:]):
+            yield [f"the link between {first} and {second} is broken"], True
+
+    @contextlib.contextmanager
+    def blocked_udp(self, victims):
+        with self.dropping(victims, self.nodes, "meta l4proto udp"):
+            yield [f"UDP to {victims[0].name} at .* is blocked"], True
+
+    @contextlib.contextmanager
+    def lost_packets(self, victims):
+        with self.dropping(victims, self.nodes, "numgen inc mod 10 == 0"):
+            yield [], True
+
+    @contextlib.contextmanager
+    def slow_disk(self, victims):
+        (node,) = victims
+        logged = len(node.log.read_text())
+        with ThreadPoolExecutor(1) as pool:
+            self.disks[node.name].freeze()
+            load = pool.submit(self.works, node)
+            time.sleep(3)  # The length of the stall.
+            self.disks[node.name].thaw()
+            load.result()
+        node.wait_until("it logs the slow write", lambda: "a slow write" in node.log.read_text()[logged:])
+        yield [], True
+
+    @contextlib.contextmanager
+    def damaged_replicas(self, victims):
+        """With a quorum of intact replicas the node rebuilds its own, so there may be nothing left to name."""
+        for node in victims:
+            node.kill()
+            shutil.rmtree(node.data / "db")
+        for node in victims:
+            node.start()
+        if len(victims) == 1:
+            yield [], True
+        else:
+            yield [f"on {node.name}, .* damaged and stopped" for node in victims], False
+            (intact,) = set(self.nodes) - set(victims)
+            self.succeed(intact.command("recover", "--accept-loss"))
+
+    @contextlib.contextmanager
+    def corrupt_databases(self, victims):
+        """Only the node's own log can say why it does not start."""
+        intact = {}
+        for node in victims:
+            node.kill()
+            for file in node.data.glob("db/MANIFEST-*"):
+                intact[file] = file.read_bytes()
+                file.write_bytes(intact[file][:16] + bytes(byte ^ 0xFF for byte in intact[file][16:]))
+            self.assertEqual(node.start(wait=False).wait_exit(), 1)
+            self.assertRegex(node.log.read_text(), "(?i)corrupt")
+        yield [f"{node.name} at .* is dead" for node in victims], len(victims) == 1
+        for file, content in intact.items():
+            file.write_bytes(content)
+        for node in victims:
+            node.start()
+
+    @contextlib.contextmanager
+    def evicted(self, victims):
+        (node,) = victims
+        seed = next(each for each in self.nodes if each is not node)
+        node.kill()
+        seed.wait_until("it evicts the node", lambda: seed.command("evict", node.name).returncode == 0, poll=1)
+        node.start(wait=False).wait_api()
+        node.wait_until("it says that it is shut out", lambda: warns(node, "shut this node out"), MINUTE, poll=1)
+        yield ["have fewer than 3 replicas"], True
+        node.kill()
+        shutil.rmtree(node.data)
+        node.start("--join", seed.address, "--token-file", self.mesh.token_file)
 
     @contextlib.contextmanager
     def paused_queue(self, victims):
@@ -151,11 +283,9 @@ class FaultsAndStatus(MeshCase):
         self.mesh.wait_replicas()
 
     def test_status_names_the_cause_and_no_completed_run_is_lost(self):
-        machines = [self.killed, self.stopped, self.paused, self.hung_disks, self.low_disks, self.wrong_clocks]
-        faults = [(fault, count) for fault in machines for count in (1, 2)]
-        faults += [(fault, 1) for fault in (self.paused_queue, self.failing_agent, self.no_fitting_node)]
-        self.random.shuffle(faults)
-        for fault, count in faults:
-            self.check(fault, count)
+        self.random.shuffle(self.faults)
+        for name, count in self.faults:
+            print(f"seed {SEED}: {name} of {count}", flush=True)
+            self.check(getattr(self, name), count)
         for key, run in self.completed.items():
             self.assertEqual(self.nodes[0].request("GET", f"/v1/runs/{run}").json.get("output"), key)
