@@ -219,6 +219,8 @@ class Packages(PackageCase):
             meshnode start --data crashed >/tmp/crash.log 2>&1 &
             eventually meshnode status --data crashed --ready >/dev/null
             kill -ILL $!; wait $! || grep 'crashed signal=SIGILL' /tmp/crash.log
+            meshnode start --data crashed >/tmp/next.log 2>&1 &
+            eventually grep -q 'the previous process crashed.*SIGILL' /tmp/next.log
         """)
         (packed,), symbols = self.packages.glob("*.symbols.gz"), self.root / "tmp/symbols"
         symbols.write_bytes(gzip.decompress(packed.read_bytes()))
