@@ -12,8 +12,14 @@ struct VisibleTextTests {
             "a ![SECRET](x.png)", "a [b](http://x \"SECRET\")", "a [b](<SECRET words>)", "a\n\n[^1]: SECRET",
             "a\n```python SECRET\nx\n```", "a\n\n<div>\n```\n<!-- SECRET -->\n```", "a \\`<!-- SECRET -->`",
             "a `b\nc` <!-- SECRET --> `d`", "a\n\n- ```\n  x\n  ```\n  <!-- SECRET -->",
-            "a | `b | <!-- SECRET --> c` |",
-            "a\n\n<!-- x --> `<!-- SECRET -->`", "a\r\n\r\n<!--\r\nSECRET\r\n-->",
+            "a | b\n-|-\n`b | <!-- SECRET --> c`",
+            "a\n\n<!-- x --> `<!-- SECRET -->`", "a\n\n[//]: <> (SECRET)", "a ![SECRET][x]\n\n[x]: u",
+            "a ![a [b](c) SECRET](x.png)",
+            "a ![a `]` SECRET](x.png)", "a [](SECRET-words)", "a\n\n[SECRET\nmore]: #",
+            "a [b][SECRET in a sentence of many words]\n\n[SECRET in a sentence of many words]: u",
+            "a\n\n<div>\n>\n```\n<!-- SECRET -->\n```", "a\n\n<!-- x --> \\<!-- SECRET -->",
+            "a\n\n<!-- x --> <!-- SECRET",
+            "a <nostyle>SECRET", "a\n\n- b\n\n    <!-- SECRET -->", "a\r\n\r\n<!--\r\nSECRET\r\n-->",
         ])
     func hidden(markdown: String) {
         #expect(!VisibleText.of(markdown).contains("SECRET"))
@@ -23,12 +29,22 @@ struct VisibleTextTests {
     @Test(
         "what a page shows is kept",
         arguments: [
+            "`A | B` and `Vec<T>`", "vec![1, 2] fails, see [the log](u)", "Log:\n[ERROR]: timeout", "a[i][j]",
+            "> ```\n> x\n> ```\n\n```\n<b>\n```", "It fails:\n\n    File <stdin>, in <module>\n    <b>\n\nWhy?",
             "if a < b && c > d", "see <https://example.com/a> and [b](https://example.com/b_(c))",
             "the tag `<!-- x -->` and ``a ` <b>``", "```html\n<!-- x -->\n<b>y</b>\n```\nz", "[ ]: not a link at all",
             "1. Run:\n   ```sh\n   cat <file> <!-- x -->\n   ```\n2. Done", "an arrow <!-- that stays open",
             "می\u{200C}خواهم ❤\u{FE0F}", "see [x]\n\n[x]: https://example.com\n",
         ])
     func shown(markdown: String) { #expect(VisibleText.of(markdown) == markdown) }
+
+    @Test("a tag that may hide the rest leaves a note")
+    func unclosed() { #expect(VisibleText.of("a List<Object> b").hasPrefix("a List[The rest is left out")) }
+
+    @Test("repeated marks take no quadratic time", .timeLimit(.minutes(1)), arguments: ["![", "<pre>\n", "<!--", "]["])
+    func repeated(mark: String) {
+        #expect(VisibleText.of("a\n" + String(repeating: mark, count: 10_000) + "\n\n](</pre>").hasPrefix("a"))
+    }
 
     @Test("characters without a shape are removed")
     func invisible() { #expect(VisibleText.of("a\u{E0053}\u{E0045}\u{200B}\u{202E}\u{200D}b") == "ab") }

@@ -30,7 +30,7 @@ struct MarkupCursor {
         self.skipSpace()
         if self.skip("<") {
             let address = self.read { $0 != ">" && $0 != "<" && $0 != "\n" }
-            return self.skip(">") ? address.contains(0x20) ? Array("#".utf8) : Array(address) : []
+            return self.skip(">") ? address.isEmpty || address.contains(0x20) ? Array("#".utf8) : Array(address) : []
         }
         var depth = 0
         return Array(

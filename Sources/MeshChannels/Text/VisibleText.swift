@@ -2,24 +2,35 @@
 ///
 /// It keeps code as it is. Where a page may or may not take something for code, it is treated as markup.
 struct VisibleText {
-    /// A page shows nothing between these tags.
+    /// A page shows nothing between these tags. On Gitea, one that is never closed hides the rest.
     private static let hiddenElements = [
-        "script", "style", "title", "iframe", "noembed", "noframes", "noscript", "object", "template", "video", "audio",
+        "script", "style", "title", "iframe", "noembed", "noframes", "noscript", "nostyle", "object", "frame",
+        "frameset",
     ]
+    /// A page shows nothing between these tags if they are closed.
+    private static let replacedElements = ["template", "video", "audio"]
     /// Comments, declarations and the like, by their start and their end.
     private static let hiddenSpans = [("<!--", "-->"), ("<![CDATA[", "]]>"), ("<?", "?>"), ("<!", ">")]
 
+    private static let nameBytesMax = 24
+
     private let bytes: [UInt8]
+    private var marks: MarkupIndex
     private var place = 0
     private var shown: [UInt8] = []
-    /// The ends that the rest of the text lacks, so that no search for them is repeated.
-    private var missing: Set<String> = []
     /// Backticks make no code in a block of HTML, which lasts until a blank line or its closing tag.
     private var html: (isOpen: Bool, end: Int) = (false, 0)
     /// A span of code may have begun on an earlier line of the paragraph.
     private var hasLooseBacktick = false
-    /// After a fence in a list or a quotation, it is unknown whether the next one opens or closes a block.
+    /// False once it is unknown whether a fence opens or closes a block.
     private var knowsBlocks = true
+    /// A fence has come in a list or a quotation that has not ended yet.
+    private var hasNestedFence = false
+    /// After a list has begun, an indented line may belong to it and be no code.
+    private var hasList = false
+    private var previous = Line.blank
+
+    private enum Line { case blank, indentedCode, prose, other }
 
     static func of(_ markdown: String) -> String {
         var scanner = VisibleText(bytes: Array(markdown.markdownLines.joined(separator: "\n").utf8))
@@ -47,7 +58,10 @@ struct VisibleText {
         return String(result)
     }
 
-    private init(bytes: [UInt8]) { self.bytes = bytes }
+    private init(bytes: [UInt8]) {
+        self.bytes = bytes
+        self.marks = MarkupIndex(bytes)
+    }
 
     private var lineEnd: Int { self.bytes[self.place...].firstIndex(of: 0x0A) ?? self.bytes.count }
     private var line: Substring { String(decoding: self.bytes[self.place..<self.lineEnd], as: UTF8.self)[...] }
@@ -65,24 +79,41 @@ struct VisibleText {
         let line = self.line
         // What begins a line of a quotation or a list is in effect at the start of the line.
         let content = line.drop { " \t>*+-.)0123456789".contains($0) }
-        if line.allSatisfy({ $0 == " " || $0 == "\t" || $0 == ">" }) {
-            (self.html.isOpen, self.hasLooseBacktick) = (false, false)
+        let prefix = line[..<content.startIndex]
+        let previous = self.previous
+        self.previous = line.first?.isLetter == true ? .prose : .other
+        if line.allSatisfy({ $0 == " " || $0 == "\t" }) {
+            (self.html.isOpen, self.hasLooseBacktick, self.previous) = (false, false, .blank)
+            return self.keep(upTo: self.lineEnd + 1)
         }
-        if self.knowsBlocks, !self.isInHTML, let fence = CodeFence(line), fence.indentation < 4 {
-            return self.readCode(fence)
+        if prefix.isEmpty { self.hasNestedFence = false }
+        if line.hasPrefix("    ") || line.hasPrefix("\t"), previous == .blank || previous == .indentedCode,
+            !self.hasList,
+            !self.isInHTML
+        {
+            self.previous = .indentedCode
+            return self.keep(upTo: self.lineEnd + 1)
         }
+        if prefix.contains(where: { "*+-.)".contains($0) }) || content.hasPrefix("[^") || content.hasPrefix(":") {
+            self.hasList = true
+        }
+        let isAtTop = CodeFence(line).map { $0.indentation < 4 } ?? false
         if let fence = CodeFence(content) {
+            if isAtTop, self.knowsBlocks, !self.hasNestedFence, !self.isInHTML {
+                return self.readCode(fence: CodeFence(line) ?? fence)
+            }
             // What follows the marks is hidden if they do open a block.
             self.keep(upTo: self.lineEnd - fence.info.utf8.count)
             self.place = self.lineEnd
-            self.knowsBlocks = false
-        } else if self.skipDefinition(content) {
+            if isAtTop { self.knowsBlocks = false } else { self.hasNestedFence = true }
+        } else if previous != .prose || !prefix.isEmpty, self.skipDefinition(content) {
             return
         } else if content.hasPrefix("<") {
             self.html.isOpen = !content.hasPrefix("<!--") || self.html.isOpen
-            self.hasLooseBacktick = true
-            for name in ["pre", "textarea"] where content.lowercased().hasPrefix("<" + name) {
-                self.html.end = self.find("</\(name)>", from: self.place) ?? self.bytes.count
+            let ends = ["<!--": "-->", "<pre": "</pre>", "<textarea": "</textarea>"]
+            for (start, end) in ends where content.prefix(9).lowercased().hasPrefix(start) {
+                let close = self.marks.find(end, from: self.place) ?? self.bytes.count
+                self.html.end = max(self.html.end, self.marks.find("\n", from: close) ?? self.bytes.count)
             }
         }
         let start = self.lineEnd - content.utf8.count
@@ -92,7 +123,7 @@ struct VisibleText {
         self.keep(upTo: self.place + 1)
     }
 
-    private mutating func readCode(_ fence: CodeFence) {
+    private mutating func readCode(fence: CodeFence) {
         let language = fence.info.drop { $0 == " " }.prefix { !$0.isWhitespace }
         self.keep(upTo: self.lineEnd - fence.info.utf8.count)
         if language.utf8.count <= 16 { self.shown += language.utf8 }
@@ -116,12 +147,12 @@ struct VisibleText {
 
     /// Skips `[NAME]: ADDRESS "TITLE"`. Only the address of a link that the text uses is kept.
     private mutating func skipDefinition(_ content: Substring) -> Bool {
-        guard content.hasPrefix("["), let close = content.firstIndex(of: "]"), content[close...].hasPrefix("]:") else {
-            return false
-        }
         let start = self.lineEnd - content.utf8.count
-        let name = String(content[...close])
-        var cursor = MarkupCursor(bytes: self.bytes, place: start + name.utf8.count + 1)
+        guard content.hasPrefix("["), let close = self.marks.closing[start],
+            self.bytes[close...].starts(with: "]:".utf8)
+        else { return false }
+        let name = String(decoding: self.bytes[start...close], as: UTF8.self)
+        var cursor = MarkupCursor(bytes: self.bytes, place: close + 2)
         let address = cursor.readAddress()
         let afterAddress = cursor
         if !cursor.skipTitle() || !cursor.isAtLineEnd { cursor = afterAddress }
@@ -131,7 +162,7 @@ struct VisibleText {
         let isUsed = self.shown.suffix(8_192).contains(name.utf8)
         if isFootnote, isUsed { return false }
         if isUsed { self.shown += "\(name): ".utf8 + address + [0x0A] }
-        self.place = isFootnote ? self.find("\n\n", from: start) ?? self.bytes.count : cursor.place
+        self.place = isFootnote ? self.marks.find("\n\n", from: start) ?? self.bytes.count : cursor.place
         self.place = min(self.lineEnd + 1, self.bytes.count)
         return true
     }
@@ -146,12 +177,20 @@ struct VisibleText {
         case "<":
             guard let end = self.endOfHTML(isFirst: isFirst) else { return self.keep(upTo: self.place + 1) }
             self.place = end
-        case "!" where rest.starts(with: "![".utf8):
-            guard let end = self.find("](", from: self.place),
-                self.bytes[self.place..<end].firstRange(of: [0x0A, 0x0A]) == nil
+        case "!" where rest.starts(with: "![".utf8): self.readImage()
+        case "[" where rest.starts(with: "[](".utf8):
+            // A link without text has nothing to show.
+            var cursor = MarkupCursor(bytes: self.bytes, place: self.place + 3)
+            _ = cursor.readAddress()
+            guard cursor.skipTitle(), cursor.skip(")") else { return self.keep(upTo: self.place + 1) }
+            self.place = cursor.place
+        case "]" where rest.starts(with: "][".utf8):
+            // The name of a link's definition may be a whole sentence.
+            guard let close = self.marks.closing[self.place + 1], close - self.place > Self.nameBytesMax,
+                self.marks.find("]:", from: 0) != nil
             else { return self.keep(upTo: self.place + 1) }
-            self.shown += "![image".utf8
-            self.place = end
+            self.keep(upTo: self.place + 1)
+            self.place = close + 1
         case "]" where rest.starts(with: "](".utf8):
             var cursor = MarkupCursor(bytes: self.bytes, place: self.place + 2)
             let address = cursor.readAddress()
@@ -162,13 +201,30 @@ struct VisibleText {
         }
     }
 
+    /// Leaves out the description of an image.
+    private mutating func readImage() {
+        guard var close = self.marks.closing[self.place + 1] else { return self.keep(upTo: self.place + 1) }
+        // A bracket in code or in a tag does not end the description.
+        if ["`", "<"].contains(where: { self.marks.find($0, from: self.place) ?? close < close }),
+            let later = self.marks.find("](", from: close), later < self.marks.find("\n\n", from: close) ?? .max
+        {
+            close = later
+        }
+        guard
+            ["](", "]["].contains(where: { self.bytes[close...].starts(with: $0.utf8) })
+                || self.marks.find("]:", from: 0) != nil
+        else { return self.keep(upTo: self.place + 1) }
+        self.shown += "![image".utf8
+        self.place = close
+    }
+
     private mutating func readSpan() {
         let tick = UInt8(ascii: "`")
         let count = self.bytes[self.place...].prefix { $0 == tick }.count
         var next = self.place + count
         // A bar ends a cell of a table, also inside backticks.
-        while !self.isInHTML, !self.hasLooseBacktick, next < self.bytes.count,
-            ![0x0A, UInt8(ascii: "|")].contains(self.bytes[next])
+        while !self.isInHTML, !self.hasLooseBacktick, next < self.bytes.count, self.bytes[next] != 0x0A,
+            self.bytes[next] != UInt8(ascii: "|") || !self.marks.hasTable
         {
             let run = self.bytes[next...].prefix { $0 == tick }.count
             if run == count { return self.keep(upTo: next + run) }
@@ -184,26 +240,18 @@ struct VisibleText {
         // A block of HTML hides even what is never closed.
         let unclosed = isFirst || self.isInHTML ? self.bytes.count : nil
         if let (_, end) = Self.hiddenSpans.first(where: { rest.starts(with: $0.0.utf8) }) {
-            return self.find(end, from: self.place + 2).map { $0 + end.utf8.count } ?? unclosed
+            return self.marks.find(end, from: self.place + 2).map { $0 + end.utf8.count } ?? unclosed
         }
         var cursor = MarkupCursor(bytes: self.bytes, place: self.place + 1)
         let isClosing = cursor.skip("/")
         guard let name = cursor.readTagName() else { return nil }
         guard cursor.skipAttributes() else {
-            return self.isInHTML ? self.find(">", from: self.place).map { $0 + 1 } ?? unclosed : nil
+            return self.isInHTML ? self.marks.find(">", from: self.place).map { $0 + 1 } ?? unclosed : nil
         }
-        guard !isClosing, Self.hiddenElements.contains(name) else { return cursor.place }
-        return self.find("</\(name)", from: cursor.place) ?? self.bytes.count
-    }
-
-    /// The first place of a text, which is given in lower case.
-    private mutating func find(_ text: String, from start: Int) -> Int? {
-        guard !self.missing.contains(text) else { return nil }
-        let wanted = Array(text.utf8)
-        let found = self.bytes.indices.dropFirst(start).first { index in
-            self.bytes[index...].starts(with: wanted) { $0 == $1 || $0 | 0x20 == $1 && (0x41...0x5A).contains($0) }
-        }
-        if found == nil { self.missing.insert(text) }
-        return found
+        guard !isClosing, (Self.hiddenElements + Self.replacedElements).contains(name) else { return cursor.place }
+        if let end = self.marks.find("</\(name)", from: cursor.place) { return end }
+        guard Self.hiddenElements.contains(name) else { return cursor.place }
+        self.shown += "[The rest is left out, because the page may hide what follows the tag \(name).]".utf8
+        return self.bytes.count
     }
 }
