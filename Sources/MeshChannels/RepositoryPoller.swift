@@ -14,6 +14,7 @@ final class RepositoryPoller {
     /// Between two polls, the open runs are looked at this often. That sends no request unless a run has changed.
     private static let glance = Duration.seconds(1)
     private static let checkPeriod = Duration.seconds(3_600)
+    private static let revisitPeriod = Duration.seconds(60)
     /// A change may appear in the list this many seconds after its time.
     private static let overlap = 60
     /// Times have whole seconds, so an issue may change again without a new time until this many have passed.
@@ -27,6 +28,7 @@ final class RepositoryPoller {
     private let publicURL: String?
     private let started = wallClock()
     private var checked: (token: APIKey?, at: ContinuousClock.Instant)?
+    private var revisited = ContinuousClock.now
     private var mistakes: [ChannelTrouble] = []
     /// The status of each run that the last poll has left open.
     private var watched: [Int: [String: RunStatus]] = [:]
@@ -42,8 +44,9 @@ final class RepositoryPoller {
     /// Runs until the task is cancelled.
     func run(report: ([ChannelTrouble]) -> Void) async {
         while !Task.isCancelled {
+            let busy = Array(self.watched.keys)
             self.watched = [:]
-            do { report(try await self.poll()) } catch {
+            do { report(try await self.poll(busy: busy)) } catch {
                 if !Task.isCancelled { report(Self.trouble(error).map { [$0] } ?? self.mistakes) }
             }
             let next = ContinuousClock.now + self.source.forge.poll
@@ -65,7 +68,8 @@ final class RepositoryPoller {
         }
     }
 
-    private func poll() async throws -> [ChannelTrouble] {
+    /// `busy` are the tickets with open runs.
+    private func poll(busy: [Int]) async throws -> [ChannelTrouble] {
         try await self.service.engine.mesh.awaitSupport(of: .forgeChannels)
         var stored = try await KeptValue<RepositoryRecord>(at: self.source.path, using: self.service.actors)
         // A label that is added while the token is still wrong counts too.
@@ -73,10 +77,17 @@ final class RepositoryPoller {
         try await stored.save(record)
         try await self.checkSetup(hasSeenLabel: record.hasSeenLabel)
         if record.began == nil { try await self.begin(&record) }
-        try await self.noteChanges(in: &record)
+        var troubles: [ChannelTrouble] = []
+        do { try await self.noteChanges(in: &record) } catch let failure as ForgeFailure where !failure.stopsPoll {
+            troubles.append(failure.trouble)
+        }
         try await stored.save(record)
 
-        var troubles: [ChannelTrouble] = []
+        // An issue that was deleted or moved appears in no list.
+        if self.revisited + Self.revisitPeriod < .now {
+            self.revisited = .now
+            record.due.formUnion(busy)
+        }
         for number in record.due.union(record.open).sorted() {
             do { try await self.update(number, in: &record) } catch {
                 try Task.checkCancellation()
@@ -85,16 +96,22 @@ final class RepositoryPoller {
             }
         }
         try await stored.save(record)
+        if self.client.lacksChecks {
+            troubles.append(
+                ChannelTrouble(
+                    text: "the token cannot read the checks of a branch", fix: "give it read access to actions"))
+        }
         return self.mistakes + troubles.prefix(Self.troublesMax)
     }
 
     /// A channel without mistakes is checked once an hour, and when its token changes.
     private func checkSetup(hasSeenLabel: Bool) async throws {
         let token = try? await self.source.forge.token.resolve()
-        if let checked = self.checked, checked.token == token, checked.at + Self.checkPeriod > .now { return }
+        let period = self.mistakes.isEmpty ? Self.checkPeriod : min(self.source.forge.poll * 4, .seconds(60))
+        if let checked = self.checked, checked.token == token, checked.at + period > .now { return }
         self.checked = nil
         self.mistakes = try await SetupCheck(client: self.client, hasSeenLabel: hasSeenLabel).troubles()
-        if self.mistakes.isEmpty { self.checked = (token, .now) }
+        self.checked = (token, .now)
     }
 
     private func begin(_ record: inout RepositoryRecord) async throws {
@@ -115,14 +132,20 @@ final class RepositoryPoller {
         let since = wallTime(UInt64(max(0, cursor)) * 1_000).prefix(19) + "Z"
         let (items, time) = try await self.client.list("/issues?state=all&since=\(since)")
         var noted: Set<String> = []
+        var failure: ForgeFailure?
         for issue in items.map(Issue.init) {
             let change = "\(issue.number)@\(issue.updated)"
-            if issue.updated + Self.settling <= time { noted.insert(change) }
-            guard !record.noted.contains(change) else { continue }
             if issue.has(label: self.source.forge.label) { record.hasSeenLabel = true }
-            if let ticket = try await self.ticket(changedBy: issue) { record.due.insert(ticket) }
+            do {
+                if !record.noted.contains(change), let ticket = try await self.ticket(changedBy: issue) {
+                    record.due.insert(ticket)
+                }
+                if issue.updated + Self.settling <= time { noted.insert(change) }
+            } catch let error as ForgeFailure where !error.stopsPoll { failure = error }
         }
         record.noted = noted
+        // The cursor stays before a change that could not be noted.
+        if let failure { throw failure }
         // While nothing changes, the address stays the same, so GitHub can answer that nothing has.
         if !items.isEmpty { record.cursor = max(cursor, time - Self.overlap) }
         // The forge's clock has been set back.
@@ -145,7 +168,9 @@ final class RepositoryPoller {
         let ticket = try await self.load(number)
         ticket.record.pulls.insert(issue.number)
         // A colleague may have pushed.
-        ticket.record.branch.watchedUntil = issue.isOpen ? wallClock() + BranchChecks.watch : nil
+        if issue.isOpen || issue.number == ticket.record.pulls.max() {
+            ticket.record.branch.watchedUntil = issue.isOpen ? wallClock() + BranchChecks.watch : nil
+        }
         try await ticket.save()
         return number
     }

@@ -101,10 +101,20 @@ struct ChannelDelivery {
         case .declined(let reason): return .declined(reason)
         case .start(var start, let warnings):
             start.isNeverResent = true
+            if let reason = self.ticketRefusal(of: start) { return .declined(reason) }
             try self.readInput(of: &start, for: channel)
             _ = try await inbox.admits(start, from: event.sender, channel.limit, rank: rank)
             return .taken([try await inbox.service.start(start)], warnings: warnings)
         }
+    }
+
+    /// The next run of a ticket would work with what the sender has left in its session.
+    private func ticketRefusal(of start: RunStart) -> String? {
+        let prefixes = [Channel.Kind.gitea, .github].flatMap(\.sessionPrefixes)
+        guard let session = start.session, prefixes.contains(where: session.hasPrefix), session.contains("~"),
+            self.inbox.service.actors.mesh.definition(named: AgentCatalog.key(of: start.agent))?.hasForgeChannel == true
+        else { return nil }
+        return "its session has the name of a ticket's session"
     }
 
     /// The text of the template `input` is read as JSON for an agent that takes no string.
@@ -161,6 +171,7 @@ struct ChannelDelivery {
         {
         case .declined(let reason): return .declined(reason)
         case .start(var start, let warnings):
+            if let reason = self.ticketRefusal(of: start) { return .declined(reason) }
             try self.readInput(of: &start, for: channel)
             guard
                 try await inbox.admits(

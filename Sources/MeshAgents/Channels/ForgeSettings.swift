@@ -10,6 +10,8 @@ package struct ForgeSettings: Sendable {
     package enum Kind: String, Sendable { case gitea, github }
 
     private static let repositoriesMax = 100
+    /// A session's name has the repository's, and at most 128 bytes.
+    private static let nameBytesMax = 110
     /// The channel itself decides about all of this.
     private static let rules = ["events", "when", "session", "user", "labels", "input", "base", "rate_limit"]
 
@@ -81,7 +83,7 @@ package struct ForgeSettings: Sendable {
             // A GitHub App's login ends like this.
             let plain = parts == 1 && name.hasSuffix("[bot]") ? name.dropLast(5) : name[...]
             let words = plain.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
-            guard words.count == parts, !name.hasSuffix(".git"),
+            guard words.count == parts, name.utf8.count <= Self.nameBytesMax, !name.hasSuffix(".git"),
                 words.allSatisfy({ $0.isIdentifier(bytesMax: 100, punctuation: "_.-") && $0 != "." && $0 != ".." })
             else {
                 throw config.error(key, "has '\(printable(name.clipped(to: 80)))'", hint: "write it like \(example)")

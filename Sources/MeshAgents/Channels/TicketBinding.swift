@@ -23,7 +23,9 @@ struct TicketBinding: Codable, Equatable, Sendable {
     static func repository(ofRun id: String, using actors: ActorClient) async throws -> TicketRepository? {
         guard actors.mesh.supports(.forgeChannels), let own = try await actors.record(of: id) else { return nil }
         var root = (id: id, record: own)
+        var callees: Set<String> = []
         while let parent = root.record.parent?.run {
+            callees.insert(root.record.agent)
             guard let record = try await actors.record(of: parent) else { return nil }
             root = (parent, record)
         }
@@ -35,8 +37,8 @@ struct TicketBinding: Codable, Equatable, Sendable {
             let source = TicketSource.all(in: definition).first(where: { $0.key == binding.source })
         else { return nil }
         // The agent of another team gets no access by being called.
-        let team = actors.mesh.definition(named: AgentCatalog.key(of: own.agent))?.team
-        guard team == nil || team == definition.team else { return nil }
+        let teams = callees.compactMap { actors.mesh.definition(named: AgentCatalog.key(of: $0))?.team }
+        guard teams.allSatisfy({ $0 == definition.team }) else { return nil }
         // The sender of a webhook may be able to choose the session's name.
         guard let origin = try await actors.variables(ofRun: root.id),
             origin["channel"] == nil || origin["channel"]?["type"]?.string == source.forge.kind.rawValue

@@ -25,8 +25,8 @@ extension ForgeClient {
         }
     }
 
-    /// The comments and reviews of a pull request, or none if it was deleted.
-    func discussion(ofPull number: Int) async throws -> [TicketEvent] {
+    /// The comments and reviews of a pull request, or nil if it was deleted.
+    func discussion(ofPull number: Int) async throws -> [TicketEvent]? {
         do {
             var events = try await self.list("/issues/\(number)/comments").items.map {
                 TicketEvent(.comment, $0, at: number)
@@ -43,9 +43,9 @@ extension ForgeClient {
                 }
             }
             return events
-        } catch let failure as ForgeFailure where failure.isGone {
-            guard try await self.getIfPresent("/pulls/\(number)") == nil else { throw failure }
-            return []
+        } catch let failure as ForgeFailure {
+            guard try await self.isMissing(number, after: failure) else { throw failure }
+            return nil
         }
     }
 
@@ -77,13 +77,28 @@ extension ForgeClient {
         return (commit?["sha"] ?? commit?["id"])?.string
     }
 
+    /// A fine-grained token cannot read check runs, but it can be allowed to read the runs of workflows.
+    private func checkRuns(of commit: String) async throws -> [JSONValue] {
+        for (path, key) in [
+            ("/commits/\(commit)/check-runs", "check_runs"), ("/actions/runs?head_sha=\(commit)", "workflow_runs"),
+        ] {
+            do {
+                let runs = try await self.list(path, key: key).items
+                self.lacksChecks = false
+                return runs
+            } catch let failure as ForgeFailure where failure.cause == .status(403) || failure.isGone {}
+        }
+        self.lacksChecks = true
+        return []
+    }
+
     /// Nil if there is no such branch.
     func checks(of branch: String) async throws -> Checks? {
         guard let commit = try await self.head(of: branch), commit.isIdentifier(bytesMax: 64, punctuation: "") else {
             return nil
         }
         var results = try await self.list("/commits/\(commit)/status", key: "statuses").items
-        if self.isGitHub { results += try await self.list("/commits/\(commit)/check-runs", key: "check_runs").items }
+        if self.isGitHub { results += try await self.checkRuns(of: commit) }
         func outcome(_ result: JSONValue) -> String {
             (result["conclusion"] ?? result["state"] ?? result["status"])?.string ?? "pending"
         }
@@ -91,7 +106,9 @@ extension ForgeClient {
             let name = (result["context"] ?? result["name"])?.string ?? ""
             let output = ["title", "summary"].compactMap { result["output"]?[$0]?.string }.joined(separator: "\n")
             return Checks.Failure(
-                key: String(digest(commit, name, result["id"]?.json ?? "").prefix(16)), name: name,
+                key: String(
+                    digest(commit, name, result["id"]?.json ?? "", result["run_attempt"]?.json ?? "").prefix(16)),
+                name: name,
                 summary: result["description"]?.string ?? output,
                 url: (result["target_url"] ?? result["html_url"])?.string ?? "")
         }

@@ -19,7 +19,9 @@ final class ForgeClient {
     private static let answerBytesMax = 16 << 20
     private static let listBytesMax = 64 << 20
     private static let cacheBytesMax = 8 << 20
-    private static let pagesMax = 200
+    private static let itemsMax = 10_000
+    /// More than a model gets of one text.
+    private static let textLengthMax = 100_000
     /// GitHub asks for this pause when it names no other, and its limits last for an hour at most.
     private static let pauses = Duration.seconds(60) ... .seconds(3_600)
 
@@ -30,6 +32,10 @@ final class ForgeClient {
     private(set) var now = 0
     /// The scopes of GitHub's classic token, as its latest answer has named them.
     private(set) var scopes: [String]?
+    /// When the repository was created. Gitea attributes what was imported with it to the person who imported it.
+    var created = 0
+    /// The token may not read GitHub's check runs, nor those of its workflows.
+    var lacksChecks = false
     private let http: OutboundClient
     /// Answers with an `ETag`. GitHub does not count a request that finds one unchanged.
     private var cache: [String: Answer] = [:]
@@ -44,10 +50,27 @@ final class ForgeClient {
     var isGitHub: Bool { self.source.forge.kind == .github }
 
     /// A path is relative to the repository, unless it begins with `/orgs/`.
-    func get(_ path: String) async throws -> JSONValue { try await self.exchange(.GET, path, body: nil).json }
+    func get(_ path: String) async throws -> JSONValue {
+        Self.clipped(try await self.exchange(.GET, path, body: nil).json)
+    }
 
     func getIfPresent(_ path: String) async throws -> JSONValue? {
         do { return try await self.get(path) } catch let failure as ForgeFailure where failure.isGone { return nil }
+    }
+
+    /// Whether a request about an issue or a pull request has failed because that was deleted or moved.
+    func isMissing(_ number: Int, after failure: ForgeFailure) async throws -> Bool {
+        // Gitea answers 500 for the comments of a missing issue.
+        guard failure.isGone || failure.cause == .status(500) else { return false }
+        return try await self.issue(number) == nil
+    }
+
+    /// Nil if it was deleted or moved.
+    func issue(_ number: Int) async throws -> Issue? {
+        if let json = try await self.getIfPresent("/issues/\(number)") { return Issue(json) }
+        // A token that has lost its access gets 404 too.
+        _ = try await self.get("")
+        return nil
     }
 
     @discardableResult
@@ -61,26 +84,52 @@ final class ForgeClient {
     ///   - key: the field that has the items, if a page is no array.
     ///   - pages: the number of pages after which the rest is left out.
     func list(_ path: String, key: String? = nil, pages: Int? = nil) async throws -> (items: [JSONValue], time: Int) {
-        let start = path + (path.contains("?") ? "&" : "?") + (self.isGitHub ? "per_page=100" : "limit=50")
+        // Anybody may be able to write texts so long that a page of them is too large.
+        for size in [self.isGitHub ? 100 : 50, 10] {
+            do { return try await self.list(path, key: key, pages: pages, size: size) } catch let failure
+                as ForgeFailure
+                where failure.cause == .tooLarge
+            {}
+        }
+        return try await self.list(path, key: key, pages: pages, size: 1)
+    }
+
+    private func list(_ path: String, key: String?, pages: Int?, size: Int) async throws -> (
+        items: [JSONValue], time: Int
+    ) {
+        let start = path + (path.contains("?") ? "&" : "?") + (self.isGitHub ? "per_page=" : "limit=") + String(size)
         var items: [JSONValue] = []
         var time: Int?
         var bytes = 0
-        for page in 1...Self.pagesMax where bytes <= Self.listBytesMax {
-            let answer = try await self.exchange(.GET, "\(start)&page=\(page)", body: nil)
-            let added = (key == nil ? answer.json : answer.json[key ?? ""])?.array ?? []
+        for page in 1...Self.itemsMax / size where bytes <= Self.listBytesMax {
+            let answer: Answer
+            do { answer = try await self.exchange(.GET, "\(start)&page=\(page)", body: nil) } catch let failure
+                as ForgeFailure
+                where failure.cause == .tooLarge && size == 1 && !path.hasSuffix("/comments")
+            { continue }
+            let added = ((key == nil ? answer.json : answer.json[key ?? ""])?.array ?? []).map(Self.clipped)
             time = time ?? self.now
             items += added
-            bytes += answer.bytes
-            // Gitea's timeline has no link, and counts only the items of the page.
+            bytes += min(answer.bytes, added.count * 2 * Self.textLengthMax)
+            // Gitea's timeline has no link, and counts only the items of the page. An unchanged page from GitHub's
+            // cache may have gained a successor.
             let hasMore =
                 answer.headers["link"].contains { $0.contains("rel=\"next\"") }
                 || answer.headers.first(name: "x-total-count").flatMap { Int($0) } ?? 0 > items.count
-                || !self.isGitHub && path.hasSuffix("/timeline")
+                || (self.isGitHub ? added.count == size : path.hasSuffix("/timeline"))
             if added.isEmpty || !hasMore || page == pages { return (items, time ?? self.now) }
         }
         throw ForgeFailure(
             .status(413), "the list \(path.prefix { $0 != "?" }) is too long to read",
             fix: "continue in a new issue, or rename the agent so that its channel begins at the present")
+    }
+
+    private static func clipped(_ item: JSONValue) -> JSONValue {
+        guard var fields = item.object, let body = item["body"]?.string, body.utf8.count > self.textLengthMax else {
+            return item
+        }
+        fields["body"] = .string(body.clipped(to: self.textLengthMax))
+        return .object(fields)
     }
 
     private func exchange(_ method: HTTPMethod, _ path: String, body: JSONValue?) async throws -> Answer {
@@ -102,8 +151,13 @@ final class ForgeClient {
         self.now = headers.serverTime ?? Int(wallClock() / 1_000)
         self.scopes = headers.first(name: "x-oauth-scopes")?.split { ", ".contains($0) }.map(String.init)
         if status == 304, let cached { return cached }
-        let json = bytes.isEmpty ? .null : try? JSON.decode(JSONValue.self, from: bytes)
         let name = "\(method.rawValue) \(url.prefix { $0 != "?" })"
+        guard bytes.count < Self.answerBytesMax else {
+            throw ForgeFailure(
+                .tooLarge, "\(name) got more than \(Self.answerBytesMax >> 20) MiB",
+                fix: "delete the longest texts there")
+        }
+        let json = bytes.isEmpty ? .null : try? JSON.decode(JSONValue.self, from: bytes)
         guard (200..<300).contains(status) else {
             let reasons = [json?["message"]] + (json?["errors"]?.array ?? []).map { $0["message"] }
             let message = excerpt(of: reasons.compactMap { $0?.string }.joined(separator: "; ").utf8, hiding: token)

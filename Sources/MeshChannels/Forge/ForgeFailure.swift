@@ -8,6 +8,7 @@ struct ForgeFailure: Error {
         /// No request was sent.
         case notSent
         case noAnswer
+        case tooLarge
         case status(Int)
     }
 
@@ -41,7 +42,7 @@ struct ForgeFailure: Error {
     }
 
     private static let gitHubPermissions =
-        "write access to contents, issues and pull requests, and read access to checks and commit statuses"
+        "write access to contents, issues and pull requests, and read access to actions and commit statuses"
 
     /// What the request has named was deleted, or has moved to another repository.
     var isGone: Bool { [.status(301), .status(404), .status(410)].contains(self.cause) }
@@ -49,7 +50,7 @@ struct ForgeFailure: Error {
     var mayHaveTakenEffect: Bool {
         switch self.cause {
         case .notSent: false
-        case .noAnswer: true
+        case .noAnswer, .tooLarge: true
         case .status(let status): status >= 500
         }
     }

@@ -20,7 +20,9 @@ struct Issue {
         self.number = json["number"]?.integer ?? 0
         self.title = json.string(at: "title")
         self.body = json["body"]?.string ?? ""
-        self.author = json["user"]?["login"]?.string ?? ""
+        // Gitea attributes an imported issue to the person who imported it.
+        let isImported = json["original_author"]?.string?.isEmpty == false
+        self.author = isImported ? "a user of another server" : json["user"]?["login"]?.string ?? ""
         self.url = json.string(at: "html_url")
         self.isOpen = json["state"] == "open"
         self.isPull = json["pull_request"]?.object != nil

@@ -14,6 +14,7 @@ struct SetupCheck {
     /// Throws if the repository cannot be read at all.
     func troubles() async throws -> [ChannelTrouble] {
         let repository = try await self.repository()
+        if !self.client.isGitHub { self.client.created = repository["created_at"]?.forgeTime ?? 0 }
         var troubles: [ChannelTrouble] = []
         if let scopes = self.client.scopes, !scopes.isEmpty, !scopes.contains("repo"), !scopes.contains("public_repo") {
             troubles.append(ChannelTrouble(text: "the token lacks the scope repo", fix: "make a token with that scope"))

@@ -21,6 +21,7 @@ struct TicketEvent {
     /// In the forge's seconds since 1970.
     var time: Int
     var text: String
+    var isEdited: Bool
     /// The number of the issue or pull request.
     var place: Int
     /// Unique within the repository.
@@ -32,6 +33,7 @@ struct TicketEvent {
         self.author = (json["user"]?["login"] ?? json["actor"]?["login"])?.string ?? ""
         self.time = (json["submitted_at"] ?? json["created_at"])?.forgeTime ?? 0
         self.text = json["body"]?.string ?? ""
+        self.isEdited = json["updated_at"]?.forgeTime ?? 0 > self.time + 1
         self.place = place
         // Each of these has a row of ids of its own.
         let row =
@@ -69,13 +71,18 @@ struct TicketEvent {
         }
     }
 
-    /// Whether a person has told the agent something. A bare approval asks for nothing.
-    var isMessage: Bool {
+    /// Whether a person has written it. It does not read the text, which may be an outsider's.
+    var isWritten: Bool {
         switch self.kind {
         case .labeled, .unlabeled, .closed, .reopened: false
         case .review(.requestsChanges): true
-        case .comment, .review, .remark:
-            !PostedComment.isOwn(self.text) && !VisibleText.of(self.text).allSatisfy(\.isWhitespace)
+        case .comment, .review, .remark: !self.text.isEmpty && !PostedComment.isOwn(self.text)
         }
+    }
+
+    /// Whether it tells the agent something. A bare approval asks for nothing.
+    var isMessage: Bool {
+        guard self.isWritten, TicketAnswers.Command(self) == nil else { return false }
+        return self.kind == .review(.requestsChanges) || !VisibleText.of(self.text).allSatisfy(\.isWhitespace)
     }
 }

@@ -28,8 +28,8 @@ struct PostedComment: Codable, Equatable, Sendable {
 }
 
 extension Ticket {
-    /// For so many milliseconds, the forge may still be working on a post that got no answer.
-    private static let doubt: UInt64 = 30_000
+    /// For 30 seconds, the forge may still be working on a post that got no answer.
+    static func mayStillAppear(sentAt time: UInt64) -> Bool { abs(Int(wallClock()) - Int(time)) < 30_000 }
 
     /// Returns false if the comment does not have the text yet, since an earlier post may still appear.
     func show(_ text: String, in comment: WritableKeyPath<TicketRecord, PostedComment>) async throws -> Bool {
@@ -38,15 +38,13 @@ extension Ticket {
         do {
             if let triedAt = self.record[keyPath: comment].triedAt {
                 let id = try await self.find(self.record[keyPath: comment])
-                guard id != nil || !(triedAt..<triedAt + Self.doubt).contains(wallClock()) else { return false }
+                guard id != nil || !Self.mayStillAppear(sentAt: triedAt) else { return false }
                 self.record[keyPath: comment].id = id
                 self.record[keyPath: comment].triedAt = nil
             }
             if try await !self.edit(comment, to: body) { try await self.post(body, as: comment) }
-        } catch let failure as ForgeFailure where failure.isGone {
-            // A token that has lost its access gets 404 too.
-            _ = try await self.client.get("")
-            guard try await self.client.getIfPresent("/issues/\(self.record[keyPath: comment].place)") == nil else {
+        } catch let failure as ForgeFailure {
+            guard try await self.client.isMissing(self.record[keyPath: comment].place, after: failure) else {
                 throw failure
             }
         }

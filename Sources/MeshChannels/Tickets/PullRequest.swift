@@ -7,7 +7,7 @@ internal import NIOHTTP1
 
 /// Opens the draft pull request of a ticket whose branch has moved.
 ///
-/// Both forges refuse a second open pull request for the same branches, so a repeated request does no harm.
+/// Gitea's refusal of a second one is not atomic, so a request whose outcome is unknown is not repeated at once.
 struct PullRequest {
     private let ticket: Ticket
 
@@ -22,7 +22,12 @@ struct PullRequest {
         var number = try await ticket.client.openPull(of: ticket.number)
         if number == nil {
             // A person may have merged the last one since the ticket was read.
-            guard try await ticket.client.get("/issues/\(ticket.number)")["state"] == "open" else { return }
+            guard try await ticket.client.issue(ticket.number)?.isOpen == true else { return }
+            if let sent = ticket.record.branch.proposedAt, Ticket.mayStillAppear(sentAt: sent) {
+                throw ForgeFailure(
+                    .status(504), "the request for a pull request of \(ticket.branch) got no answer",
+                    fix: "the channel repeats it within a minute, unless the pull request appears")
+            }
             number = try await self.open(describedBy: run.view.output?.text ?? "")
         }
         if let number { ticket.record.pulls.insert(number) }
@@ -30,6 +35,7 @@ struct PullRequest {
             number.map { "is #\($0)." } ?? "was refused by the server. The branch `\(ticket.branch)` has the work."
         ticket.record.runs[index].proposal = "The pull request " + outcome
         ticket.record.branch.head = head
+        ticket.record.branch.proposedAt = nil
         try await ticket.save()
     }
 
@@ -44,9 +50,14 @@ struct PullRequest {
             "head": .string(ticket.branch), "base": .string(base), "title": .string(title), "draft": true,
             "body": .string("Closes #\(ticket.number)\n\n\(quiet.of(answer))"),
         ]
+        ticket.record.branch.proposedAt = wallClock()
+        try await ticket.save()
         do { return try await ticket.client.send(.POST, "/pulls", request)["number"]?.integer } catch let failure
-            as ForgeFailure where [.status(409), .status(422)].contains(failure.cause)
+            as ForgeFailure where !failure.mayHaveTakenEffect
         {
+            ticket.record.branch.proposedAt = nil
+            try await ticket.save()
+            guard [.status(409), .status(422)].contains(failure.cause) else { throw failure }
             if let number = try await ticket.client.openPull(of: ticket.number) { return number }
             ticket.service.logger.warning(
                 "a pull request was refused",

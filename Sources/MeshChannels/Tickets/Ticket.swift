@@ -44,6 +44,13 @@ final class Ticket {
         scoped(digest(self.source.agent, self.idempotencyKey(of: run)), to: self.service.caller.id)
     }
 
+    /// It also reaches a retry of the run, and does not wait for the end.
+    func cancel(_ run: TicketRecord.Run) async throws {
+        guard try await self.service.record(of: self.id(of: run)) != nil else { return }
+        _ = try await self.service.actors.call(
+            SystemPath.run(self.id(of: run)), RunActor.Command.cancel, as: Ignored.self)
+    }
+
     func addNotice(_ text: String, at place: Int) {
         guard !self.record.notices.contains(where: { $0.text == text }) else { return }
         self.record.notices.append(TicketRecord.Notice(text: text, comment: PostedComment(place: place)))

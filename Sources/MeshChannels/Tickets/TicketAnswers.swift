@@ -14,18 +14,22 @@ struct TicketAnswers {
 
         var verb: Verb
         var code: String
-        var text: String
+        private var markdown: String
+
+        var text: String { VisibleText.of(self.markdown) }
 
         /// Nil for any other event.
         init?(_ event: TicketEvent) {
-            guard event.isMessage else { return nil }
-            let words = VisibleText.of(event.text).split(maxSplits: 2, whereSeparator: \.isWhitespace)
+            guard event.kind == .comment, event.isWritten else { return nil }
+            // A reply may begin with a quotation of the question.
+            let lines = event.text.markdownLines.drop { $0.hasPrefix(">") || $0.allSatisfy(\.isWhitespace) }
+            let words = lines.joined(separator: "\n").split(maxSplits: 2, whereSeparator: \.isWhitespace)
             guard let first = words.first, first.hasPrefix("/"),
                 let verb = Verb(rawValue: first.dropFirst().lowercased())
             else { return nil }
             self.verb = verb
             self.code = words.dropFirst().first?.lowercased() ?? ""
-            self.text = String(words.dropFirst(2).first?.drop(while: \.isWhitespace) ?? "")
+            self.markdown = String(words.dropFirst(2).first?.drop(while: \.isWhitespace) ?? "")
         }
     }
 
@@ -84,6 +88,8 @@ struct TicketAnswers {
                 continue
             }
             do {
+                // Other people can edit a comment too.
+                guard !event.isEdited else { throw MeshError(.invalidArgument, "its comment was edited") }
                 let answer = try self.answer(command, to: question, by: event.author, sender: entry.sender)
                 _ = try await service.engine.service(for: person).questions.commit(answer, to: question, of: run)
                 self.ticket.record.runs[index].refusal = nil

@@ -28,29 +28,22 @@ struct TicketInbox {
     func read() async throws -> Bool {
         let ticket = self.ticket
         // The issue comes first, so its text is no newer than the events.
-        guard let issue = try await ticket.client.getIfPresent("/issues/\(ticket.number)").map(Issue.init),
-            !issue.isPull
-        else {
-            try await self.stop()
-            try await ticket.save()
-            return true
-        }
+        let found = try await ticket.client.issue(ticket.number).flatMap { $0.isPull ? nil : $0 }
+        let hasLabel = found?.has(label: self.forge.label) == true
+        if found?.isOpen != true || !hasLabel { try await self.stop() }
+        guard let issue = found else { return true }
         let timeline = try await ticket.client.timeline(of: ticket.number)
-        let hasLabel = issue.has(label: self.forge.label)
         let label = timeline.last { $0.kind == .labeled || $0.kind == .unlabeled }.flatMap {
             $0.kind == .labeled ? $0 : nil
         }
         let grant = label.flatMap { hasLabel && self.admits(label: $0) ? $0 : nil }
         let endings = timeline.filter { $0.kind == .closed || $0.kind == .unlabeled }
-        if grant == nil || !issue.isOpen || endings.contains(where: { !ticket.record.seen.contains($0.key) }) {
+        if grant == nil || endings.contains(where: { !ticket.record.seen.contains($0.key) }) {
             try await self.stop()
         }
         ticket.record.seen.formUnion(endings.map(\.key))
 
-        var events = timeline
-        for pull in ticket.record.pulls.sorted() { events += try await ticket.client.discussion(ofPull: pull) }
-        events = events.enumerated().sorted { ($0.element.time, $0.offset) < ($1.element.time, $1.offset) }.map(
-            \.element)
+        let events = try await self.events(beside: timeline)
         ticket.record.participants = Set(([issue.author] + events.map(\.author)).map { $0.lowercased() })
         try await TicketAnswers(ticket).take(from: events)
         guard ticket.record.openRuns.count < Self.openRunsMax else {
@@ -62,6 +55,20 @@ struct TicketInbox {
         if !awaitsGrant, !self.forge.admits(issue.author) { ticket.record.texts.seen = issue.textDigest }
         try await ticket.save()
         return hasLabel == (label != nil) || ticket.client.now > issue.updated + Self.lagMax
+    }
+
+    /// Those of the issue and its pull requests, in order. An event may have been on two pages.
+    private func events(beside timeline: [TicketEvent]) async throws -> [TicketEvent] {
+        var events = timeline
+        for pull in self.ticket.record.pulls.sorted() {
+            let discussion = try await self.ticket.client.discussion(ofPull: pull)
+            if discussion == nil { self.ticket.record.pulls.remove(pull) }
+            events += discussion ?? []
+        }
+        for index in events.indices where events[index].time < self.ticket.client.created { events[index].author = "" }
+        var keys: Set<String> = []
+        return events.filter { keys.insert($0.key).inserted }.enumerated()
+            .sorted { ($0.element.time, $0.offset) < ($1.element.time, $1.offset) }.map(\.element)
     }
 
     private func admits(label: TicketEvent) -> Bool {
@@ -78,8 +85,7 @@ struct TicketInbox {
     /// `grant` is nil unless the issue is open and has a member's label.
     private func take(_ events: [TicketEvent], of issue: Issue, grant: TicketEvent?) async throws {
         let ticket = self.ticket
-        let written = events.filter { $0.isMessage && TicketAnswers.Command($0) == nil }
-        let messages = written.filter { self.forge.admits($0.author) }
+        let messages = events.filter { self.forge.admits($0.author) && $0.isMessage }
         let unseen = events.filter { !ticket.record.seen.contains($0.key) }
         let fresh = messages.filter { !ticket.record.seen.contains($0.key) }
         ticket.record.seen.formUnion((fresh + unseen.filter { $0.kind == .reopened }).map(\.key))
@@ -88,13 +94,13 @@ struct TicketInbox {
 
         let isNewGrant = grant.key != ticket.record.grant
         if isNewGrant { self.accept(issue, with: grant) }
-        ticket.record.isActive = self.forge.admits(issue.author) || ticket.record.texts.accepted == issue.textDigest
+        ticket.record.isActive = true
         // The button that reopens an issue with a comment posts the comment first.
         let reopening = unseen.last { $0.kind == .reopened }.flatMap { event in
             messages.last { ticket.record.unsent.contains($0.key) && $0.time >= event.time - Self.skew }
         }
         guard let trigger = isNewGrant ? grant : fresh.last ?? reopening else { return }
-        guard ticket.record.isActive else {
+        guard self.forge.admits(issue.author) || ticket.record.texts.accepted == issue.textDigest else {
             return ticket.addNotice(CommentText.needsLabel(self.forge.label), at: trigger.place)
         }
         (ticket.record.title, ticket.record.url) = (VisibleText.ofTitle(issue.title), issue.url)
@@ -103,7 +109,7 @@ struct TicketInbox {
         let gate = try await ticket.service.sessionQueue.gate(at: ticket.sessionPath())
         let isBlank = gate.conversation.count == 0 && gate.running.isEmpty && ticket.record.openRuns.isEmpty
         let included = messages.filter { isBlank || ticket.record.unsent.contains($0.key) }
-        let others = written.count - messages.count
+        let others = events.count { !self.forge.admits($0.author) && $0.isWritten }
         let input = TicketInput(
             ticket: ticket.name, issue: isBlank || ticket.record.texts.sent != issue.textDigest ? issue : nil,
             isByMember: self.forge.admits(issue.author), labeler: isNewGrant ? grant.author : nil, messages: included,
@@ -129,16 +135,16 @@ struct TicketInbox {
     /// Cancels the newest run first, so that none of those that wait begins.
     private func stop() async throws {
         let ticket = self.ticket
-        for run in ticket.record.runs.reversed() {
-            guard try await ticket.service.record(of: ticket.id(of: run)) != nil else {
-                if run.input != nil { ticket.record.takeBack(run) }
-                ticket.record.runs.removeAll { $0.event == run.event && $0.input != nil }
+        for (index, run) in ticket.record.runs.enumerated().reversed() {
+            if run.start == .untried {
+                ticket.record.takeBack(ticket.record.runs.remove(at: index))
                 continue
             }
-            let path = SystemPath.run(ticket.id(of: run))
-            _ = try await ticket.service.actors.call(path, RunActor.Command.cancel, as: Ignored.self)
+            if run.input != nil { ticket.record.runs[index].start = .revoked }
+            try await ticket.cancel(run)
         }
         ticket.record.isActive = false
         ticket.record.branch.watchedUntil = nil
+        try await ticket.save()
     }
 }

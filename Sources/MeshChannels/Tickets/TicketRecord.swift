@@ -14,11 +14,15 @@ struct TicketRecord: Codable, Equatable, Sendable {
 
     /// A run that the channel has started, or is about to start.
     struct Run: Codable, Equatable, Sendable {
+        /// A start that was tried may still take effect, so it is completed even if the run is then canceled.
+        enum Start: String, Codable, Sendable { case untried, tried, revoked }
+
         /// The key of the event for which it starts.
         var event: String
         var sender: String
         /// Nil once the run has started.
         var input: String?
+        var start = Start.untried
         /// The keys of the messages in its input.
         var messages: Set<String>
         var comment: PostedComment
@@ -30,7 +34,7 @@ struct TicketRecord: Codable, Equatable, Sendable {
         var ended: String?
 
         private enum CodingKeys: String, CodingKey {
-            case event, sender, input, messages, comment, refusal, proposal, ended
+            case event, sender, input, start, messages, comment, refusal, proposal, ended
         }
     }
 
@@ -53,15 +57,19 @@ struct TicketRecord: Codable, Equatable, Sendable {
         var failuresInARow = 0
         /// The head, if all its checks so far have passed.
         var passed: String?
+        /// When a request for a pull request was sent whose outcome is unknown.
+        var proposedAt: UInt64?
 
-        private enum CodingKeys: String, CodingKey { case head, watchedUntil, failures, failuresInARow, passed }
+        private enum CodingKeys: String, CodingKey {
+            case head, watchedUntil, failures, failuresInARow, passed, proposedAt
+        }
     }
 
     var title = ""
     var url = ""
     /// The key of the member's label that was handled last.
     var grant: String?
-    /// The issue is open and has a member's label, and its text is one that the model may get.
+    /// The issue is open and has a member's label.
     var isActive = false
     var texts = Texts()
     /// The keys of the events that can no longer start or cancel a run.

@@ -60,9 +60,11 @@ struct TicketRuns {
             if ticket.record.branch.head == nil {
                 ticket.record.branch.head = try await ticket.client.head(of: ticket.branch) ?? ""
             }
+            if entry.start == .untried { ticket.record.runs[index].start = .tried }
             try await ticket.save()
             do {
                 if try await self.service.record(of: ticket.id(of: entry)) == nil { try await self.start(entry) }
+                if entry.start == .revoked { try await ticket.cancel(entry) }
                 ticket.record.runs[index].input = nil
                 let title = GateActor.Command.rename(title: "\(ticket.name) \(ticket.record.title)".clipped(to: 200))
                 _ = try await self.service.actors.call(ticket.sessionPath(), title, as: Ignored.self)
@@ -95,6 +97,7 @@ struct TicketRuns {
         start.onBusy = .steer
         start.sharesSessionsSettings = true
         start.isNeverResent = true
+        start.identity = ticket.id(of: entry)
         if self.service.engine.agent(self.source.agent)?.takesBases == true,
             try await FileTable.read(at: ticket.sessionPath(), using: self.service.actors).takesBase
         {
@@ -110,8 +113,12 @@ struct TicketRuns {
     private func show(_ id: String, _ record: RunRecord?, at index: Int) async throws {
         let ticket = self.ticket
         let text = CommentText(run: id, of: ticket)
-        // A retry has taken over.
-        ticket.record.runs[index].ended = nil
+        if ticket.record.runs[index].ended != nil {
+            // A retry has taken over, with the same input.
+            ticket.record.runs[index].ended = nil
+            ticket.record.unsent.subtract(ticket.record.runs[index].messages)
+            ticket.record.texts.sent = ticket.record.texts.sent ?? ticket.record.texts.accepted
+        }
         if let record, record.open != nil, record.status != .inputRequired {
             ticket.record.runs[index].refusal = nil
             _ = try await ticket.show(text.progress(of: record), in: \.runs[index].comment)
@@ -140,23 +147,38 @@ struct TicketRuns {
         let note = failure == nil ? ticket.record.runs[index].proposal : CommentText.pullRequestIsLate
         guard try await ticket.show(text.ending(of: run.view, note: note), in: \.runs[index].comment) else { return }
         if let failure { throw failure }
-        if try await self.hasLostInput(run) { self.takeBack(run.input.text, at: index) }
-        if run.status == .completed { ticket.record.unsent.subtract(ticket.record.runs[index].messages) }
+        if try await self.hasLostInput(run) { try await self.takeBack(run, at: index) }
         ticket.record.runs[index].ended = id
     }
 
     /// A later run may rely on the lost input, so that gets it at once. Otherwise it waits for the next message.
-    private func takeBack(_ input: String, at index: Int) {
+    private func takeBack(_ run: RunHistory, at index: Int) async throws {
         let runs = self.ticket.record.runs
-        guard self.ticket.record.isActive, index < runs.count - 1, !runs.contains(where: { $0.event.hasSuffix("+") })
-        else {
+        var again = TicketRecord.Run(
+            event: runs[index].event + "+", sender: runs[index].sender, input: run.input.text,
+            messages: runs[index].messages,
+            comment: PostedComment(place: runs[index].comment.place))
+        // A repeat has the messages that have steered the lost run too. It is itself never repeated.
+        if let repeated = runs.first(where: { $0.event.hasSuffix("+") }) {
+            if repeated.event == runs[index].event || !repeated.messages.isSuperset(of: again.messages) {
+                self.ticket.record.takeBack(runs[index])
+            }
+            return
+        }
+        var hasSuccessor = false
+        for later in runs[(index + 1)...] {
+            guard let other = try await self.service.find(self.ticket.id(of: later)), other.record.joined == run.id
+            else {
+                hasSuccessor = true
+                continue
+            }
+            again.input?.append("\n\n" + other.input.text)
+            again.messages.formUnion(later.messages)
+        }
+        guard hasSuccessor, run.record.joined == nil, self.ticket.record.isActive else {
             return self.ticket.record.takeBack(runs[index])
         }
-        let lost = runs[index]
-        self.ticket.record.runs.append(
-            TicketRecord.Run(
-                event: lost.event + "+", sender: lost.sender, input: input, messages: lost.messages,
-                comment: PostedComment(place: lost.comment.place)))
+        self.ticket.record.runs.append(again)
     }
 
     /// A session gets nothing of a run that is canceled before it begins, or that fails before its first tool.
