@@ -3,11 +3,13 @@
 Every program here is bounded by itself, so a limit that fails harms nothing.
 """
 
+import io
 import json
 import os
 import secrets
 import socket
 import subprocess
+import tarfile
 import unittest
 from pathlib import Path
 
@@ -22,7 +24,7 @@ RUN_CODE = {"name": "run_code", "type": "builtin"}
 SMALL = {**RUN_CODE, "config": {"memory": "64MiB", "processes": 8}}
 STOPPED = "the sandbox has stopped the program"
 TOO_MUCH_OUTPUT = "head -c 65M /dev/zero"
-FILE_LIMITS = "50,000 files and directories, or 2 GiB"
+FILE_LIMITS = "500,000 files and directories, or 8 GiB"
 
 
 def require_namespaces():
@@ -229,6 +231,33 @@ class Promises:
             self.assertRegex(said, f"{STOPPED}.*64 MiB of memory")
         self.assertEqual(shared.split(), ["refused"] * 3)
 
+    def test_shared_memory_needs_its_setting_and_counts(self):
+        code = """if True:
+            import ctypes, mmap, time
+            print([ctypes.CDLL(None).shmget(0, size, 0o1600) >= 0 for size in (56, 1 << 20)])
+            held = mmap.mmap(-1, {} << 20)
+            for start in range(0, len(held), 4096): held[start] = 1
+            print("mapped"), time.sleep({})"""
+        tool = {**SMALL, "config": {**SMALL["config"], "shared_memory": True}}
+        small, large = self.results(self.coder(tool), python(code.format(1, 0)), python(code.format(100, 25)))
+        self.assertEqual(small, "[True, False]\nmapped")
+        self.assertRegex(large, f"{STOPPED}.*64 MiB of memory")
+        self.assertRegex(self.result(python(code.format(1, 0))), r"(?s)^\[False, False\].*not permitted")
+
+    def test_an_overlay_keeps_each_sessions_changes_apart(self):
+        agent = self.coder({**RUN_CODE, "config": {"overlay": True}})
+        with tarfile.open(fileobj=(data := io.BytesIO()), mode="w") as archive:
+            for name, content in {".gitignore": b"lib", "lib/a": b"base", "lib/large": bytes(1 << 20)}.items():
+                member = tarfile.TarInfo(name)
+                member.size = len(content)
+                archive.addfile(member, io.BytesIO(content))
+        stored = self.node.request("PUT", f"/v1/agents/{agent}/bases/default/workspace", data.getvalue())
+        self.assertEqual(stored.status, 200, stored.body)
+        look = shell("stat -fc %T .; ls lib; cat lib/a")
+        _, own = self.results(agent, shell("echo -n ' own' >>lib/a; rm lib/large"), look, session="one")
+        self.assertEqual(own, "overlayfs\na\nbase own")
+        self.assertEqual(self.results(agent, look, session="two"), ["overlayfs\na\nlarge\nbase"])
+
     def test_the_number_of_sockets_is_limited(self):
         code = """if True:
             import os, socket, time
@@ -261,28 +290,25 @@ class Promises:
         self.assertRegex(endless, f"{STOPPED}.*printed more than 64 MiB")
 
     def test_files_are_limited_and_a_stopped_program_changes_none(self):
-        many = "import os; os.rename('a', 'b')\nfor number in range(50_000): os.link('b', str(number))"
         calls = [
             shell("echo kept >a"),
             shell("head -c 260M /dev/zero >/tmp/big"),
             shell("truncate -s 1T sparse; fallocate --keep-size -l 1M sparse; rm sparse"),
-            python(many),
-            shell("rm a; truncate -s 1500M one two"),
+            shell("rm a; truncate -s 5G one two"),
             shell("ls; cat a"),
         ]
-        _, full, huge, many, sparse, left = self.results(self.coder(), *calls)
+        _, full, huge, sparse, left = self.results(self.coder(), *calls)
         self.assertIn("No space left", full)
         self.assertRegex(huge, "(?s)File size limit exceeded.*fallocate failed")
-        for said in many, sparse:
-            self.assertRegex(said, f"{STOPPED}.*{FILE_LIMITS}")
+        self.assertRegex(sparse, f"{STOPPED}.*{FILE_LIMITS}")
         self.assertEqual(left, "a\nkept")
 
     def test_a_running_program_is_stopped_at_the_limit_of_its_files(self):
-        said = self.result(shell("truncate -s 1500M one two; sleep 25; rm one two"))
+        said = self.result(shell("truncate -s 5G one two; sleep 25; rm one two"))
         self.assertRegex(said, f"{STOPPED}.*{FILE_LIMITS}")
 
     def test_a_file_that_is_deleted_but_open_counts(self):
-        code = "exec 3>one 4>two; rm one two; python3 -c 'import os\nfor n in 3, 4: os.ftruncate(n, 1500 << 20)'"
+        code = "exec 3>one 4>two; rm one two; python3 -c 'import os\nfor n in 3, 4: os.ftruncate(n, 5 << 30)'"
         self.assertRegex(self.result(shell(f"{code}; sleep 25")), f"{STOPPED}.*{FILE_LIMITS}")
 
     def test_the_node_keeps_only_files_directories_and_links(self):

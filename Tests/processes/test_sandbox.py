@@ -175,6 +175,8 @@ class Teams(SandboxCase, AccessCase):
             program("", sandbox={"read": ["/etc"]}),
             program("", environment={"KEY": "${HOME}"}),
             {**RUN_CODE, "config": {"read": ["/etc"]}},
+            {**RUN_CODE, "config": {"image": "registry.example.com/ci:7"}},
+            {**RUN_CODE, "config": {"shared_memory": True}},
             {**RUN_CODE, "config": {"memory": "1TiB"}},
         ]:
             self.apply_as(key, "Agent", "coder", self.agent_spec(model, tools=[tool]), status=403)

@@ -139,7 +139,9 @@ class Scratch(WorkspaceCase):
 
     def test_a_team_may_set_it(self):
         key = self.key("admin", namespace="blue")
-        self.apply_as(key, "Agent", "builder", self.agent_spec(self.obedient, tools=[with_scratch("target")]))
+        self.apply_as(
+            key, "Agent", "builder", self.agent_spec(self.obedient, tools=[with_scratch("target", overlay=True)])
+        )
         self.assertEqual(json.loads(self.run_as(key, "builder", rounds(FILL, LOOK))["output"])[1], FILLED)
         spec = self.agent_spec(self.obedient, tools=[with_scratch("target", memory="1GiB")])
         self.apply_as(key, "Agent", "builder", spec, status=403)

@@ -164,7 +164,7 @@ class Routes(FilesCase):
             (tar({"a": "", "b\nc": ""}), 400, "control character"),
             (start + header("pipe", type=tarfile.FIFOTYPE) + end, 400, "no plain file"),
             (start + header("b", type=tarfile.LNKTYPE, linkname="missing") + end, 400, "hard link"),
-            (start + header("huge", size=(2 << 30) + 1), 413, FILE_LIMITS),
+            (start + header("huge", size=(8 << 30) + 1), 413, FILE_LIMITS),
         ]:
             with self.subTest(word):
                 self.assertIn(word, json.dumps(self.put(self.name, body, status=status, replace="true")))
@@ -173,7 +173,7 @@ class Routes(FilesCase):
     def test_a_put_of_too_many_files_changes_nothing(self):
         self.put(self.name, {"a": "kept"})
         # Each member has 100 directories above it.
-        said = self.put(self.name, {f"{number}{'/d' * 100}": "" for number in range(500)}, status=413)
+        said = self.put(self.name, {f"{number}{'/d' * 100}": "" for number in range(5000)}, status=413)
         self.assertIn(FILE_LIMITS, said["error"]["message"])
         self.assertEqual(self.files(self.workspace), {"a": "kept"})
 
@@ -403,7 +403,7 @@ class Commands(FilesCase):
         self.put(self.name, {"a": "1"})
         top = self.directory({"a/b": "1", "odd/x\ny": "", "large/one": "", "large/two": ""})
         for path in (top / "large").iterdir():
-            os.truncate(path, 1500 << 20)
+            os.truncate(path, 5 << 30)
         for arguments, status, word in [
             (("put", top / "missing", *self.session), 2, "no file or directory"),
             (("put", top / "odd", *self.session), 2, "rename it"),
