@@ -96,7 +96,8 @@ class Bases(WithBases, SandboxCase):
     def test_a_node_without_overlays_copies_the_base(self):
         require_sandbox()
         # An overlay cannot keep its changes in another one, as in a container without a volume.
-        top, data = self.directory(dict.fromkeys(["lower", "upper", "work"])), self.mesh.folder / "layered"
+        top, data = self.directory(dict.fromkeys(["lower", "upper", "work"])), self.mesh.folder / "layered/workspaces"
+        data.parent.mkdir(0o700)
         data.mkdir()
         mount = f"mount -t overlay -o lowerdir={top}/lower,upperdir={top}/upper,workdir={top}/work overlay {data}"
         prefix = [shutil.which("unshare"), "--mount", "sh", "-ec", mount + '; exec "$@"', "sh"]

@@ -8,7 +8,7 @@ import types
 import unittest
 from pathlib import Path
 
-from deployment_support import require_sandbox
+from deployment_support import require_sandbox, run
 from sample_images import LOGIN, Image, Registry, shell_image, web_image
 from sandbox_support import RUN_CODE, STOPPED, SandboxCase, processes_with, python, rounds, shell
 from scripted import Call
@@ -73,7 +73,7 @@ class ImageCase(Working, SandboxCase):
         self.addCleanup(self.node.kill)
 
     def leftovers(self):
-        data = Path(f"/proc/{self.node.process.pid}/root{self.node.data}")
+        data = self.node.data
         return {
             path.parent.parent.name for name in ("layout", "root") for path in data.glob(f"workspaces/*/state/{name}")
         }
@@ -158,7 +158,9 @@ class Images(ImageCase):
 
     def test_a_full_disk_is_named(self):
         (data := self.mesh.folder / "small").mkdir(mode=0o700)
-        self.other_node("small", f"mount -t tmpfs -o size=1g,mode=700 tmpfs {data}")
+        run("mount", "-t", "tmpfs", "-o", "size=1g,mode=700", "tmpfs", data)
+        self.addCleanup(run, "umount", "--lazy", data)
+        self.other_node("small", "true")
         large = shell_image(self.mesh.folder).add("truncate -s 1100M zeros")
         self.assertIn("this node's disk has no room for the image", self.result(VERSION, self.pushed(large, "large")))
         self.assertEqual(self.leftovers(), set())
@@ -178,7 +180,7 @@ class Images(ImageCase):
         self.put(agent, SHOP)
         tests = shell(WITH_DATABASE.format("python3 -m unittest; pg_ctl -s -D /tmp/db stop"))
         for number, said in enumerate(self.results(agent, tests, tests, session="s"), 1):
-            self.assertRegex(said, f"(?s)^order {number}\n.*Ran 1 test.*OK$")
+            self.assertRegex(said, f"(?sm)^order {number}\n.*Ran 1 test.*OK$")
 
     def test_the_nodes_own_servers_run_with_shared_memory(self):
         agent = self.coder({**RUN_CODE, "timeout": "2m", "config": {"shared_memory": True, "scratch": []}})

@@ -124,12 +124,11 @@ def variables() -> dict[str, str]:
 
 
 def copy() -> None:
-    is_archive = "registry" not in REQUEST
     os.mkdir(LAYOUT.parent)
-    # umoci reads no zstd.
-    form = "--dest-oci-accept-uncompressed-layers" if is_archive else "--dest-compress-format=gzip"
-    skopeo("copy", "--quiet", "--remove-signatures", form, REQUEST["source"], f"oci:{LAYOUT}:image")
-    if is_archive and (digest := current_digest()) != REQUEST["digest"]:
+    # umoci reads no zstd, and skopeo 1.9 labels an archive's layers as gzip even if it does not compress them.
+    form = "--dest-compress-format=gzip", "--dest-compress-level=1"
+    skopeo("copy", "--quiet", "--remove-signatures", *form, REQUEST["source"], f"oci:{LAYOUT}:image")
+    if "registry" not in REQUEST and (digest := current_digest()) != REQUEST["digest"]:
         sys.exit(f"the file has the image {digest}, and this run needs {REQUEST['digest']}; give all nodes one file")
     owner = os.stat(".")
     for path in paths():
