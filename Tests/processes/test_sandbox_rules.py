@@ -176,8 +176,8 @@ class Rules(ProxyCase):
         site = self.site()
         urls = ["https://other.test/a/b", "http://127.0.0.2/c", f"http://{site.host}/d"]
         said = self.sh(f"curl -sf {' '.join(urls)} http://odd.test:81", {"url": site.url})
-        for url in urls:
-            self.assertIn(f'{{url: "{url}"}}', said)
+        for prefix in "https://other.test/a", "http://127.0.0.2", f"http://{site.host}":
+            self.assertIn(f'{{url: "{prefix}"}}', said)
         self.assertIn("the host odd.test was refused", said)
         self.assertEqual((said.count("was refused"), site.seen), (4, []))
 
