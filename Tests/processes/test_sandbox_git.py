@@ -143,7 +143,7 @@ class Git(ProxyCase):
             for n in 1 2; do git commit -qm $n --allow-empty; done
             git commit -q --allow-empty --amend && git rebase -qi HEAD~ && git commit -q --allow-empty
             EDITOR="sed -i 's/^2$/a b/'" git commit -q --allow-empty --amend; git log --format=%s
-            echo $SHELL"""
+            git config core.editor vim; git commit -q --allow-empty --amend &>/dev/null; echo $SHELL"""
         self.assertEqual(self.result(shell(code)), "Aborting commit due to empty commit message.\na b\n1\n/bin/bash")
 
     def test_an_admin_gives_git_settings_but_no_credentials(self):

@@ -51,5 +51,7 @@ def user_files() -> dict[str, str]:
     return {
         "/etc/passwd": f"sandbox:x:{SANDBOX_ID}:{SANDBOX_ID}::/tmp:/bin/bash\n",
         "/etc/group": f"sandbox:x:{SANDBOX_ID}:\n",
+        # A repository's own settings may name Vim, which waits even without a terminal.
+        "/etc/vim/vimrc": "autocmd VimEnter */.git/* qall\n",
         **git_files(),
     }
