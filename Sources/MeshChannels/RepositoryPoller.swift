@@ -30,8 +30,8 @@ final class RepositoryPoller {
     private var checked: (token: APIKey?, at: ContinuousClock.Instant)?
     private var revisited = ContinuousClock.now
     private var mistakes: [ChannelTrouble] = []
-    /// The status of each run that the last poll has left open.
-    private var watched: [Int: [String: RunStatus]] = [:]
+    /// The progress of each run that the last poll has left open.
+    private var watched: [Int: [String: TicketRuns.Progress]] = [:]
 
     init(_ client: ForgeClient, service: AgentService, publicURL: String?) {
         self.client = client
@@ -110,6 +110,7 @@ final class RepositoryPoller {
         let period = self.mistakes.isEmpty ? Self.checkPeriod : min(self.source.forge.poll * 4, .seconds(60))
         if let checked = self.checked, checked.token == token, checked.at + period > .now { return }
         self.checked = nil
+        self.client.skipsCheckRuns = false
         self.mistakes = try await SetupCheck(client: self.client, hasSeenLabel: hasSeenLabel).troubles()
         self.checked = (token, .now)
     }
@@ -187,6 +188,7 @@ final class RepositoryPoller {
     private func update(_ number: Int, in record: inout RepositoryRecord) async throws {
         let ticket = try await self.load(number)
         record.open.insert(number)
+        defer { if ChannelFlaw.current == .droppedChange { record.due.remove(number) } }
         var failure: (any Error)?
         // A ticket that cannot be read still gets the answers of its runs.
         do {
@@ -204,7 +206,7 @@ final class RepositoryPoller {
 
     private func followRuns() async throws {
         for (number, runs) in self.watched {
-            for (id, status) in runs where try await self.service.record(of: id)?.status != status {
+            for (id, last) in runs where try await self.service.record(of: id).map(TicketRuns.Progress.init) != last {
                 self.watched[number] = try await TicketRuns(self.load(number)).update()
                 break
             }

@@ -58,7 +58,9 @@ extension ForgeClient {
 
     /// The issue whose branch a pull request has. Anybody can give a fork's branch such a name, so that is nil.
     static func ticket(ofPull json: JSONValue) -> Int? {
-        guard let branch = json["head"]?["ref"]?.string, let origin = json["head"]?["repo"]?["full_name"]?.string,
+        // Once the branch is deleted, Gitea has its name only in `label`.
+        let field = json["head"]?["ref"]?.string?.hasPrefix("refs/pull/") == true ? "label" : "ref"
+        guard let branch = json["head"]?[field]?.string, let origin = json["head"]?["repo"]?["full_name"]?.string,
             origin == json["base"]?["repo"]?["full_name"]?.string,
             let number = branch.split(separator: "-").last.flatMap({ Int($0) })
         else { return nil }
@@ -79,14 +81,17 @@ extension ForgeClient {
 
     /// A fine-grained token cannot read check runs, but it can be allowed to read the runs of workflows.
     private func checkRuns(of commit: String) async throws -> [JSONValue] {
-        for (path, key) in [
+        let lists = [
             ("/commits/\(commit)/check-runs", "check_runs"), ("/actions/runs?head_sha=\(commit)", "workflow_runs"),
-        ] {
+        ]
+        for (path, key) in lists.dropFirst(self.skipsCheckRuns ? 1 : 0) {
             do {
                 let runs = try await self.list(path, key: key).items
                 self.lacksChecks = false
                 return runs
-            } catch let failure as ForgeFailure where failure.cause == .status(403) || failure.isGone {}
+            } catch let failure as ForgeFailure where failure.cause == .status(403) || failure.isGone {
+                if !failure.isGone { self.skipsCheckRuns = true }
+            }
         }
         self.lacksChecks = true
         return []
@@ -102,7 +107,8 @@ extension ForgeClient {
         func outcome(_ result: JSONValue) -> String {
             (result["conclusion"] ?? result["state"] ?? result["status"])?.string ?? "pending"
         }
-        let failures = results.filter { ["failure", "error", "timed_out"].contains(outcome($0)) }.map { result in
+        let failing = ["failure", "error", "timed_out", "startup_failure"]
+        let failures = results.filter { failing.contains(outcome($0)) }.map { result in
             let name = (result["context"] ?? result["name"])?.string ?? ""
             let output = ["title", "summary"].compactMap { result["output"]?[$0]?.string }.joined(separator: "\n")
             return Checks.Failure(

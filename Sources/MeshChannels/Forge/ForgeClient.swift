@@ -36,10 +36,12 @@ final class ForgeClient {
     var created = 0
     /// The token may not read GitHub's check runs, nor those of its workflows.
     var lacksChecks = false
+    /// GitHub has refused the check runs. A refusal counts against the rate limit, so it is not asked at each poll.
+    var skipsCheckRuns = false
     private let http: OutboundClient
     /// Answers with an `ETag`. GitHub does not count a request that finds one unchanged.
     private var cache: [String: Answer] = [:]
-    private var limitedUntil: ContinuousClock.Instant?
+    private var limit: (token: APIKey, end: ContinuousClock.Instant)?
 
     init(_ source: TicketSource, http: OutboundClient) {
         self.source = source
@@ -133,11 +135,11 @@ final class ForgeClient {
     }
 
     private func exchange(_ method: HTTPMethod, _ path: String, body: JSONValue?) async throws -> Answer {
-        if let end = self.limitedUntil, end > .now { throw Self.limited(.notSent) }
         let token: APIKey
         do { token = try await self.source.forge.token.resolve() } catch {
             throw ForgeFailure(.notSent, error.message, fix: error.hint)
         }
+        if let limit = self.limit, limit.token == token, limit.end > .now { throw Self.limited(.notSent) }
         let url = self.root + (path.hasPrefix("/orgs/") ? "" : "/repos/\(self.source.repository)") + path
         var request = HTTPClientRequest(posting: body ?? .null, to: try Endpoint(url), key: token, in: "Authorization")
         request.method = method
@@ -162,7 +164,7 @@ final class ForgeClient {
             let reasons = [json?["message"]] + (json?["errors"]?.array ?? []).map { $0["message"] }
             let message = excerpt(of: reasons.compactMap { $0?.string }.joined(separator: "; ").utf8, hiding: token)
             if let pause = self.pause(after: status, headers, message) {
-                self.limitedUntil = .now + pause
+                self.limit = (token, .now + pause)
                 throw Self.limited(.status(429))
             }
             throw ForgeFailure(

@@ -14,6 +14,7 @@ struct Issue {
     var isPull: Bool
     /// In the forge's seconds since 1970.
     var updated: Int
+    var commentCount: Int
     private var labels: [String]
 
     init(_ json: JSONValue) {
@@ -27,6 +28,7 @@ struct Issue {
         self.isOpen = json["state"] == "open"
         self.isPull = json["pull_request"]?.object != nil
         self.updated = json["updated_at"]?.forgeTime ?? 0
+        self.commentCount = json["comments"]?.integer ?? 0
         self.labels = (json["labels"]?.array ?? []).map { ($0["name"] ?? $0).text.lowercased() }
     }
 

@@ -7,6 +7,8 @@ internal import MeshRuns
 struct CommentText {
     private static let questionsMax = 5
     private static let promptBytesMax = 10_000
+    /// In milliseconds.
+    private static let startingTime: UInt64 = 3_000
 
     private let run: String
     private let ticket: Ticket
@@ -38,7 +40,8 @@ struct CommentText {
     func progress(of record: RunRecord) -> String {
         if let turn = record.joined { return self.joined(turn) }
         let cause: String
-        switch WaitReason(of: record) {
+        // People are notified of a comment's first text, and every run begins with a short wait.
+        switch wallClock() < record.created + Self.startingTime ? nil : WaitReason(of: record) {
         case nil, .delay?: return self.signed("**Working** on this.")
         case .model?: cause = "the model's provider, which is down or at a limit"
         case .queue?: cause = "earlier work, which goes first"

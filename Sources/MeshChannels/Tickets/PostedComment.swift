@@ -36,7 +36,7 @@ extension Ticket {
         guard self.record[keyPath: comment].shown != digest(text) else { return true }
         let body: JSONValue = ["body": .string(self.record[keyPath: comment].firstLine + "\n" + text)]
         do {
-            if let triedAt = self.record[keyPath: comment].triedAt {
+            if let triedAt = self.record[keyPath: comment].triedAt, ChannelFlaw.current != .unsoughtMark {
                 let id = try await self.find(self.record[keyPath: comment])
                 guard id != nil || !Self.mayStillAppear(sentAt: triedAt) else { return false }
                 self.record[keyPath: comment].id = id

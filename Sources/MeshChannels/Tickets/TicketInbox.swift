@@ -54,7 +54,8 @@ struct TicketInbox {
         let awaitsGrant = hasLabel && (label == nil || grant != nil && grant?.key != ticket.record.grant)
         if !awaitsGrant, !self.forge.admits(issue.author) { ticket.record.texts.seen = issue.textDigest }
         try await ticket.save()
-        return hasLabel == (label != nil) || ticket.client.now > issue.updated + Self.lagMax
+        let isWhole = hasLabel == (label != nil) && timeline.count { $0.kind == .comment } >= issue.commentCount
+        return isWhole || ticket.client.now > issue.updated + Self.lagMax
     }
 
     /// Those of the issue and its pull requests, in order. An event may have been on two pages.

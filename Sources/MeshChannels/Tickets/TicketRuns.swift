@@ -9,6 +9,17 @@ internal import MeshStore
 
 /// Starts the runs that a ticket's record names, and keeps the comment of each true.
 struct TicketRuns {
+    /// When this changes, the run's comment changes too. A record's own status says nothing of questions.
+    struct Progress: Equatable {
+        private let status: RunStatus
+        private let questions: [String]?
+
+        init(of record: RunRecord) {
+            self.status = record.status
+            self.questions = record.open?.questions
+        }
+    }
+
     /// So many runs that have failed are watched for a retry.
     private static let endedMax = 3
     /// The input has caused these, so it would fail the next run too.
@@ -21,16 +32,16 @@ struct TicketRuns {
     private var service: AgentService { self.ticket.service }
     private var source: TicketSource { self.ticket.source }
 
-    /// Returns the status of each run that is still open. A failure with one run does not hold up the others.
-    func update() async throws -> [String: RunStatus] {
+    /// Returns the progress of each run that is still open. A failure with one run does not hold up the others.
+    func update() async throws -> [String: Progress] {
         var failure: (any Error)?
         do { try await self.startRuns() } catch let error where !(error is KeptValueHasChanged) { failure = error }
-        var open: [String: RunStatus] = [:]
+        var open: [String: Progress] = [:]
         var finished: Set<String> = []
         for (index, entry) in self.ticket.record.runs.enumerated() where entry.input == nil {
             let id = try await self.service.latest(of: self.ticket.id(of: entry))
             let record = try await self.service.record(of: id)
-            if let record, record.open != nil { open[id] = record.status }
+            if let record, record.open != nil { open[id] = Progress(of: record) }
             do {
                 if entry.ended != id { try await self.show(id, record, at: index) }
             } catch let error as ForgeFailure where !error.stopsPoll { failure = error }
@@ -119,7 +130,7 @@ struct TicketRuns {
             ticket.record.unsent.subtract(ticket.record.runs[index].messages)
             ticket.record.texts.sent = ticket.record.texts.sent ?? ticket.record.texts.accepted
         }
-        if let record, record.open != nil, record.status != .inputRequired {
+        if let record, let open = record.open, open.questions == nil {
             ticket.record.runs[index].refusal = nil
             _ = try await ticket.show(text.progress(of: record), in: \.runs[index].comment)
             return

@@ -126,7 +126,7 @@ package struct OpenRun: Sendable {
     /// Never empty.
     package var providers: ProviderWaits?
     /// The ids of the open questions, with those of descendants. Never empty.
-    var questions: [String]?
+    package var questions: [String]?
     /// Some names of the signals that it has not received.
     var unreceived: [String]?
 
