@@ -14,9 +14,3 @@ def copy_template(name: str, project: Path) -> Path:
     for part in ("common", name):
         shutil.copytree(TEMPLATES / part, project, dirs_exist_ok=True, ignore=shutil.ignore_patterns("__pycache__"))
     return project
-
-
-def with_stored_secrets(definition: str) -> str:
-    """The coder's definition, once its user has followed docs/guides/coder.md."""
-    definition = definition.replace("# headers:", "headers:").replace("# api_key:", "api_key:")
-    return definition.replace("${SAMPLE_TICKETS_SECRET}", "${secret:tickets}")

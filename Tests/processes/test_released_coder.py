@@ -1,7 +1,8 @@
-"""The deployed template `coder` turns a ticket into a pull request, although its node dies during the push."""
+"""A project from 0.5.0's template `coder` opens its pull request, although its node dies during the push."""
 
 import json
 import runpy
+import tarfile
 import threading
 import unittest
 
@@ -11,13 +12,13 @@ from git_support import git, needs_git
 from sandbox_support import require_namespaces, shell
 from scripted import Call, Status
 from service_mocks import Service
-from support import PATIENCE, Mesh, wait_until
-from template_support import TEMPLATES, copy_template, with_stored_secrets
+from support import PATIENCE, ROOT, Mesh, wait_until
 from workspace_support import edit, of_run
 from write_support import host_of_command, writes_of
 
-GITHUB, TICKET = (runpy.run_path(str(TEMPLATES / f"coder/sample/{name}.py")) for name in ("fake_github", "ticket"))
-SAMPLE = f"http://127.0.0.1:{GITHUB['PORT']}"
+# `git archive 5871295:cluster/templates/coder | xz`
+TEMPLATE = ROOT / "Tests/fixtures/5871295/coder.tar.xz"
+SAMPLE = "http://127.0.0.1:8741"
 SECRETS = {"git": "eC1hY2Nlc3MtdG9rZW46NGtROXoy", "github": "token-4kQ9z2Lw7Xc1"}
 BRANCH = "agent/issue-1"
 PULL_REQUEST = {"head": BRANCH, "base": "main", "title": "Count quantities", "body": "Fixes #1."}
@@ -43,8 +44,14 @@ def follow_script(request):
     return [Call(*list(CALLS.values())[len(results)]) if len(results) < len(CALLS) else results[-1]]
 
 
+def with_stored_secrets(definition):
+    """The definition, once its user has followed the guide of 0.5.0."""
+    definition = definition.replace("# headers:", "headers:").replace("# api_key:", "api_key:")
+    return definition.replace("${SAMPLE_TICKETS_SECRET}", "${secret:tickets}")
+
+
 @needs_git
-class CoderTemplate(AgentCase):
+class ReleasedCoder(AgentCase):
     @classmethod
     def setUpClass(cls):
         require_namespaces()
@@ -52,7 +59,11 @@ class CoderTemplate(AgentCase):
     def setUp(self):
         """The sample serves the packages and the pull requests. Its repository is private here, and has TLS."""
         self.mesh = self.enterContext(Mesh())
-        self.github = self.enterContext(GITHUB["FakeGitHub"](self.mesh.folder / "github"))
+        self.project = self.mesh.folder / "coder"
+        with tarfile.open(TEMPLATE) as archive:
+            archive.extractall(self.project)
+        github, self.ticket = (runpy.run_path(f"{self.project}/sample/{name}.py") for name in ("fake_github", "ticket"))
+        self.github = self.enterContext(github["FakeGitHub"](self.mesh.folder / "github"))
         threading.Thread(target=self.github.serve_forever, daemon=True).start()
         self.addCleanup(self.github.shutdown)
         self.server = self.enterContext(GitServer(self.github.directory, f"Basic {SECRETS['git']}", tls=True))
@@ -68,14 +79,14 @@ class CoderTemplate(AgentCase):
         return self.succeed(self.node.command(*arguments, **options)).stdout
 
     def deploy(self, model):
-        project = copy_template("coder", self.mesh.folder / "coder")
+        project = self.project
         text = with_stored_secrets((project / "agent.yaml").read_text()).replace(
             f"{SAMPLE}/repos", f"{self.api.url}/repos"
         )
         text = text.replace(f"{SAMPLE}/team/shop.git", self.repository).replace(SAMPLE, self.github.url)
         text = text.replace("ollama", "openai_compat").replace("http://127.0.0.1:11434", f"{model.url}/v1")
         (project / "agent.yaml").write_text(text)
-        self.cli("secrets", "set", "tickets", input=TICKET["SECRET"])
+        self.cli("secrets", "set", "tickets", input=self.ticket["SECRET"])
         for name, server in ("git", self.server), ("github", self.api):
             self.cli("secrets", "set", name, "--host", f"127.0.0.1:{server.server_port}", input=SECRETS[name])
         self.cli("deploy", project)
@@ -87,7 +98,7 @@ class CoderTemplate(AgentCase):
         self.deploy(model := self.model(follow_script))
         before, pushed, answer = self.server.refs("team/shop.git"), self.gate(), self.gate()
         self.server.after_push = lambda _: (pushed.set(), answer.wait(PATIENCE))
-        (run,) = TICKET["send"](self.node.addresses["http"])
+        (run,) = self.ticket["send"](self.node.addresses["http"])
         wait_until("the server has taken the push", pushed.is_set, 2 * PATIENCE)
         host_of_command(self.nodes, run).kill()
         answer.set()

@@ -9,7 +9,7 @@ import unittest
 from sandbox_support import require_namespaces
 from scripted import ModelHandler, ScriptedServer, echo
 from support import MARK, PATIENCE, ROOT, MeshCase
-from template_support import NAMES, TEMPLATES, copy_template, with_stored_secrets
+from template_support import NAMES, TEMPLATES, copy_template
 from typescript_support import needs_typescript
 
 GALLERY = ROOT / "docs/guides/templates.md"
@@ -61,7 +61,7 @@ class Templates(MeshCase):
 
         def adopt(definition):
             definition = definition.replace("http://127.0.0.1:8741", own.url).replace("team/shop", "our/app")
-            return with_stored_secrets(definition)
+            return definition.replace("type: github", "type: gitea").replace("[ann]", "[bob]")
 
         self.check("coder", adopt)
         self.assertEqual(own.requests, [])

@@ -73,12 +73,8 @@ static const struct { const char *name; const unsigned char *text; } files[] = {
 #embed "../../../cluster/templates/coder/sample/repository/AGENTS.md" suffix(,)
 0}}, {"coder/sample/repository/cart.py", (const unsigned char[]){
 #embed "../../../cluster/templates/coder/sample/repository/cart.py" suffix(,)
-0}}, {"coder/sample/repository/requirements.txt", (const unsigned char[]){
-#embed "../../../cluster/templates/coder/sample/repository/requirements.txt" suffix(,)
 0}}, {"coder/sample/repository/test_cart.py", (const unsigned char[]){
 #embed "../../../cluster/templates/coder/sample/repository/test_cart.py" suffix(,)
-0}}, {"coder/sample/sample_money.py", (const unsigned char[]){
-#embed "../../../cluster/templates/coder/sample/sample_money.py" suffix(,)
 0}}, {"coder/sample/ticket.py", (const unsigned char[]){
 #embed "../../../cluster/templates/coder/sample/ticket.py" suffix(,)
 0}}, {"coder/tests/test_coder.py", (const unsigned char[]){

@@ -1,32 +1,48 @@
-# 127.0.0.1:8741 is sample/fake_github.py, which needs no credentials. README.md says how to use your own repository.
 apiVersion: meshnode/v1
 kind: Agent
 metadata: {name: coder}
 spec:
   identity: {description: Turns a ticket into a pull request.}
+  # To use your own repositories, change only `model` and `channels`.
   model:
     # For OpenAI, use {provider: openai, model: gpt-6-luna}, and set OPENAI_API_KEY.
     primary: {provider: ollama, endpoint: "http://127.0.0.1:11434", model: "qwen3.5:4b", context_tokens: 32000}
+  channels:
+    - type: github  # or gitea
+      config:
+        url: http://127.0.0.1:8741  # sample/fake_github.py; for GitHub itself, https://github.com
+        repositories: [team/shop]
+        users: [ann]  # the logins of the people who may give the agent work
+        token: "${secret:forge}"
   prompts:
     system: |
-      You resolve a ticket in the git repository in your workspace. Your branch is agent/{{ session_id or 'ticket' }}.
+      You are a programmer in a team, and resolve a ticket. Your answer appears as a comment on the ticket.
 
-      1. Run `git fetch`. Switch to your branch if it exists, and otherwise create it from origin/main.
-      2. Install the dependencies that are missing, and reproduce the problem with a test.
-      3. Make the smallest change that resolves the ticket. Run the tests, and commit when they pass.
-      4. Push your branch, in a command that does nothing else. If the outcome of a push is unknown, compare
-         `git ls-remote origin` with your commit before you push again.
-      5. Call open_pull_request. If the reviewer rejects it with a comment, address that, push, and call it again.
+      1. Begin with this command, also when you return to the ticket. It gets the repository, your branch, and the commits
+         that colleagues have added to your branch. If it reports a conflict, resolve that, and keep their changes.
 
-      Answer with the address of the pull request, or with the reason why there is none.
+         ```sh
+         set -e
+         [ -e .git ] || git clone --quiet "$TICKET_REPOSITORY" .
+         git remote set-url origin "$TICKET_REPOSITORY"
+         git fetch --quiet --prune origin
+         git remote set-head origin --auto
+         git switch "$TICKET_BRANCH" 2>/dev/null || git switch --no-track --create "$TICKET_BRANCH" origin/HEAD
+         if git show-ref --quiet "origin/$TICKET_BRANCH"; then git merge --no-edit "origin/$TICKET_BRANCH"; fi
+         ```
+
+      2. Follow the repository's AGENTS.md, if it has one. Install the dependencies that are missing.
+      3. If the ticket leaves a decision open that only the team can make, answer with your question, and push nothing.
+         The reply comes as your next message.
+      4. Reproduce the problem with a test, and make the smallest change that resolves it. Commit when the tests pass.
+      5. Run `git push origin HEAD`, in a command that does nothing else. Never force a push, and never rewrite commits
+         that you have pushed. If the push is rejected, repeat step 1, run the tests, and push again. If its outcome is
+         unknown, first compare `git ls-remote origin` with your commit.
+      6. Answer with what you have changed and tested, or with the reason why you could not. A pull request is opened for you.
+
+      Later messages bring comments, reviews and failed checks. Address each point of them in the same way.
+      If $TICKET_REPOSITORY is empty, you have no ticket: work on the files of your workspace, and push nothing.
   orchestration: {max_iterations: 60}
-  channels:
-    # Anybody may be able to open an issue, so the agent waits until a member of the team labels it.
-    - type: webhook
-      config: {secret: "${SAMPLE_TICKETS_SECRET}"}
-      events: [issues]
-      when: event.action == 'labeled' and event.label.name == 'agent'
-      session: "issue-{{ event.issue.number }}"
   tools:
     - {name: workspace, type: builtin}
     - name: run_code
@@ -34,27 +50,9 @@ spec:
       timeout: 20m
       config:
         scratch: []
-        environment: {PIP_INDEX_URL: "http://127.0.0.1:8741/simple"}
-        # The sandbox reaches only these addresses. The node adds `headers`, so no program there has their secrets.
+        overlay: true
+        # environment: {PIP_INDEX_URL: "https://packages.example.com/simple"}
+        # The sandbox reaches only these addresses. The node adds the token, so no program there has it.
         network:
-          - url: http://127.0.0.1:8741/simple
-          - url: http://127.0.0.1:8741/team/shop.git
-            push: agent/*
-            # headers: {Authorization: "Basic ${secret:git}"}
-    - name: open_pull_request
-      type: webhook
-      description: Asks a person to review a branch that you have pushed, and opens a pull request if they approve.
-      url: http://127.0.0.1:8741/repos/team/shop/pulls
-      # api_key: "${secret:github}"
-      requires_approval: true
-      approval_timeout: 72h
-      once: true
-      parameters:
-        type: object
-        properties:
-          head: {type: string, pattern: "^agent/", description: The branch that you have pushed.}
-          base: {type: string, enum: [main]}
-          title: {type: string}
-          body: {type: string, description: "What you have changed and tested, and 'Fixes #NUMBER'."}
-        required: [head, base, title, body]
-        additionalProperties: false
+          - {ticket: true}  # fetch the ticket's repository, and push the ticket's branch
+          # - {url: "https://packages.example.com"}

@@ -69,8 +69,8 @@ const PROJECTS = new Map(Object.entries({
   },
   coder: {
     title: "A coder",
-    description: "Fixes the bug of a ticket, pushes a branch, and opens a pull request after an approval.",
-    note: "Give it the addresses and the secrets of your repository. It needs a node with a sandbox, and a clone as its base.",
+    description: "Fixes the bug of a ticket on Gitea or GitHub, gets a pull request, and answers reviews.",
+    note: "Name your git server, repositories and users in its channel, and store the secret forge. It needs a node with a sandbox.",
   },
 }));
 

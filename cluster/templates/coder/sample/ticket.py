@@ -1,39 +1,41 @@
-"""Sends what GitHub sends when an issue gets a label, and prints the id of the run that this starts."""
+"""Opens an issue with the label `agent` on fake_github.py, or comments on one, and prints the address of its page."""
 
 import argparse
-import hmac
 import json
 import sys
 import urllib.error
 import urllib.request
-import uuid
+from typing import Any
 
-SECRET = "sample-webhook-secret"
+from fake_github import API, NAME, PORT
+
 ISSUE = {"title": "The cart ignores quantities", "body": "Two helmets at $60 each come to $60.00 instead of $120.00."}
 
 
-def send(node: str, number: int = 1, label: str = "agent") -> list[str]:
-    """Returns the ids of the runs that have started."""
-    body = json.dumps({"action": "labeled", "label": {"name": label}, "issue": {"number": number, **ISSUE}}).encode()
-    headers = {
-        "Content-Type": "application/json",
-        "X-GitHub-Event": "issues",
-        "X-GitHub-Delivery": str(uuid.uuid4()),
-        "X-Hub-Signature-256": "sha256=" + hmac.new(SECRET.encode(), body, "sha256").hexdigest(),
-    }
-    request = urllib.request.Request(f"{node}/v1/agents/coder/channels/webhook/webhook", body, headers)
+def post(server: str, path: str, fields: dict[str, object]) -> Any:
+    request = urllib.request.Request(server + API + path, json.dumps(fields).encode())
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60) as response:
-        return list(json.load(response)["runs"])
+        return json.load(response)
+
+
+def open_issue(server: str) -> int:
+    return int(post(server, "/issues", {**ISSUE, "labels": ["agent"]})["number"])
+
+
+def comment(server: str, number: int, text: str) -> None:
+    post(server, f"/issues/{number}/comments", {"body": text})
 
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--node", default="http://127.0.0.1:7950", help="the address that `meshnode dev` prints")
-    parser.add_argument("--number", type=int, default=1, help="the issue's number; each issue has its own session")
-    options = parser.parse_args()
+    parser.add_argument("--comment", metavar="TEXT", help="write this comment, and open no issue")
+    parser.add_argument("--number", type=int, default=1, help="the issue or pull request that gets the comment")
+    options, server = parser.parse_args(), f"http://127.0.0.1:{PORT}"
     try:
-        print(*send(options.node, options.number))
-    except urllib.error.HTTPError as error:
-        sys.exit(f"{options.node} has refused the ticket: {error.read().decode()}")
+        if options.comment:
+            comment(server, options.number, options.comment)
+        print(f"{server}/{NAME}/issues/{options.number if options.comment else open_issue(server)}")
+    except urllib.error.HTTPError:
+        sys.exit(f"there is no issue {options.number}; open one without --comment")
     except OSError as error:
-        sys.exit(f"cannot reach {options.node}: {error}; start `meshnode dev`, or give its address with --node")
+        sys.exit(f"cannot reach {server}: {error}; start sample/fake_github.py")

@@ -1,29 +1,36 @@
 """Run these tests with pytest. They start a temporary node, and need its sandbox and git, but no model."""
 
 import json
-import os
 import re
-import subprocess
 import threading
+import time
 from collections.abc import Iterator
-from pathlib import Path
-from unittest import mock
 
 import pytest
 import ticket
-from fake_github import FakeGitHub
-from fake_model import Call
-from local_mesh import LocalMesh, local_mesh
+from fake_github import NAME, FakeGitHub
+from fake_model import Call, Message
+from local_mesh import TIMEOUT_SECONDS, LocalMesh, local_mesh
 
-PULL_REQUEST = {"head": "agent/issue-1", "base": "main", "title": "Count quantities", "body": "Fixes #1."}
+# The field spec.channels of a definition, with the lines that belong to it.
+CHANNELS = re.compile(r"^  channels:.*(?:\n(?:   .*|  - .*| *#.*|$))*", re.MULTILINE)
 
 
 def shell(code: str) -> Call:
     return Call("run_code", language="shell", code=code)
 
 
-def address(mesh: LocalMesh) -> str:
-    return str(json.loads(Path(mesh.environment["MESHNODE_DATA"], "addresses.json").read_text())["http"])
+def first_step(messages: list[Message]) -> Call:
+    """The command with which the prompt tells the model to begin."""
+    return shell(messages[0]["content"].split("```sh")[1].split("```")[0])
+
+
+def wait_for_comment(github: FakeGitHub, number: int, text: str) -> str:
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while text not in (page := github.page(str(number))):
+        assert time.monotonic() < deadline, page
+        time.sleep(0.1)
+    return page
 
 
 @pytest.fixture(scope="module")
@@ -37,50 +44,41 @@ def github(tmp_path_factory: pytest.TempPathFactory) -> Iterator[FakeGitHub]:
 @pytest.fixture(scope="module")
 def mesh(github: FakeGitHub) -> Iterator[LocalMesh]:
     def use_sample(definition: str) -> str:
-        """Replaces every server and leaves out the stored secrets, so that the tests never reach your repository."""
-        definition = definition.replace("${secret:tickets}", "${SAMPLE_TICKETS_SECRET}")
-        definition = re.sub(r"(?m)^ *(headers|api_key): .*\$\{secret:.*\n", "", definition)
-        definition = re.sub(r"https?://\S+\.git(?![\w.])", f"{github.url}/team/shop.git", definition)
-        definition = re.sub(r"https?://\S+/pulls\b", f"{github.url}/repos/team/shop/pulls", definition)
-        return re.sub(r"https?://[^/\s\"',}]+", github.url, definition)
+        """Replaces the channel and every server, so that the tests never reach your repositories."""
+        config = {"url": github.url, "repositories": [NAME], "users": ["ann"], "token": "${secret:forge}"}
+        channels = json.dumps([{"type": "github", "config": {**config, "poll": "200ms"}}])
+        return re.sub(r"https?://[^/\s\"',}]+", github.url, CHANNELS.sub(f"  channels: {channels}\n", definition))
 
-    with mock.patch.dict(os.environ, SAMPLE_TICKETS_SECRET=ticket.SECRET), local_mesh(use_sample) as mesh:
-        clone = str(github.directory / "clone")
-        subprocess.run(["git", "-c", "http.proxy=", "clone", f"{github.url}/team/shop.git", clone], check=True)
-        mesh.command("files", "put", clone, "--agent", "coder", "--base", "default")
+    with local_mesh(use_sample) as mesh:
+        (token := github.directory / "token").write_text("sample-token")
+        mesh.command("secrets", "set", "forge", "--host", f"127.0.0.1:{github.server_port}", "--file", str(token))
         yield mesh
 
 
-def test_a_ticket_becomes_a_pull_request_after_an_approval(mesh: LocalMesh, github: FakeGitHub) -> None:
-    mesh.model.script(
-        shell("git fetch && git switch --create agent/issue-1 origin/main"),
-        shell(f"python3 -m venv .venv && .venv/bin/pip install --index-url {github.url}/simple -r requirements.txt"),
-        Call("edit", path="cart.py", old_string="sum(price for", new_string="sum(price * quantity for"),
-        shell(".venv/bin/python -m unittest && git commit --all --message 'Count quantities'"),
-        shell("git push origin HEAD"),
-        Call("open_pull_request", **PULL_REQUEST),
-        "The pull request is open.",
-    )
-    run = mesh.client.get_run(ticket.send(address(mesh))[0])
-    assert "agent/issue-1" in run.wait().questions[0].prompt
-    assert "Your branch is agent/issue-1." in mesh.model.received("system")
+def test_a_ticket_becomes_a_pull_request(mesh: LocalMesh, github: FakeGitHub) -> None:
+    mesh.model.script(first_step, "Should a quantity of zero be free?")
+    number = ticket.open_issue(github.url)
+    wait_for_comment(github, number, "Should a quantity of zero be free?")
     assert "The cart ignores quantities" in mesh.model.received("user")
-    assert github.branches() == ["agent/issue-1", "main"], mesh.model.received("tool")
-    assert "price * quantity" in github.git("diff", "main...agent/issue-1"), mesh.model.received("tool")
-    assert github.pull_requests == []
+    assert github.pull_requests() == []
 
-    run.resume(True)
-    run.result()
-    assert github.pull_requests == [PULL_REQUEST]
+    mesh.model.script(
+        first_step,
+        Call("edit", path="cart.py", old_string="sum(price for", new_string="sum(price * quantity for"),
+        shell("python3 -m unittest && git commit --all --message 'Count quantities'"),
+        shell("git push origin HEAD"),
+        "The total now counts quantities.",
+    )
+    ticket.comment(github.url, number, "Yes, it should.")
+    assert "The pull request is" in wait_for_comment(github, number, "The total now"), mesh.model.received("tool")
+    assert "Yes, it should." in mesh.model.received("user")
+    (pull_request,) = github.pull_requests()
+    assert "price * quantity" in github.page(str(pull_request["number"])), mesh.model.received("tool")
 
 
 def test_the_agent_cannot_push_to_main(mesh: LocalMesh, github: FakeGitHub) -> None:
-    before = github.git("rev-parse", "main")
-    mesh.model.script(shell("git commit --allow-empty --message Hurry && git push origin main"), "I may not.")
-    mesh.client.call("coder", "Push to main.")
-    assert "agent/*" in mesh.model.received("tool")
-    assert github.git("rev-parse", "main") == before
-
-
-def test_another_label_starts_no_run(mesh: LocalMesh) -> None:
-    assert ticket.send(address(mesh), number=2, label="question") == []
+    before = github.branches()
+    mesh.model.script(first_step, shell("git commit --allow-empty -m Hurry && git push origin HEAD:main"), "I may not.")
+    wait_for_comment(github, ticket.open_issue(github.url), "I may not.")
+    assert "a push may update only agent/issue-" in mesh.model.received("tool")
+    assert github.branches() == before
