@@ -39,7 +39,6 @@ HTTP_PORT = {port}
 ROOT_URL = http://127.0.0.1:{port}/
 OFFLINE_MODE = true
 DISABLE_SSH = true
-LFS_START_SERVER = true
 [database]
 DB_TYPE = sqlite3
 PATH = {home}/gitea.db
@@ -78,14 +77,15 @@ class User:
     name: str
     password: str
     token: str = ""
+    root: str = "/api/v1"
 
     def api(self, method: str, path: str, body: object = None) -> Any:
-        """The path is below /api/v1."""
+        """The path is below `root`."""
         basic = base64.b64encode(f"{self.name}:{self.password}".encode()).decode()
         authorization = f"token {self.token}" if self.token else f"Basic {basic}"
         headers = {"Content-Type": "application/json", "Authorization": authorization}
         data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(f"{self.url}/api/v1{path}", data, headers, method=method)
+        request = urllib.request.Request(f"{self.url}{self.root}{path}", data, headers, method=method)
         try:
             with DIRECT.open(request, timeout=PATIENCE) as answer:
                 return json.loads(answer.read() or "null")

@@ -1,0 +1,130 @@
+"""The network rule {ticket: true}, and the base with which a ticket begins."""
+
+import hmac
+import json
+import unittest
+
+from agent_support import NUMBERS, agent_tool
+from forges import Person
+from sandbox_support import RUN_CODE, obey, require_namespaces, rounds, shell
+from ticket_support import GitHubCase, branch_of, run_of
+
+TOOL = {**RUN_CODE, "config": {"network": [{"ticket": True}]}}
+SECRET = "a-secret-for-the-webhook"
+
+
+def fenced(*calls):
+    """The channel passes code as it is."""
+    return f"```\n{rounds(*calls)}\n```"
+
+
+class TicketSandbox(GitHubCase):
+    @classmethod
+    def setUpClass(cls):
+        require_namespaces()
+        super().setUpClass()
+
+    def work(self, *calls, person=None):
+        """Gives the agent a ticket with these calls. Returns its number and their results."""
+        person = person or self.ann
+        number = person.assign(body=fenced(*calls))
+        comments = self.node.wait_until("the ticket has a comment", lambda: person.agent_comments(number), poll=0.1)
+        return number, json.loads(self.wait_run(run_of(comments[0]["body"]))["output"])
+
+    def probe(self):
+        return shell(f'echo "[$TICKET_BRANCH]"; git ls-remote {self.proxy.url}/{self.repository}.git')
+
+    def assert_closed(self, output):
+        self.assertIn("[]", output)
+        self.assertIn("the rule {ticket: true} allows nothing", output)
+        self.assertNotIn("refs/heads/main", output)
+
+    def assert_open(self, output, number):
+        self.assertIn(f"[{branch_of(number)}]", output)
+        self.assertIn("refs/heads/main", output)
+
+    def test_the_rule_opens_one_repository_and_one_branch(self):
+        other = self.forge.repository("team/other")
+        self.coder(obey, tools=[TOOL], config={"repositories": [self.repository, other]})
+        before = self.github.refs("team/shop.git")
+        commit = 'git clone -q "$TICKET_REPOSITORY" . && echo 1 >a && git add a && git commit -qm Add'
+        pushes = "for to in main agent/issue-2 $TICKET_BRANCH; do git push -q origin HEAD:refs/heads/$to; done"
+        api = f"{self.proxy.url}/api/v3/repos/{self.repository}"
+        others = f"git ls-remote {self.proxy.url}/{other}.git; curl -s {api}; (env; git config --list) >settings"
+        number, (pushed, refused) = self.work(shell(f"{commit} && {pushes}"), shell(others))
+
+        self.assertEqual(set(self.github.refs("team/shop.git").items() - before.items()), {self.head(number)}, pushed)
+        self.assertIn(f"a push may update only {branch_of(number)}", pushed)
+        self.assertGreaterEqual(refused.count("was refused"), 2, refused)
+        self.assertFalse([each for each in self.proxy.requests if "other.git" in each.path])
+        self.shown(number, "The pull request is #")
+        archive = f"/v1/agents/{self.name}/sessions/{self.session(number)}/workspace/archive"
+        files = self.node.request("GET", archive).body
+        self.assertIn(b"TICKET_BRANCH=", files)
+        self.assertNotIn(self.forge.users["bot"].token.encode(), files)
+
+    def head(self, number):
+        return f"refs/heads/{branch_of(number)}", self.github.repositories[self.repository].head(branch_of(number))
+
+    def test_only_the_channel_binds_a_session(self):
+        self.request("PUT", f"/v1/secrets/{self.name}-hook", {"value": SECRET, "hosts": []})
+        webhook = {"type": "webhook", "config": {"secret": f"${{secret:{self.name}-hook}}"}}
+        webhook |= {"session": "{{ event.session }}", "input": "{{ event.text }}"}
+        self.coder(obey, tools=[TOOL], channels=[self.channel(), webhook])
+        number, (output,) = self.work(self.probe())
+        self.assert_open(output, number)
+        text, session = rounds(self.probe()), self.session(number)
+        self.assert_open(self.ask(self.name, text, session=session)["output"], number)
+
+        channel = {"type": "github", "repository": self.repository, "number": number, "branch": branch_of(number)}
+        context = {"channel": {**channel, "clone_url": f"{self.proxy.url}/{self.repository}.git"}}
+        self.assert_closed(self.ask(self.name, text, context=context)["output"])
+        self.assert_closed(self.ask(self.name, text, context=context, session=self.session(number + 1))["output"])
+        self.assert_closed(self.run_as(self.key(), self.name, text, context=context, session=session)["output"])
+
+        body = json.dumps({"session": session, "text": text}).encode()
+        signature = "sha256=" + hmac.new(SECRET.encode(), body, "sha256").hexdigest()
+        headers = {"X-Hub-Signature-256": signature, "X-GitHub-Event": "issues", "X-GitHub-Delivery": "1"}
+        path = f"/v1/agents/{self.name}/channels/webhook/webhook"
+        answer = self.fetch(None, "POST", path, body, headers=headers).json
+        self.assertEqual(answer["runs"], [])
+        self.assertIn("the name of a ticket's session", answer["reason"])
+
+    def test_a_called_agent_has_the_rule_unless_it_is_another_teams(self):
+        namespace = f"team{next(NUMBERS)}"
+        self.apply_as(
+            self.key("admin", namespace=namespace), "Agent", namespace, self.agent_spec(self.model(obey), tools=[TOOL])
+        )
+        own = self.agent(self.model(obey), tools=[TOOL])
+        self.coder(obey, tools=[agent_tool(own), {**agent_tool(namespace), "name": "foreign"}])
+        calls = [[name, {"query": rounds(self.probe())}] for name in ("delegate", "foreign")]
+        number, (opened, closed) = self.work(*calls)
+        self.assert_open(opened, number)
+        self.assert_closed(closed)
+
+    def put_bases(self, *names):
+        for name in names:
+            (directory := self.mesh.folder / f"{self.name}-{name}").mkdir()
+            (directory / f"from-{name}").touch()
+            self.succeed(self.node.command("files", "put", directory, "--agent", self.name, "--base", name))
+
+    def base_of(self, repository):
+        _, (listing,) = self.work(shell("ls"), person=Person(self.forge, "ann", repository, self.name))
+        return [word.removeprefix("from-") for word in listing.split() if word.startswith("from-")]
+
+    def test_a_ticket_gets_only_the_base_of_its_repository(self):
+        expected = {"ops/shop": [], "team/docs": ["docs"], "team/site": []}
+        for name in expected:
+            Person(self.forge, "ann", self.forge.repository(name), self.name).create_label()
+        self.coder(obey, tools=[TOOL])
+        self.put_bases("default")
+        self.assertEqual(self.base_of("team/shop"), ["default"])
+
+        expected["team/shop"] = ["team.shop"]
+        self.coder(obey, tools=[TOOL], config={"repositories": list(expected)})
+        self.put_bases("team.shop", "shop", "docs")
+        self.assertEqual({name: self.base_of(name) for name in expected}, expected)
+
+
+if __name__ == "__main__":
+    unittest.main()
