@@ -7,6 +7,10 @@ from deployment_support import require_sandbox
 from gitea_server import Gitea, needs_gitea
 from proxy_support import ProxyCase, networked
 from sandbox_support import rounds, shell
+from support import wait_until
+
+# isort: split
+from scripted import Call
 
 
 @needs_gitea
@@ -37,6 +41,27 @@ class LargeFiles(ProxyCase):
             seq 500000 | cmp - shop/large.bin && cat shop/110.bin
             grep -q '"href"' trace && grep -c '{self.basic[8:24]}' trace; true"""
         self.assertEqual(self.sh(fetch, rule), "110\n0")
+
+    def test_a_tickets_rule_opens_one_repository_and_one_branch(self):
+        bot = self.forge.user("bot", scopes=["write:repository", "write:issue", "read:user"])
+        own, other = (self.forge.repository(f"team/{name}", writers=[self.ann, bot]) for name in ("own", "other"))
+        self.request("PUT", "/v1/secrets/forge", {"value": bot.token, "hosts": [self.forge.url]})
+        code = f"""cd /tmp; git clone -q $TICKET_REPOSITORY own; cd own; git lfs track '*.bin' >/dev/null
+            seq 1000 >a.bin; git add .; git commit -qm Add
+            for to in $TICKET_BRANCH ${{TICKET_BRANCH}}0 main; do
+                git push -qf origin HEAD:refs/heads/$to &>/dev/null; echo -n "$to $? "
+            done
+            git ls-remote {self.forge.url}/{other}.git 2>/dev/null; echo $?"""
+        model = self.model([Call(*shell(code))], ["Done."])
+        config = {"url": self.forge.url, "token": "${secret:forge}", "repositories": [own], "users": ["ann"]}
+        channel = {"type": "gitea", "config": {**config, "poll": "1s"}}
+        self.agent(model, tools=[networked({"ticket": True})], channels=[channel])
+        self.ann.api("POST", f"/repos/{own}/issues", {"title": "Add a file"})
+        self.ann.api("POST", f"/repos/{own}/issues/1/labels", {"labels": ["agent"]})
+        wait_until("the agent has worked", lambda: len(model.requests) > 1)
+        (said,) = model.requests[1].contents("tool")
+        self.assertRegex(said, r"(?s)agent/issue-1 0 agent/issue-10 1 main 1 128\n.*may update only agent/issue-1;")
+        self.assertEqual(self.ann.api("GET", f"/repos/{own}/contents/a.bin?ref=agent/issue-1")["lfs_size"], 3893)
 
     def test_an_expired_token_ends_the_command_and_warns(self):
         rule = self.rule("team/old", token="0" * 40)
