@@ -61,6 +61,7 @@ class Approvals(BrowserCase):
             expect(fields.locator("dl dl dt")).to_contain_text(["path"])
             expect(page.get_by_role("link", name=TICKET["title"])).to_have_attribute("href", TICKET["url"])
             self.check_layout(f"approval-{name}")
+        expect(page.get_by_role("region", name="Transcript")).to_contain_text("Approve the call of open?")
         page.get_by_role("link", name="ticket_12").click()
         expect(page.get_by_role("link", name="View runs")).to_be_visible()
         expect(page.locator(".notice")).to_have_count(0)

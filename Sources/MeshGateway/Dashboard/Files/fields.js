@@ -11,7 +11,7 @@ const UNSEEN = /((?![ \n\t])[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\u2800])/
 const EMOJI = /(\p{Extended_Pictographic}[\uFE0F\p{Emoji_Modifier}]?(?:\u200D\p{Extended_Pictographic}[\uFE0F\p{Emoji_Modifier}]?)*)/u;
 
 const codePoint = (character) => `U+${character.codePointAt(0).toString(16).toUpperCase().padStart(4, "0")}`;
-const remark = (text) => h("span.remark", text);
+const remark = (text) => h("span.gloss", text);
 
 export const isObject = (data) => data !== null && typeof data === "object" && !Array.isArray(data) && !JSON.isRawJSON?.(data);
 
@@ -64,6 +64,9 @@ function exactly(text) {
     return undefined;
   }
 }
+
+/** For a line that has no room for all arguments, since a part of them could mislead. */
+export const briefPrompt = (prompt) => prompt.replace(CALL, "Approve the call of $1?");
 
 /** A question's prompt. The node writes the arguments of a call into it as JSON. */
 export function readablePrompt(prompt) {

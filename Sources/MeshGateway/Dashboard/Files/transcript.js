@@ -2,6 +2,7 @@
 
 import { changedLines, diffLines } from "./diff.js";
 import { h, patch, patchList } from "./dom.js";
+import { briefPrompt } from "./fields.js";
 import * as format from "./format.js";
 import { markdown } from "./markdown.js";
 import { runImages } from "./preview.js";
@@ -140,6 +141,7 @@ export class Transcript {
   }
 
   #preview(step) {
+    if (step.question) return oneLine(briefPrompt(step.question.prompt));
     const input = this.records.input(step);
     return (isEdit(input) ? null : this.records.of(step.run, step.key)?.preview) ?? inputLine(input);
   }
