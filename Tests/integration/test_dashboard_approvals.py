@@ -40,7 +40,7 @@ class Approvals(BrowserCase):
         return self.request("POST", "/v1/apikeys", {"name": f"key{next(NUMBERS)}", "role": role}, status=201)["key"]
 
     def test_arguments_are_fields_and_a_ticket_has_its_title(self):
-        run = self.asking(ARGUMENTS, context={"channel": TICKET}, labels=LABELS, session="ticket_12")
+        run = self.asking(ARGUMENTS, context={"channel": TICKET}, labels=LABELS, session="gitea_12")
         self.sign_in(self.key("admin"))
         for name, path in {"inbox": "inbox", "run": f"runs/{run}"}.items():
             page = self.visit(path)
@@ -62,14 +62,16 @@ class Approvals(BrowserCase):
             expect(page.get_by_role("link", name=TICKET["title"])).to_have_attribute("href", TICKET["url"])
             self.check_layout(f"approval-{name}")
         expect(page.get_by_role("region", name="Transcript")).to_contain_text("Approve the call of open?")
-        page.get_by_role("link", name="ticket_12").click()
+        page.locator(".call .step", has_text="question").click()
+        expect(page.locator(".details").get_by_role("group", name="Arguments")).to_contain_text("Round prices")
+        page.get_by_role("link", name="gitea_12").click()
         expect(page.get_by_role("link", name="View runs")).to_be_visible()
         expect(page.locator(".notice")).to_have_count(0)
         self.cancel(run)
         self.request(
-            "PATCH", f"/v1/agents/{self.get(f'/v1/runs/{run}')['agent']}/sessions/ticket_12", {"title": "Cart"}
+            "PATCH", f"/v1/agents/{self.get(f'/v1/runs/{run}')['agent']}/sessions/gitea_12", {"title": "Cart"}
         )
-        expect(self.visit("runs?session=ticket_12").locator("td.fill strong")).to_have_text("Cart")
+        expect(self.visit("runs?session=gitea_12").locator("td.fill strong")).to_have_text("Cart")
 
     def test_nothing_is_cut_and_only_a_channels_web_address_is_a_link(self):
         text = "line\n" * 3000 + "rm -rf build"

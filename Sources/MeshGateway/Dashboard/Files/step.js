@@ -124,7 +124,7 @@ export class StepViews {
     const [inputTitle, outputTitle] = { model: ["Prompt", "Answer"], tool: ["Arguments", "Result"], guardrail: ["Input", "Decision"] }[step.kind]
       ?? ["Input", "Output"];
     const input = detail.input ?? this.records.input(step) ?? this.trace.runs.get(step.child)?.input;
-    const prompt = !this.#isRaw && step.question?.prompt;
+    const prompt = !this.#isRaw && step.kind === "question" && input?.prompt;
     return [
       h("div.halves",
         prompt ? section("Question", readablePrompt(prompt)) : (input != null || step.kind !== "guardrail") && section(inputTitle, input == null ? missing("input") : show(input, step.kind === "model" ? readableRequest : readableArguments)),

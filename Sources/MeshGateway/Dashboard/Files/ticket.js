@@ -36,7 +36,7 @@ export class TicketTitles {
   constructor(redraw, signal) { Object.assign(this, { redraw, signal }); }
 
   of(run) {
-    if (run.ticket || !run.labels?.ticket || !run.session?.startsWith("ticket_")) return run.ticket?.title;
+    if (run.ticket || !run.labels?.ticket || !/^(gitea|github)_/.test(run.session)) return run.ticket?.title;
     const path = url`/v1/agents/${run.agent}/sessions/${run.session}?owner=${run.owner}&after=${END}`;
     if (!this.#bySession.has(path)) {
       this.#bySession.set(path, null);

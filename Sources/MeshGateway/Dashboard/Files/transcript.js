@@ -141,8 +141,8 @@ export class Transcript {
   }
 
   #preview(step) {
-    if (step.question) return oneLine(briefPrompt(step.question.prompt));
     const input = this.records.input(step);
+    if (step.kind === "question" && typeof input?.prompt === "string") return oneLine(briefPrompt(input.prompt));
     return (isEdit(input) ? null : this.records.of(step.run, step.key)?.preview) ?? inputLine(input);
   }
 
