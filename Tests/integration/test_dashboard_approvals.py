@@ -65,8 +65,7 @@ class Approvals(BrowserCase):
         page.locator(".call .step", has_text="question").click()
         expect(page.locator(".details").get_by_role("group", name="Arguments")).to_contain_text("Round prices")
         page.get_by_role("link", name="gitea_12").click()
-        expect(page.get_by_role("link", name="View runs")).to_be_visible()
-        expect(page.locator(".notice")).to_have_count(0)
+        expect(page.locator(".notice")).to_contain_text("A run is open")
         self.cancel(run)
         self.request(
             "PATCH", f"/v1/agents/{self.get(f'/v1/runs/{run}')['agent']}/sessions/gitea_12", {"title": "Cart"}
