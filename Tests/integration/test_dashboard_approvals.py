@@ -67,9 +67,7 @@ class Approvals(BrowserCase):
         page.get_by_role("link", name="gitea_12").click()
         expect(page.locator(".notice")).to_contain_text("A run is open")
         self.cancel(run)
-        self.request(
-            "PATCH", f"/v1/agents/{self.get(f'/v1/runs/{run}')['agent']}/sessions/gitea_12", {"title": "Cart"}
-        )
+        self.request("PATCH", f"/v1/agents/{self.get(f'/v1/runs/{run}')['agent']}/sessions/gitea_12", {"title": "Cart"})
         expect(self.visit("runs?session=gitea_12").locator("td.fill strong")).to_have_text("Cart")
 
     def test_nothing_is_cut_and_only_a_channels_web_address_is_a_link(self):
