@@ -2,6 +2,7 @@
 
 import base64
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from gitea_server import Gitea, Refused, User
@@ -19,8 +20,15 @@ class GiteaForge:
         self.server, self.url = server, server.url
         self.users = {login: server.user(login) for login in LOGINS}
 
-    def repository(self, name: str, private: bool = True) -> str:
-        return self.server.repository(name, self.users.values(), labels=(), private=private)
+    def repository(self, name: str, source: Path | None = None) -> str:
+        self.server.repository(name, self.users.values(), source, labels=())
+        self.drop_guards(name)
+        return name
+
+    def drop_guards(self, repository: str) -> None:
+        """Each hook of a push starts the program, which is slow. These two only guard protected branches."""
+        for hook in "pre-receive", "update":
+            (self.server.home / f"data/gitea-repositories/{repository}.git/hooks/{hook}").unlink()
 
     def commit(self, repository: str, branch: str, path: str, text: str = "one\n", login: str = "bot") -> str:
         """Adds a file on the branch, which begins at main if it is new. Returns the commit."""
@@ -32,7 +40,8 @@ class GiteaForge:
         return str(api("POST", f"/repos/{repository}/contents/{path}", {"content": content, **place})["commit"]["sha"])
 
     def fork(self, repository: str, login: str) -> str:
-        return str(self.users[login].api("POST", f"/repos/{repository}/forks", {})["full_name"])
+        self.drop_guards(name := self.users[login].api("POST", f"/repos/{repository}/forks", {})["full_name"])
+        return str(name)
 
 
 class GitHubForge:

@@ -39,8 +39,9 @@ class CoderTemplate(GiteaCase):
         """The three commands, with the guide's settings in place of the sample's."""
         self.cli("new", "project", "coder", "--template", "coder")
         settings = re.search(r"(?s)```yaml\n(  model:.*?)```", GUIDE.read_text())[1]
-        settings = settings.replace("provider: openai,", f'provider: openai_compat, endpoint: "{model.url}/v1",')
-        settings = settings.replace("https://git.example.com", self.proxy.url) + "        poll: 200ms\n"
+        scripted = f'{{provider: openai_compat, endpoint: "{model.url}/v1", model: scripted}}'
+        settings = re.sub(r"\{provider: .*", scripted, settings)
+        settings = settings.replace("https://git.example.com", self.proxy.url) + f"        poll: {self.poll}\n"
         settings = settings.replace("team/shop, team/docs", ", ".join(repositories))
         file = self.mesh.folder / "coder/agent.yaml"
         file.write_text(re.sub(r"(?ms)^  model:.*(?=^  prompts:)", lambda _: settings, file.read_text()))
@@ -56,12 +57,13 @@ class CoderTemplate(GiteaCase):
         git(clone, "-c", "user.name=Ann", "-c", "user.email=ann@example.com", "commit", "-qm", "Add the cart")
         git(clone, "checkout", "-q", ".")
         git(clone, "remote", "add", "origin", "git@git.example.com:team/cart.git")
-        return self.forge.server.repository("team/cart", self.forge.users.values(), clone), clone
+        return self.forge.repository("team/cart", source=clone), clone
 
     def test_from_a_ticket_through_a_review_to_a_colleagues_commit(self):
         shop, (self.repository, clone) = Person(self.forge, "ann", self.repository), self.sample()
         self.ann, self.bob = (Person(self.forge, login, self.repository) for login in ("ann", "bob"))
         shop.create_label()
+        self.ann.create_label()
         fix = edit("cart.py", "sum(price for", "sum(price * quantity for")
         commit = shell("python3 -m unittest && git commit -qam 'Count quantities'")
         note = shell("echo '# In dollars.' >>cart.py && git commit -qam Explain")

@@ -61,6 +61,7 @@ class Templates(MeshCase):
 
         def adopt(definition):
             definition = definition.replace("http://127.0.0.1:8741", own.url).replace("team/shop", "our/app")
+            definition = definition.replace("${SAMPLE_TOKEN}", "${secret:forge}")
             return definition.replace("type: github", "type: gitea").replace("[ann]", "[bob]")
 
         self.check("coder", adopt)

@@ -76,6 +76,7 @@ class GitHubTickets(Stories, GitHubCase):
 
     def test_a_timeline_that_lags_loses_no_label_and_no_comment(self):
         model, number = self.coder(), self.ann.open()
+        self.settle()
         for count, act in enumerate([self.ann.label, lambda number: self.ann.comment(number, "Go on.")]):
             self.github.timelines_end = next(self.github.ids)
             act(number)
@@ -349,11 +350,10 @@ class GitHubTickets(Stories, GitHubCase):
             self.assertIn("channels", refusal["error"]["message"])
 
         # Only the mesh's admin can give a team a forge at a private address. The mesh's own secret is not the team's.
+        self.apply_as(None, "Flow", self.name, spec, 409, namespace=namespace)
+        self.store(self.forge.users["bot"].token, team)
         self.apply_as(None, "Flow", self.name, spec, namespace=namespace)
         self.addCleanup(self.node.command, "delete", f"flow/{self.name}")
-        self.wait_trouble("secret")
-        self.assertEqual(self.proxy.requests, [])
-        self.store(self.forge.users["bot"].token, team)
         run = run_of(self.shown(self.ann.assign()))
         self.assertEqual(self.fetch(team, "GET", f"/v1/runs/{run}").json["owner"], f"{namespace}/node:channels")
 

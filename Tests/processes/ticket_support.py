@@ -39,6 +39,7 @@ def branch_of(ticket: int) -> str:
 class TicketCase(AccessCase):
     forge: Forge
     repository: str
+    poll = "200ms"
 
     @classmethod
     def flags(cls) -> list[str]:
@@ -66,7 +67,7 @@ class TicketCase(AccessCase):
 
     def channel(self, **config: object) -> dict[str, Any]:
         own = {"url": self.proxy.url, "token": f"${{secret:{self.name}}}", "repositories": [self.repository]}
-        own |= {"users": ["ann", "Bob"], "label": self.name, "poll": "200ms"}
+        own |= {"users": ["ann", "Bob"], "label": self.name, "poll": self.poll}
         return {"type": self.forge.kind, "config": own | config}
 
     def coder(self, *replies: object, config: dict[str, object] | None = None, **spec: object) -> ScriptedServer:
@@ -136,6 +137,8 @@ class TicketCase(AccessCase):
 
 class GiteaCase(TicketCase):
     forge: GiteaForge
+    # Its answers cost much more CPU time than the stand-in's.
+    poll = "500ms"
 
     @classmethod
     def setUpClass(cls) -> None:

@@ -13,7 +13,7 @@ spec:
         url: http://127.0.0.1:8741  # sample/fake_github.py; for GitHub itself, https://github.com
         repositories: [team/shop]
         users: [ann]  # the logins of the people who may give the agent work
-        token: "${secret:forge}"
+        token: "${SAMPLE_TOKEN}"  # for your own server, "${secret:forge}"
   prompts:
     system: |
       You are a programmer in a team, and resolve a ticket. Your answer appears as a comment on the ticket.

@@ -1,10 +1,12 @@
 """Run these tests with pytest. They start a temporary node, and need its sandbox and git, but no model."""
 
 import json
+import os
 import re
 import threading
 import time
 from collections.abc import Iterator
+from unittest import mock
 
 import pytest
 import ticket
@@ -45,13 +47,11 @@ def github(tmp_path_factory: pytest.TempPathFactory) -> Iterator[FakeGitHub]:
 def mesh(github: FakeGitHub) -> Iterator[LocalMesh]:
     def use_sample(definition: str) -> str:
         """Replaces the channel and every server, so that the tests never reach your repositories."""
-        config = {"url": github.url, "repositories": [NAME], "users": ["ann"], "token": "${secret:forge}"}
+        config = {"url": github.url, "repositories": [NAME], "users": ["ann"], "token": "${SAMPLE_TOKEN}"}
         channels = json.dumps([{"type": "github", "config": {**config, "poll": "200ms"}}])
         return re.sub(r"https?://[^/\s\"',}]+", github.url, CHANNELS.sub(f"  channels: {channels}\n", definition))
 
-    with local_mesh(use_sample) as mesh:
-        (token := github.directory / "token").write_text("sample-token")
-        mesh.command("secrets", "set", "forge", "--host", f"127.0.0.1:{github.server_port}", "--file", str(token))
+    with mock.patch.dict(os.environ, SAMPLE_TOKEN="sample-token"), local_mesh(use_sample) as mesh:
         yield mesh
 
 
