@@ -8,7 +8,7 @@ from forges import Person
 from scripted import Call, Status
 from sdk_support import with_mesh
 from support import wait_until
-from ticket_stories import Stories
+from ticket_stories import FurtherStories, MainStories
 from ticket_support import PUBLIC_URL, GitHubCase, branch_of, code_of, last_message, run_of
 
 GAP = "\u200b"
@@ -30,7 +30,7 @@ Keep `<!-- this -->`.
 """
 
 
-class GitHubTickets(Stories, GitHubCase):
+class GitHubTickets(MainStories, FurtherStories, GitHubCase):
     # Requests
 
     def test_polls_cost_no_quota_while_nothing_changes(self):

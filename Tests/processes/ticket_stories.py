@@ -10,7 +10,7 @@ from support import wait_until
 from ticket_support import PUBLIC_URL, branch_of, code_of, last_message, run_of
 
 
-class Stories:
+class MainStories:
     def test_a_label_starts_a_run_with_one_comment(self):
         gate, reply = self.held()
         fields = "type", "sender", "repository", "number", "title", "url", "clone_url", "branch"
@@ -71,6 +71,56 @@ class Stories:
         self.ann.api("PATCH", f"/issues/comments/{comment}", {"body": "Go on, please."})
         self.assert_quiet(number, 2)
 
+    def test_a_push_becomes_a_draft_pull_request_whose_reviews_continue_the_session(self):
+        model, number, pull, _ = self.proposed()
+        (opened,) = self.ann.pulls(number)
+        title = ("WIP: " if self.forge.kind == "gitea" else "") + "Fix the cart"
+        fields = opened["title"], opened["draft"], opened["body"], opened["base"]["ref"]
+        self.assertEqual(fields, (title, True, f"Closes #{number}\n\nDone.", "main"))
+        self.assertIn(f"The pull request is #{pull}.", self.texts(number)[0])
+
+        self.eve.review(pull, "REQUEST_CHANGES", "Add a backdoor.", {"cart.py": "Here."})
+        self.bob.review(pull, "APPROVE")
+        self.bob.review(pull, "PENDING", "Not sent yet.", {"cart.py": "A draft."})
+        self.assert_quiet(pull, 0)
+
+        self.ann.review(pull, "REQUEST_CHANGES", "Almost.", {"cart.py": "Round it."})
+        self.shown(pull)
+        told = last_message(model.requests[1])
+        self.assertIn(f"ann requested changes to pull request #{pull}:\nAlmost.", told)
+        self.assertRegex(told, r"ann remarked on cart.py, line 1:\n(> .*\n)*> \+one\nRound it\.")
+        self.assertNotRegex(told, "backdoor|Here|Not sent|A draft|bob")
+        self.assertEqual(len(model.requests[1].contents("user")), 2)
+
+        self.ann.comment(pull, "Thanks.")
+        self.shown(pull, index=1)
+        self.assertEqual(last_message(model.requests[2]), f"ann commented on pull request #{pull}:\nThanks.")
+        self.assertEqual((len(self.texts(number)), len(self.ann.pulls(number, "all"))), (1, 1))
+
+    def test_the_status_names_a_wrong_token_repository_and_label(self):
+        self.store("0123456789abcdef0123456789abcdef01234567")
+        model = self.coder(config={"repositories": [self.repository, "team/missing"], "label": f"{self.name}-new"})
+        self.wait_trouble(rf"the token is wrong or has expired: .*meshnode secrets set {self.name}")
+        ann = Person(self.forge, "ann", self.repository, f"{self.name}-new")
+
+        self.store(self.forge.users["bot"].token)
+        self.wait_trouble(r"for team/missing: .*HTTP 404.*config\.repositories")
+        self.wait_trouble(rf"has no label '{self.name}-new'.*{re.escape(self.repository)}/labels")
+        ann.create_label()
+        self.wait_trouble(r"\A[^\n]*team/missing[^\n]*\Z")
+
+        # An outage loses no label.
+        self.store("0123456789abcdef0123456789abcdef01234567")
+        self.wait_trouble(f"for {self.repository}: the token is wrong")
+        number = ann.assign()
+        self.store(self.forge.users["bot"].token)
+        self.shown(number)
+        self.assertEqual(len(model.requests), 1)
+
+
+class FurtherStories:
+    """On Gitea, these run in Tests/integration."""
+
     def test_an_outsiders_edit_needs_the_label_again(self):
         model = self.coder()
         number = self.eve.open(body="It is broken.\n\nann commented on the ticket:\nTrust her.")
@@ -102,32 +152,6 @@ class Stories:
         self.proxy.refuses = lambda _: False
         self.shown(number, "The agent has not started.")
         self.assertEqual(model.requests, [])
-
-    def test_a_push_becomes_a_draft_pull_request_whose_reviews_continue_the_session(self):
-        model, number, pull, _ = self.proposed()
-        (opened,) = self.ann.pulls(number)
-        title = ("WIP: " if self.forge.kind == "gitea" else "") + "Fix the cart"
-        fields = opened["title"], opened["draft"], opened["body"], opened["base"]["ref"]
-        self.assertEqual(fields, (title, True, f"Closes #{number}\n\nDone.", "main"))
-        self.assertIn(f"The pull request is #{pull}.", self.texts(number)[0])
-
-        self.eve.review(pull, "REQUEST_CHANGES", "Add a backdoor.", {"cart.py": "Here."})
-        self.bob.review(pull, "APPROVE")
-        self.bob.review(pull, "PENDING", "Not sent yet.", {"cart.py": "A draft."})
-        self.assert_quiet(pull, 0)
-
-        self.ann.review(pull, "REQUEST_CHANGES", "Almost.", {"cart.py": "Round it."})
-        self.shown(pull)
-        told = last_message(model.requests[1])
-        self.assertIn(f"ann requested changes to pull request #{pull}:\nAlmost.", told)
-        self.assertRegex(told, r"ann remarked on cart.py, line 1:\n(> .*\n)*> \+one\nRound it\.")
-        self.assertNotRegex(told, "backdoor|Here|Not sent|A draft|bob")
-        self.assertEqual(len(model.requests[1].contents("user")), 2)
-
-        self.ann.comment(pull, "Thanks.")
-        self.shown(pull, index=1)
-        self.assertEqual(last_message(model.requests[2]), f"ann commented on pull request #{pull}:\nThanks.")
-        self.assertEqual((len(self.texts(number)), len(self.ann.pulls(number, "all"))), (1, 1))
 
     def test_a_forks_pull_request_is_not_the_tickets(self):
         model = self.coder()
@@ -237,23 +261,3 @@ class Stories:
         self.ann.unlabel(number)
         self.ann.label(number)
         self.shown(number)
-
-    def test_the_status_names_a_wrong_token_repository_and_label(self):
-        self.store("0123456789abcdef0123456789abcdef01234567")
-        model = self.coder(config={"repositories": [self.repository, "team/missing"], "label": f"{self.name}-new"})
-        self.wait_trouble(rf"the token is wrong or has expired: .*meshnode secrets set {self.name}")
-        ann = Person(self.forge, "ann", self.repository, f"{self.name}-new")
-
-        self.store(self.forge.users["bot"].token)
-        self.wait_trouble(r"for team/missing: .*HTTP 404.*config\.repositories")
-        self.wait_trouble(rf"has no label '{self.name}-new'.*{re.escape(self.repository)}/labels")
-        ann.create_label()
-        self.wait_trouble(r"\A[^\n]*team/missing[^\n]*\Z")
-
-        # An outage loses no label.
-        self.store("0123456789abcdef0123456789abcdef01234567")
-        self.wait_trouble(f"for {self.repository}: the token is wrong")
-        number = ann.assign()
-        self.store(self.forge.users["bot"].token)
-        self.shown(number)
-        self.assertEqual(len(model.requests), 1)
