@@ -1,4 +1,4 @@
-"""Checks cluster/cloud-init with the validator in Debian's package cloud-init. No machine is booted."""
+"""Checks cluster/cloud-init with the validator in Debian's package cloud-init. scripts/machines boots it."""
 
 import shutil
 import subprocess
