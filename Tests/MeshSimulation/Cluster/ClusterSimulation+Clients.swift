@@ -25,7 +25,10 @@ extension ClusterSimulation {
             guard let operation = self.draw(for: client) else { continue }
             self.clients[client].operation = operation
             self.counters.operations += 1
-            if operation.surelyWrites { self.askedAt[operation.partition.group] = self.now }
+            if operation.surelyWrites {
+                self.askedAt[operation.partition.group] = self.now
+                self.hung.unconfirmed[operation.partition, default: (self.now, 0)].count += 1
+            }
             return self.attempt(client)
         }
         self.idleClients.insert(client)
@@ -344,7 +347,7 @@ extension ClusterSimulation {
             self.counters.unanswered += 1
             return
         }
-        if operation.surelyWrites { self.hung.writtenAt[operation.partition] = self.now }
+        if operation.surelyWrites { self.hung.unconfirmed[operation.partition] = nil }
         switch operation.intent {
         case .session: break
         case .register(let index, let intent):

@@ -11,8 +11,8 @@ struct HungDisks {
     var hosts: [Int] = []
     var span = VirtualTime.zero..<VirtualTime.zero
     var watches: [Int: Watch] = [:]
-    /// When a client last had a write to each partition confirmed.
-    var writtenAt: [Partition: VirtualTime] = [:]
+    /// The writes that clients have begun since a partition last confirmed one. A partition may get none for long.
+    var unconfirmed: [Partition: (since: VirtualTime, count: Int)] = [:]
 
     func holds(_ host: Int, at now: VirtualTime) -> Bool { self.span.contains(now) && self.hosts.contains(host) }
 }
@@ -20,8 +20,9 @@ struct HungDisks {
 extension ClusterSimulation {
     /// The manual's promise, from the moment in which a disk hangs.
     private static var takeover: Duration { .seconds(45) }
-    /// Clients write to every partition far more often.
     private static var silenceMax: Duration { .seconds(10) }
+    /// A client that asks the silent node loses its write, although the partition works.
+    private static var lostWritesMax: Int { 4 }
 
     mutating func planHungDisks() {
         guard self.scenario.hungDisks > 0 else { return }
@@ -76,10 +77,12 @@ extension ClusterSimulation {
             self.now >= self.hung.span.lowerBound + Self.takeover
         else { return }
         for partition in self.groups.dropFirst().map(\.partition) {
-            guard let written = self.hung.writtenAt[partition], self.now - written > Self.silenceMax else { continue }
+            guard let (since, count) = self.hung.unconfirmed[partition], self.now - since > Self.silenceMax,
+                count > Self.lostWritesMax
+            else { continue }
             self.partitions.report(
                 "a hung disk stops no partition", at: self.now, host: self.hung.hosts[0],
-                "\(partition.group) has confirmed no write since \(written)")
+                "\(partition.group) has confirmed none of \(count) writes since \(since)")
         }
     }
 }
