@@ -229,6 +229,14 @@ package final class LocalDirectory: Sendable {
             ? Int(clamping: status.f_bavail * status.f_frsize) : 0
     }
 
+    /// Whether its file system is mounted `noexec`.
+    package var forbidsPrograms: Bool {
+        // ST_NOEXEC, which the module Glibc lacks.
+        let flag: UInt = 8
+        var status = statvfs()
+        return unsafe fstatvfs(self.handle.descriptor, &status) == 0 && status.f_flag & flag != 0
+    }
+
     private func empty(into other: LocalDirectory) throws {
         for (name, status) in try self.list() {
             let own = self.handle.descriptor

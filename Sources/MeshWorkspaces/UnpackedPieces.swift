@@ -18,16 +18,20 @@ package struct UnpackedPieces {
 
     private static let trees = Mutex<(any UnpackedTrees)?>(nil)
 
-    /// By their packs.
-    private var places: [String: [Piece: Place]] = [:]
+    /// The trees as they were at the first read. All places in a tree share its descriptors.
+    private var unpacked: [(manifest: Manifest, files: [LocalDirectory])]?
+    private var places: [Piece: Place] = [:]
+    private var indexedPacks: Set<String> = []
+    /// The trees of one base have most of their buckets in common.
+    private var indexedBuckets: Set<Piece> = []
 
     package static func use(_ trees: (any UnpackedTrees)?) { Self.trees.withLock { $0 = trees } }
 
     /// A program may change a tree at any time, so only bytes with the piece's digest count.
     mutating func read(_ piece: Piece) async -> [UInt8]? {
         guard !piece.digest.isEmpty, let trees = Self.trees.withLock({ $0 }) else { return nil }
-        if self.places[piece.pack] == nil { self.places[piece.pack] = Self.places(of: piece.pack, in: trees) }
-        guard let place = self.places[piece.pack]?[piece] else { return nil }
+        if self.indexedPacks.insert(piece.pack).inserted { self.indexBuckets(with: piece.pack, in: trees) }
+        guard let place = self.places[piece] else { return nil }
         let bytes = try? await trees.perform {
             let files = place.files.compactMap { try? $0.directory(place.path.parent).open(place.path.name) }
             guard let file = files.first else { return [] }
@@ -37,24 +41,23 @@ package struct UnpackedPieces {
         return bytes.map(contentDigest) == piece.digest ? bytes : nil
     }
 
-    private static func places(of pack: String, in trees: any UnpackedTrees) -> [Piece: Place] {
-        var places: [Piece: Place] = [:]
-        // The trees of one base have most of their buckets in common.
-        var seen = Set<Piece>()
-        for tree in trees.unpacked.reversed() {
+    /// It notes their pieces of all packs, so that no bucket is visited twice.
+    private mutating func indexBuckets(with pack: String, in trees: any UnpackedTrees) {
+        let unpacked = self.unpacked ?? trees.unpacked
+        self.unpacked = unpacked
+        for tree in unpacked.reversed() {
             for bucket in tree.manifest.buckets.values
-            where bucket.packs.contains(pack) && seen.insert(bucket.piece).inserted {
+            where bucket.packs.contains(pack) && self.indexedBuckets.insert(bucket.piece).inserted {
                 for (path, entry) in bucket.entries {
                     var offset = 0
                     for piece in entry.pieces ?? [] {
-                        if piece.pack == pack, places[piece] == nil {
-                            places[piece] = Place(files: tree.files, path: path, offset: offset)
+                        if self.places[piece] == nil {
+                            self.places[piece] = Place(files: tree.files, path: path, offset: offset)
                         }
                         offset += piece.size
                     }
                 }
             }
         }
-        return places
     }
 }

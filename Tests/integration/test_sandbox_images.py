@@ -100,7 +100,10 @@ class Images(ImageCase):
             [step["name"] for step in self.get(f"/v1/runs/{each['id']}")["steps"] if step["kind"] == "queue"]
             for each in (first, second)
         ]
-        self.assertEqual(waits, [[f"this node is pulling the image {tool['config']['image']}"], []])
+        lookup, pull = (
+            f"this node is {verb} the image {tool['config']['image']}" for verb in ("looking up", "pulling")
+        )
+        self.assertEqual(waits, [[lookup, pull], [lookup]])
         self.assertRegex(self.result(python("1"), tool), "cannot start python3: No such file.*needs bash")
 
     def test_it_has_the_network_scratch_space_and_the_same_limits(self):
@@ -162,9 +165,21 @@ class Images(ImageCase):
         self.addCleanup(run, "umount", "--lazy", data)
         self.other_node("small", "true")
         large = shell_image(self.mesh.folder).add("truncate -s 1100M zeros")
-        self.assertIn("this node's disk has no room for the image", self.result(VERSION, self.pushed(large, "large")))
+        tool = self.pushed(large, "large")
+        self.assertIn("this node's disk has no room for the image", self.result(VERSION, tool))
         self.assertEqual(self.leftovers(), set())
         self.assertEqual(self.result(VERSION, with_image(self.plain.archive())), "1")
+        self.assertIn("this node's disk has no room for the image", self.result(VERSION, tool))
+        self.assertEqual(len(self.leftovers()), 1, "the second failure leaves the cache alone")
+
+    def test_doctor_and_a_call_name_a_data_directory_that_is_noexec(self):
+        (data := self.mesh.folder / "noexec").mkdir(mode=0o700)
+        run("mount", "-t", "tmpfs", "-o", "size=1g,mode=700,noexec", "tmpfs", data)
+        self.addCleanup(run, "umount", "--lazy", data)
+        self.other_node("noexec", "true")
+        (finding,) = (found for found in self.get("/v1/doctor")["findings"] if found["check"] == "images")
+        self.assertEqual((finding["severity"], finding["mend"]), ("warning", "mount it without noexec"))
+        self.assertIn("data directory is mounted noexec", self.result(VERSION, with_image("docker-archive:/a")))
 
     def test_doctor_and_a_call_name_a_missing_program(self):
         self.other_node("lacking", f"mount --bind /dev/null {shutil.which('umoci')}")

@@ -195,6 +195,16 @@ class Overlays(WithBases, WorkspaceCase):
         self.assertEqual(said[1], "a")
         self.assertEqual(self.files(of_session(agent), path="node_modules"), {"a": Link(str(outside))})
 
+    def test_a_failed_call_leaves_the_files_of_a_replaced_directory_in_place(self):
+        program = {"name": "program", "type": "exec", "command": EXECUTE, "sandbox": {"overlay": True}}
+        agent = self.on_base(PACKAGES, OVERLAY, {**program, "parameters": {"type": "object"}})
+        look = shell("ls node_modules; stat -c %z node_modules/own")
+        replace = shell("rm -r node_modules; mkdir node_modules; echo 1 >node_modules/own")
+        fail = ["program", {"code": "touch node_modules/dropped; exit 3"}]
+        _, before, failed, after = self.results(agent, replace, look, fail, look, session="s")
+        self.assertIn("status 3", failed)
+        self.assertEqual((after, before.split()[0]), (before, "own"))
+
     def test_scratch_space_may_lie_in_an_overlay_and_is_shared_with_a_tool_without_one(self):
         scratch = {"scratch": ["node_modules/a/cache"]}
         plain = {**RUN_CODE, "name": "plain", "builtin": "run_code", "config": scratch}

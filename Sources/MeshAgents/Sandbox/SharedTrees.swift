@@ -58,6 +58,9 @@ final class SharedTrees<Value: Sendable>: Sendable {
 
     var names: [String] { self.trees.withLock { $0.values.map(\.name) } }
 
+    /// What all of them take on the disk.
+    var bytes: Int { self.trees.withLock { $0 }.values.reduce(0) { $0 + $1.state.withLock { $0.bytes } } }
+
     /// The one that was used last is at the end.
     var idle: [Idle] {
         self.trees.withLock { $0 }.compactMap { key, tree in
@@ -102,6 +105,15 @@ final class SharedTrees<Value: Sendable>: Sendable {
         for idle in self.idle.reversed() {
             bytes += idle.bytes
             if bytes > limit.bytes || .now - idle.used > limit.time { self.drop(idle.key) }
+        }
+    }
+
+    /// Drops the oldest of those that are idle, if they are too many or have too many entries.
+    func trim(to limit: (count: Int, entries: Int), counting entriesOf: (Value) -> Int) {
+        var entries = 0
+        for (index, idle) in self.idle.reversed().enumerated() {
+            entries += entriesOf(idle.value)
+            if index >= limit.count || entries > limit.entries { self.drop(idle.key) }
         }
     }
 }

@@ -29,6 +29,8 @@ extension TreeCache {
     private static let quietWaitMax = Duration.seconds(1)
     private static let unpackTimeMax = Duration.seconds(30 * 60)
     private static let probeLife = Duration.seconds(600)
+    /// Two layers that are written at once would count on the same free space.
+    private static let fills = Permits(1)
 
     /// The layer of the base with which these files began. Nil if a sandbox must get a copy of all files instead.
     func layer(under files: Manifest, excluding scratch: [WorkPath], for step: RunStep, in workspace: Workspace)
@@ -65,6 +67,10 @@ extension TreeCache {
             guard let layer = try await BaseLayer(of: base, excluding: scratch, reading: reader) else { return none }
             let paths = layer.paths.sorted()
             let bytes = layer.size + paths.count * WorkTree.entryBytes
+            guard let permit = await Self.fills.wait(in: "", timeout: Self.unpackTimeMax) else {
+                throw AgentError(.toolUnavailable, "this node is busy unpacking other bases", hint: "try again later")
+            }
+            defer { permit.release() }
             try await self.makeRoom(for: bytes)
             let files = try await self.filling(name) { top in
                 try top.createDirectory(SharedLayer.directoryName, mode: 0o755)

@@ -14,6 +14,8 @@ package final class TreeCache: Sendable {
     private struct Idle {
         var tree: WorkTree
         var since = ContinuousClock.now
+
+        var bytes: Int { self.tree.bytes + (self.tree.scratch?.bytes ?? 0) }
     }
 
     private struct State {
@@ -27,6 +29,8 @@ package final class TreeCache: Sendable {
     private static let idleMax = (count: 64, bytes: 16 << 30, time: Duration.seconds(3_600))
     /// For the layers that no tree has, and again for the images that no call has.
     private static let sharedMax = (bytes: 16 << 30, time: Duration.seconds(7 * 86_400))
+    /// For the layers that no tree has, since each keeps all entries of its base in memory.
+    private static let idleLayersMax = (count: 64, entries: 1_000_000)
     private static let tidyPeriod = Duration.seconds(2)
     /// A root daemon's sandboxes run as this user.
     private static let nobody: UInt32 = 65_534
@@ -49,6 +53,8 @@ package final class TreeCache: Sendable {
     let layers = SharedTrees<SharedLayer.Unpacked>()
     /// By their digests.
     let images = SharedTrees<ImagePull.Unpacked>()
+    /// The digests and names of images that did not fit into the emptied cache, with the bytes that were free then.
+    let oversized = Mutex<[String: (free: Int, until: ContinuousClock.Instant)]>([:])
     let overlayProbe = Mutex<(works: Task<Bool, Never>, until: ContinuousClock.Instant)?>(nil)
     private let state = Mutex(State())
 
@@ -69,6 +75,7 @@ package final class TreeCache: Sendable {
         let wanted = draft.base
         let name = randomID()
         let (known, holder) = self.takeTrees(for: wanted.snapshot, over: layer, orReserve: name)
+        var taken = [known?.name ?? name, holder?.name].compactMap(\.self)
         do {
             try await self.makeRoom(for: wanted.size - (known?.manifest.size ?? layer?.content.size ?? 0))
             var tree =
@@ -78,18 +85,14 @@ package final class TreeCache: Sendable {
             if var holder {
                 try await ScratchSpace.move(from: &holder, to: &tree)
                 self.state.withLock { [holder] in $0.idle.append(Idle(tree: holder)) }
+                taken.removeLast()
             }
             let value = try await body(&tree)
             self.state.withLock { [tree] in $0.idle.append(Idle(tree: tree)) }
             self.evict()
             return value
         } catch {
-            self.state.withLock { state in
-                state.names.remove(known?.name ?? name)
-                if let holder, !state.idle.contains(where: { $0.tree.name == holder.name }) {
-                    state.names.remove(holder.name)
-                }
-            }
+            self.state.withLock { [taken] in $0.names.subtract(taken) }
             throw Self.explained(error)
         }
     }
@@ -152,6 +155,7 @@ package final class TreeCache: Sendable {
             self.evict { gone.contains($0.tree.name) && .now - $0.since >= Self.tidyPeriod }
             await self.dropDeletedLayers()
             self.layers.trim(to: Self.sharedMax)
+            self.layers.trim(to: Self.idleLayersMax) { $0.layer?.content.base.count ?? 0 }
             self.images.trim(to: Self.sharedMax)
             await self.removeUnused()
         } while (try? await Task.sleep(for: Self.tidyPeriod * 2)) != nil
@@ -204,12 +208,23 @@ package final class TreeCache: Sendable {
         return try LocalDirectory(at: self.path, owner: Self.nobody)
     }
 
-    private var freeBytes: Int { (try? self.directory().freeBytes) ?? .max }
+    var freeBytes: Int { (try? self.directory().freeBytes) ?? .max }
 
+    /// Whether its file system is mounted `noexec`.
+    package var forbidsPrograms: Bool { (try? self.directory().forbidsPrograms) == true }
+
+    /// Drops the oldest of what is idle until the bytes fit, and nothing if they would not fit even then.
     func makeRoom(for bytes: Int) async throws {
-        guard self.freeBytes - max(0, bytes) < self.reserve else { return }
-        _ = await self.dropIdle()
-        guard bytes > 1 << 20, self.freeBytes - bytes < self.reserve else { return }
+        func fits(gaining gain: Int = 0) -> Bool { self.freeBytes - max(0, bytes) >= self.reserve - gain }
+        guard !fits() else { return }
+        await self.removeUnused()
+        let idleBytes = self.state.withLock { $0.idle.reduce(0) { $0 + $1.bytes } }
+        // A layer becomes idle when the last tree over it is dropped.
+        let sharedBytes = self.layers.bytes + self.images.idle.reduce(0) { $0 + $1.bytes }
+        if fits(gaining: idleBytes + sharedBytes) {
+            while !fits(), await self.dropOldest() {}
+        }
+        guard bytes > 1 << 20, !fits() else { return }
         throw AgentError(
             .toolUnavailable, "this node's disk has no room for the workspace, which needs \(bytes >> 20) MiB more",
             hint: "free some space on the disk of its data directory")
@@ -220,14 +235,13 @@ package final class TreeCache: Sendable {
             var kept = [Idle]()
             var bytes = 0
             for idle in state.idle.reversed() {
-                let size = idle.tree.bytes + (idle.tree.scratch?.bytes ?? 0)
-                if isGone(idle) || kept.count == Self.idleMax.count || bytes + size > Self.idleMax.bytes
+                if isGone(idle) || kept.count == Self.idleMax.count || bytes + idle.bytes > Self.idleMax.bytes
                     || .now - idle.since > Self.idleMax.time
                 {
                     state.names.remove(idle.tree.name)
                 } else {
                     kept.insert(idle, at: 0)
-                    bytes += size
+                    bytes += idle.bytes
                 }
             }
             state.idle = kept

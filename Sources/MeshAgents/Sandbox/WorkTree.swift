@@ -52,17 +52,24 @@ struct WorkTree: Sendable {
         var paths = Set(wanted.changes(since: self.manifest))
         self.scratch?.noteReplaced(among: paths, of: self.manifest, in: wanted)
         var stale = exchange(&self.unwritten, with: [])
+        // These directories had already replaced the layer's, so `state` has their entries.
+        var own = Set<WorkPath>()
         if self.isDirty, PlantedBug.current != .dirtyTree {
+            let covered = self.covered
             let scan = try await self.scan(countMax: .max)
             stale.formUnion(scan.changed.map(\.path) + scan.removed)
+            for (path, status, _) in scan.changed where status.kind == .directory && covered.contains(path) {
+                if self.manifest[path]?.isDirectory == true { own.insert(path) }
+            }
         }
         paths.formUnion(stale)
         // A directory of the layer must show again. Beginning anew costs less than a copy of it.
         if let layer = self.layer?.content,
-            paths.contains(where: { self.covered.contains($0) && wanted[$0]?.isDirectory == true })
+            paths.contains(where: { self.covered.contains($0) && !own.contains($0) && wanted[$0]?.isDirectory == true })
         {
             try await self.empty(leaving: layer)
-            return try await self.restore(wanted, reading: reader, scratch: scratch)
+            stale = exchange(&self.unwritten, with: [])
+            paths = stale.union(wanted.changes(since: self.manifest))
         }
         if self.layer != nil { self.addMissingParents(of: paths + scratch, to: &paths, in: wanted) }
         if !paths.isEmpty {

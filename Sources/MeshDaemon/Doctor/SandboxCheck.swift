@@ -33,6 +33,12 @@ enum SandboxCheck {
     }
 
     private static var images: Finding {
+        guard TreeCache.ofNode?.forbidsPrograms != true else {
+            return Finding(
+                .warning, "images", "data directory",
+                "is mounted noexec, so a sandbox can start no program of an image or of its workspace",
+                fix: "mount it without noexec")
+        }
         let missing = ImagePull.missingPrograms
         guard !missing.isEmpty else { return Finding(.fine, "images", "skopeo and umoci", "are installed") }
         return Finding(

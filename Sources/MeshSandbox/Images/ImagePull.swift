@@ -72,7 +72,7 @@ package struct ImagePull: Sendable {
 
     /// What the image's name stands for now. For an image of several architectures, it is the digest of their list.
     package func digest() async throws -> String {
-        if case .registry(_, _, _, let digest?) = self.image.source { return digest }
+        if let digest = self.image.pinnedDigest { return digest }
         return try await self.fetch(nil, within: Self.lookupTimeMax).digest ?? ""
     }
 

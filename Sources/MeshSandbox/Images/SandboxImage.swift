@@ -44,6 +44,9 @@ package struct SandboxImage: Sendable {
         }
     }
 
+    /// The digest in its name.
+    package var pinnedDigest: String? { if case .registry(_, _, _, let digest) = self.source { digest } else { nil } }
+
     /// Such a registry may use plain HTTP, as it may for Docker.
     var isOnLoopback: Bool {
         guard case .registry(let host, _, _, _) = self.source, let name = host.split(separator: ":").first else {

@@ -5,6 +5,8 @@ from __future__ import annotations
 import ctypes
 import json
 import os
+import select
+import signal
 import socket
 import subprocess
 import time
@@ -40,6 +42,30 @@ def has_mounts(info: int) -> bool:
         return not os.path.samefile(root, "/") and os.path.exists(root + "/state")
     except (OSError, ValueError):
         return False
+
+
+def end_with_supervisor(process: int) -> None:
+    """Starts a watcher that kills the process of this pidfd when the caller ends. It ends with that process too.
+
+    After its own gate, bubblewrap leaves the supervisor's process group before it arms --die-with-parent.
+    """
+    watched = [process, os.pidfd_open(os.getpid())]
+    ready, starting = os.pipe()
+    if os.fork() == 0:
+        try:
+            os.setsid()
+            for descriptor in set(map(int, os.listdir("/proc/self/fd"))) - set(watched):
+                with suppress(OSError):
+                    os.close(descriptor)
+            select.select(watched, [], [])
+            signal.pidfd_send_signal(process, signal.SIGKILL)
+        finally:
+            os._exit(0)
+    os.close(starting)
+    # The pipe ends once the watcher has left the group.
+    os.read(ready, 1)
+    os.close(ready)
+    os.close(watched[1])
 
 
 class Launcher:

@@ -19,7 +19,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from sandbox_job import HAS_IMAGE, HAS_SCRIPT, HAS_TREE, IN_MEMORY, JOB, PIPES, READ_BYTES, memory_file
-from sandbox_launcher import Launcher, NotStarted
+from sandbox_launcher import Launcher, NotStarted, end_with_supervisor
 from sandbox_limits import Processes, Tree, scratch_bytes, set_limits
 from sandbox_network import open_network
 
@@ -71,6 +71,8 @@ class Sandbox:
             self.has_proc = False
             self.bwrap, self.control, first = launcher.start(has_proc=False)
         self.first = os.pidfd_open(first)
+        if HAS_IMAGE:
+            end_with_supervisor(self.first)
         self.processes = Processes(first)
         self.disks = [os.open(f"/proc/{first}/root{path}", os.O_RDONLY) for path in IN_MEMORY]
         self.pipes = launcher.pipes

@@ -37,12 +37,22 @@ class Shown(NamedTuple):
 latest: tuple[float, list[Shown]] = (-FRESH_SECONDS, [])
 
 
+def is_reachable(path: str) -> bool:
+    """Whether all users may enter the directories above it and above its real path. This process may still be root."""
+    for place in path, os.path.realpath(path):
+        while place != "/":
+            place = os.path.dirname(place)
+            if not os.stat(place).st_mode & stat.S_IXOTH:
+                return False
+    return True
+
+
 def of_etc(path: str) -> Shown | None:
     if any(fnmatch(os.path.basename(path), pattern) for pattern in PRIVATE_NAMES):
         return None
     try:
         status = os.stat(path)
-        if not status.st_mode & stat.S_IROTH:
+        if not status.st_mode & stat.S_IROTH or not is_reachable(path):
             return None
         if not stat.S_ISREG(status.st_mode) or status.st_size > COPIED_BYTES_MAX or status.st_mode & stat.S_IXOTH:
             return Shown(path, os.path.realpath(path))
@@ -55,7 +65,8 @@ def of_etc(path: str) -> Shown | None:
 def system_paths() -> list[Shown]:
     global latest
     if time.monotonic() - latest[0] >= FRESH_SECONDS:
-        found = [Shown(path, os.path.realpath(path)) for path in SYSTEM if os.path.exists(path)]
+        present = [path for path in SYSTEM if os.path.exists(path) and (os.geteuid() != 0 or is_reachable(path))]
+        found = [Shown(path, os.path.realpath(path)) for path in present]
         found += filter(None, (of_etc(path) for pattern in ETC.split() for path in glob.glob("/etc/" + pattern)))
         latest = time.monotonic(), found
     return latest[1]
