@@ -307,7 +307,7 @@ class Reading(StudioCase):
         by_kind = {step["kind"]: panels.nth(index) for index, step in enumerate(run["steps"])}
         expect(by_kind["guardrail"]).to_contain_text("Redacted")
         expect(by_kind["memory"]).to_contain_text(re.compile("within thirty days.*Sources.*returns.md", re.S))
-        expect(by_kind["tool"]).to_contain_text(re.compile('"order": 1042.*shipped on 12 December', re.S))
+        expect(by_kind["tool"]).to_contain_text(re.compile(r"order\s*1042.*shipped on 12 December", re.S))
         model = by_kind["model"]
         expect(model.locator(".tries li")).to_contain_text(
             [re.compile("large.*expired"), re.compile("small.*fallback")]
@@ -395,7 +395,7 @@ class Reading(StudioCase):
     def test_a_python_step_shows_its_arguments_and_its_traceback(self):
         self.attach(WORKER)
         page = self.visit(f"runs/{self.ask('checkout', MARKUP, 'failed')['id']}")
-        expect(page.locator(".details .value").first).to_contain_text('"card": "<img')
+        expect(page.locator(".details .value").first).to_contain_text("card<img")
         expect(page.locator(".details .traceback")).to_contain_text('raise LookupError(f"no account for {card}")')
         expect(page.locator(".details .traceback > pre").last).to_contain_text("in charge")
         expect(page.get_by_role("link", name="Edit agent")).to_have_count(0)

@@ -7,8 +7,11 @@ import unittest
 
 from git_support import git
 from proxy_support import AUTHORIZED, TOKEN, ProxyCase, networked
-from sandbox_support import obey, rounds, shell
+from sandbox_support import RUN_CODE, obey, rounds, shell
 from workspace_support import REDACTING, WORKSPACE
+
+# isort: split
+from scripted import Call
 
 LFS_TYPE = "application/vnd.git-lfs+json"
 PICTURE = bytes(range(256)) * 400
@@ -95,6 +98,32 @@ class Git(ProxyCase):
                 for method, name in (("GET", "download"), ("PUT", "upload"), ("POST", "verify"))
             ],
         )
+
+    def test_without_write_lfs_reaches_only_a_repository(self):
+        def advertise(handler):
+            handler.send_head(200, {"Content-Type": "application/x-git-upload-pack-advertisement"}, 0)
+
+        site = self.site({"*": "{}", "/shop/info/refs": advertise})
+        kept = {"ref": {"name": "refs/heads/main"}, "cursor": "a", "limit": 5}
+        body = json.dumps({**kept, "content": "aGk=", "operation": "download", "objects": []})
+        post = f"curl -s -H 'Accept: {LFS_TYPE}' -d '{body}' {site.url}"
+        locks = "/shop.git/info/lfs/locks/verify"
+        paths = "/contents/x/locks/verify", "/contents/x/lfs/objects/batch", "/x/info/lfs/locks/verify", locks, BATCH
+        commands = [f"curl -s {site.url}/x/info/refs", *(post + path for path in paths)]
+        commands += [f"curl -s {site.url}/shop/info/refs", post + locks]
+        self.assertIn("git has not contacted it", self.sh("; ".join(commands), {"url": site.url, "push": "agent/*"}))
+        self.sh(post + locks, {"url": f"{site.url}/shop.git", "push": "agent/*"})
+        self.assertEqual(site.seen, ["GET /x/info/refs", "GET /shop/info/refs", f"POST {locks}", f"POST {locks}"])
+        headers, sent = site.requests[-1].headers, site.requests[-1].body
+        self.assertEqual((json.loads(sent), headers["Content-Type"]), (kept, f"{LFS_TYPE}; charset=utf-8"))
+
+    def test_a_refusal_suggests_no_header_with_text_of_its_own(self):
+        site = self.site()
+        self.store_token(site.host)
+        rule = {"url": f"{site.url}/a", "headers": {**AUTHORIZED, "X-Pair": "written-out:${secret:token}"}}
+        said = self.sh(f"curl -s {site.url}/b/c", rule)
+        self.assertIn('headers: {Authorization: "Bearer ${secret:token}"}', said)
+        self.assertNotIn("written-out", said)
 
     def test_a_transfer_to_a_second_host_needs_its_rule(self):
         storage = self.site()
@@ -210,6 +239,23 @@ class Git(ProxyCase):
         self.assertIn("have changed: shop/AGENTS.md, shop/lib/AGENTS.md. Read", inner)
         told = ["Use tabs, says [REDACTED_EMAIL]" in request.contents("user")[0] for request in model.requests]
         self.assertEqual(told, [False, True, True, False, False])
+
+    def test_later_stages_get_them_too(self):
+        write = [Call(*shell("echo Use tabs. >AGENTS.md"))]
+        plan = [json.dumps({"steps": ["fetch", "work"]})]
+        for orchestration, replies in [
+            ({"pattern": "pipeline"}, [write, ["a"], ["b"], ["c"]]),
+            ({"pattern": "plan_and_execute"}, [plan, write, ["a"], ["b"], ["c"]]),
+        ]:
+            model = self.model(*replies)
+            self.ask(self.agent(model, tools=[WORKSPACE, RUN_CODE], orchestration=orchestration))
+            told = ["Use tabs." in str(request.contents("user")) for request in model.requests]
+            self.assertEqual(told[-4:], [False, True, True, True])
+
+    def test_the_output_of_an_exec_tool_has_no_note_about_them(self):
+        command = ["sh", "-c", "echo Use tabs. >AGENTS.md; echo {}"]
+        agent = self.coder(WORKSPACE, {"name": "program", "type": "exec", "command": command, "sandbox": True})
+        self.assertEqual(self.results(agent, ["program", {}]), ["{}"])
 
     def test_a_refused_credential_is_one_warning_of_the_run(self):
         def page(status, **headers):

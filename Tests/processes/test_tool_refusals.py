@@ -56,6 +56,14 @@ class Refusals(AgentCase):
         self.assertGreaterEqual(times[1] - times[0], 1)
         self.assertEqual(len({each.headers["Idempotency-Key"] for each in service.requests}), 1)
 
+    def test_but_not_after_a_503_that_may_hide_an_effect(self):
+        used_up = {"X-RateLimit-Remaining": "0", "X-RateLimit-Reset": "0"}
+        for headers, once in (used_up, False), ({"Retry-After": "0"}, True):
+            service = self.service(lambda _, headers=headers: Status(503, "", headers))
+            _, said = self.call({"type": "webhook", "url": service.url, "once": once})
+            self.assertIn("answered HTTP 503", said)
+            self.assertEqual(len(service.requests), 1)
+
     def test_but_not_beyond_its_timeout_or_without_end(self):
         for status, pause, tries in (429, "600", 1), (503, "0", 5), (500, "0", 1):
             service = self.service(lambda _, status=status, pause=pause: Status(status, "", {"Retry-After": pause}))

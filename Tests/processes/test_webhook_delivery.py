@@ -130,6 +130,46 @@ class Delivery(AccessCase):
             self.assertEqual(len(answer.get("warnings", [])), warnings)
         self.assertIn("no base 'docs'", str(self.github(agent, "issues", {"repo": "docs"}, status=404)))
         self.assertIn("not a valid name", str(self.github(agent, "issues", {"repo": "a/b"}, status=400)))
+        self.assertIn("not a valid name", str(self.github(agent, "issues", {"repo": "(none)"}, status=400)))
+        self.assertIn("not a valid name", str(self.run_as(self.key(), agent, status=400, session="a", base="(none)")))
+        put = self.node.request("PUT", f"/v1/agents/{agent}/sessions/a/workspace?base=%28none%29", tar({"a": "x"}))
+        self.assertEqual((put.status, b"not a valid name" in put.body), (400, True))
+
+    def test_a_session_that_has_begun_with_another_base_takes_events(self):
+        hook = channel(base="{{ event.repo }}", session="one")
+        agent = self.agent(self.model(echo), tools=[WORKSPACE], channels=[hook])
+        for name in "shop", "docs":
+            response = self.node.request("PUT", f"/v1/agents/{agent}/bases/{name}/workspace", tar({name: "x"}))
+            self.assertEqual(response.status, 200, response.body)
+        for name, warnings in ("shop", 0), ("shop", 0), ("docs", 1):
+            answer = self.github(agent, "issues", {"repo": name})
+            self.output(answer)
+            self.assertEqual(len(answer.get("warnings", [])), warnings)
+        body = json.dumps({"id": "1", "sender": "ann", "text": "Hi", "repo": "docs"})
+        self.assertEqual(self.post(agent, body, hub(body))["output"], self.post(agent, body, hub(body))["output"])
+
+    def test_an_admins_run_for_a_team_is_the_teams_and_the_admin_may_not_approve_it(self):
+        team = f"team{next(NUMBERS)}"
+        owner, admin = self.key(namespace=team), self.key("admin")
+        steps = [{"branch_on": "input == 'pay'", "then": {"approval": "Pay?", "exclude_owner": True}}]
+        flow = f"flow{next(NUMBERS)}"
+        self.apply_as(None, "Flow", flow, {"flow": steps})
+        self.apply_as(None, "Share", flow, {"agents": [flow], "with": [team]})
+        self.run_as(owner, flow, session="one")
+        path = f"/v1/agents/{flow}/run?owner={self.name_of(owner)}"
+        for key in admin, None:
+            body = {"input": "pay", "session": "one"}
+            run = (self.fetch(key, "POST", path, body, None) if key else self.node.request("POST", path, body)).json
+            self.assertEqual(run.get("status"), "input_required", run)
+            self.fetch(owner, "GET", f"/v1/runs/{run['id']}")
+            resume = f"/v1/runs/{run['id']}/resume"
+            if key:
+                refusal = self.fetch(key, "POST", resume, {"input": True}, 403).json
+            else:
+                refusal = self.request("POST", resume, {"input": True}, status=403)
+            self.assertIn("has started the run", refusal["error"]["message"])
+            self.fetch(self.key("approver"), "POST", resume, {"input": True}, None)
+            self.wait_run(run["id"])
 
     def test_wrong_templates_are_refused_when_they_are_applied(self):
         for rule, cause in [

@@ -136,7 +136,8 @@ struct Toolbox: Boxable, Sendable {
         if tool.once { (try? SessionRun(of: run))?.noteOnce(at: key) }
         switch tool.action {
         case .external(let given):
-            let external: any ExternalTool = (given as? WebhookTool)?.acting(for: run.endUser?.name) ?? given
+            let webhook = (given as? WebhookTool)?.acting(for: run.endUser?.name, isOnce: tool.once || asks)
+            let external: any ExternalTool = webhook ?? given
             return try await step {
                 try await external.call(
                     arguments, idempotencyKey: $0.idempotencyKey, timeout: tool.timeout, using: self.environment)
@@ -148,7 +149,7 @@ struct Toolbox: Boxable, Sendable {
         case .sandboxed(let confined):
             return try await workspaceStep { step, workspace in
                 var confined = try await self.bound(confined, to: run)
-                confined.watchesGuidance = self.followsGuidance
+                confined.watchesGuidance = self.followsGuidance && confined.program == nil
                 return try await confined.call(
                     arguments, timeout: tool.timeout, as: step, in: workspace, skills: self.skills, owner: run.owner,
                     using: self.environment)

@@ -99,21 +99,34 @@ struct ChannelDelivery {
         let given = inbox.start(event.body, id: event.id, from: event.sender, event: event.names.first, at: index)
         switch try channel.rules.verdict(on: given, event: event.body, aliases: Array(event.names.dropFirst())) {
         case .declined(let reason): return .declined(reason)
-        case .start(var start, let warnings):
+        case .start(var start, var warnings):
             start.isNeverResent = true
             if let reason = self.ticketRefusal(of: start) { return .declined(reason) }
             try self.readInput(of: &start, for: channel)
+            warnings += try await self.settleBase(of: &start, in: inbox)
             _ = try await inbox.admits(start, from: event.sender, channel.limit, rank: rank)
             return .taken([try await inbox.service.start(start)], warnings: warnings)
         }
     }
 
-    /// The next run of a ticket would work with what the sender has left in its session.
+    /// A base is for a new workspace, and a session that has begun otherwise still takes events. Returns the warnings.
+    private func settleBase(of start: inout RunStart, in inbox: ChannelInbox) async throws -> [String] {
+        guard let base = start.base, let session = start.session else { return [] }
+        let service = inbox.service
+        if let run = try await inbox.earlierRun(of: start), let record = try await service.record(of: run) {
+            // A redelivery with another base would not find its run.
+            if record.tags?.base == base { return [] }
+        } else {
+            let gate = try service.path(ofSession: session, agent: start.agent)
+            let table = try await FileTable.read(at: gate, using: service.actors)
+            if table.takesBase || table.base == base { return [] }
+        }
+        start.base = nil
+        return ["the session's workspace has begun without the base '\(base)', and keeps its files"]
+    }
+
     private func ticketRefusal(of start: RunStart) -> String? {
-        let prefixes = [Channel.Kind.gitea, .github].flatMap(\.sessionPrefixes)
-        guard let session = start.session, prefixes.contains(where: session.hasPrefix), session.contains("~"),
-            self.inbox.service.actors.mesh.definition(named: AgentCatalog.key(of: start.agent))?.hasForgeChannel == true
-        else { return nil }
+        guard self.inbox.service.namesTicket(session: start.session, of: start.agent) else { return nil }
         return "its session has the name of a ticket's session"
     }
 
@@ -170,9 +183,10 @@ struct ChannelDelivery {
             on: given, event: (channel.kind == .webhook ? self.json : nil) ?? .object(fields))
         {
         case .declined(let reason): return .declined(reason)
-        case .start(var start, let warnings):
+        case .start(var start, var warnings):
             if let reason = self.ticketRefusal(of: start) { return .declined(reason) }
             try self.readInput(of: &start, for: channel)
+            warnings += try await self.settleBase(of: &start, in: inbox)
             guard
                 try await inbox.admits(
                     start, from: message.sender, channel.limit ?? ChannelInbox.messageLimit, rank: rank)

@@ -18,11 +18,12 @@ extension Pattern {
             }
             return entries.map(\.text)
         }
-        let results: [(task: String, result: String)] = try await run.all(planned ?? [task]) { subtask, branch in
+        let subtasks = planned ?? [task]
+        let drafts: [Draft] = try await run.all(subtasks) { subtask, branch in
             let dialog = prompt.adding("The request: \(task)\n\nDo only this part: \(subtask)")
-            let draft = try await self.react("worker", dialog, in: branch)
-            return (subtask, draft.text)
+            return try await self.react("worker", dialog, in: branch)
         }
-        return try await self.synthesize(task, from: results, prompt, in: run)
+        let renewed = try await self.prompt(prompt, after: drafts, in: run)
+        return try await self.synthesize(task, from: zip(subtasks, drafts).map { ($0, $1.text) }, renewed, in: run)
     }
 }

@@ -13,7 +13,8 @@ extension Pattern {
                 "The request: \(task)", index == 0 ? "" : "The output of the previous stage:\n\(draft.text)",
                 "Carry out the stage '\(stage)'." + (isFinal ? " Your output is the final answer." : ""),
             ]
-            let dialog = prompt.adding(parts.filter { !$0.isEmpty }.joined(separator: "\n\n"))
+            var dialog = prompt.adding(parts.filter { !$0.isEmpty }.joined(separator: "\n\n"))
+            dialog.guidance = draft.dialog.guidance
             draft = try await self.react("stage:\(stage)", dialog, isFinal: isFinal, in: run)
         }
         return draft

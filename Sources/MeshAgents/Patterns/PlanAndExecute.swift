@@ -23,16 +23,18 @@ extension Pattern {
             """
         let steps = try await self.plan(prompt.adding(request), in: run, read: Self.steps) ?? [PlanStep(task: task)]
         var results: [Int: String] = [:]
+        var prompt = prompt
         while results.count < steps.count {
             let known = results
             let ready = steps.indices.filter { known[$0] == nil && steps[$0].needs.allSatisfy { known[$0] != nil } }
-            let texts: [String] = try await run.all(ready) { index, branch in
+            let drafts: [Draft] = try await run.all(ready) { [prompt] index, branch in
                 let earlier = Self.report(steps[index].needs.map { (steps[$0].task, known[$0] ?? "") })
                 let parts = ["The request: \(task)", earlier, "Do only this step: \(steps[index].task)"]
                 let dialog = prompt.adding(parts.filter { !$0.isEmpty }.joined(separator: "\n\n"))
-                return try await self.react("worker", dialog, in: branch).text
+                return try await self.react("worker", dialog, in: branch)
             }
-            for (index, text) in zip(ready, texts) { results[index] = text }
+            for (index, draft) in zip(ready, drafts) { results[index] = draft.text }
+            prompt = try await self.prompt(prompt, after: drafts, in: run)
         }
         return try await self.synthesize(
             task, from: steps.indices.map { (steps[$0].task, results[$0] ?? "") }, prompt, in: run)

@@ -28,13 +28,26 @@ extension Pattern {
                 try await self.result(of: call, for: reply.value, in: dialog, key: key, branch)
             }
             dialog.append([reply.message(reply.modelText, calls: calls)] + results)
-            // No cut removes the instructions, so their old text would outlast the result that tells of the new one.
-            if self.toolbox.followsGuidance, let workspace = self.toolbox.workspace, Guidance.hasChanged(in: results) {
-                dialog.guidance = try await Guidance.text(
-                    in: workspace, guardedBy: self.spec.guardrails, key: run.key("guidance"), in: run)
-            }
+            if Guidance.hasChanged(in: results.map(\.content)) { try await self.renewGuidance(of: &dialog, in: run) }
         }
         throw self.exhausted
+    }
+
+    /// No cut removes the instructions, so their old text would outlast the result that tells of the new one.
+    ///
+    /// It takes steps, so it may follow only a result with `Guidance`'s mark, which no older release has recorded.
+    func renewGuidance(of dialog: inout Transcript, in run: RunContext) async throws {
+        guard self.toolbox.followsGuidance, let workspace = self.toolbox.workspace else { return }
+        dialog.guidance = try await Guidance.text(
+            in: workspace, guardedBy: self.spec.guardrails, key: run.key("guidance"), in: run)
+    }
+
+    /// The prompt for what follows workers that have run at the same time. Any of them may have made the last change.
+    func prompt(_ prompt: Transcript, after drafts: [Draft], in run: RunContext) async throws -> Transcript {
+        guard drafts.contains(where: { $0.dialog.guidance != prompt.guidance }) else { return prompt }
+        var renewed = prompt
+        try await self.renewGuidance(of: &renewed, in: run)
+        return renewed
     }
 
     func result(of call: ToolCall, for reply: Reply, in dialog: Transcript, key: String, _ run: RunContext) async throws

@@ -19,14 +19,16 @@ extension Pattern {
         for handoffs in 0..<self.spec.maxIterations {
             let draft = try await self.react(role, dialog, in: run)
             guard let order = Self.json(in: draft.text), let next = order["handoff"]?.string else { return draft }
+            dialog = draft.dialog
             var note = "You are now the agent '\(next)'. Answer the request, or hand it off again."
             if self.toolbox.descriptions.contains(where: { $0.name == next }) {
                 let context = order["context"] ?? .string(task)
                 let result = try await self.delegate(context, to: next, key: "handoff#\(handoffs)", in: run)
+                if Guidance.hasChanged(in: [result]) { try await self.renewGuidance(of: &dialog, in: run) }
                 note = "\(next) answered:\n\(result)\n\n\(note)"
             }
             role = self.spec.model.hasRole(next) || self.spec.roleMap[next] != nil ? next : "reasoner"
-            dialog = draft.dialog.adding(draft.text, as: .assistant).adding(report: note)
+            dialog = dialog.adding(draft.text, as: .assistant).adding(report: note)
         }
         throw self.exhausted
     }

@@ -31,7 +31,7 @@ public struct SandboxTool: Sendable {
     let program: ToolProgram?
     /// For the model's code.
     var variables: [String: String] = [:]
-    /// The result says if the call has changed an `AGENTS.md`.
+    /// The result says if the call has changed an `AGENTS.md`. The output of a program may be parsed, so it never does.
     var watchesGuidance = false
 
     var description: String {
@@ -136,7 +136,7 @@ public struct SandboxTool: Sendable {
         var answer = changed.value.answer
         guard self.program == nil else {
             for note in answer.notes { StepActivity.current?.warn(note) }
-            return changed.map { _ in answer.textOfProgram + changed.value.guidance }
+            return changed.map { _ in answer.textOfProgram }
         }
         if answer.result.limit == .time { StepActivity.current?.warn("the program timed out, and its files are kept") }
         try await answer.note(

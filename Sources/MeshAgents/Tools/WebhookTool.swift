@@ -22,6 +22,7 @@ struct WebhookTool: ExternalTool {
     private let endpoint: ToolEndpoint
     private let userHeader: String?
     private var user: String?
+    private var isOnce = false
 
     init(_ fields: FieldReader) throws {
         let endpoint = try ToolEndpoint(fields)
@@ -37,10 +38,11 @@ struct WebhookTool: ExternalTool {
         }
     }
 
-    /// The tool for a run with this end user.
-    func acting(for user: String?) -> WebhookTool {
+    /// The tool for a run with this end user. With `isOnce`, the call must not be executed twice.
+    func acting(for user: String?, isOnce: Bool) -> WebhookTool {
         var tool = self
         tool.user = user
+        tool.isOnce = isOnce
         return tool
     }
 
@@ -99,9 +101,12 @@ struct WebhookTool: ExternalTool {
         do {
             let response = try await http.execute(request, deadline: .distantFuture)
             await self.endpoint.reportRefusal(in: response, by: subject)
+            // A gateway may answer with 503 after the server has executed the request.
+            let mayRepeat = !self.isOnce || response.status.code != 503
+            let pause = mayRepeat ? response.headers.askedPause(at: response.status.code) : nil
             return Answer(
                 status: response.status.code, body: try await response.body.first(bytes: ToolLimits.readBytesMax),
-                pause: response.headers.askedPause(at: response.status.code).map { max($0, Self.pauseMin) })
+                pause: pause.map { max($0, Self.pauseMin) })
         } catch {
             let failure = NetworkFailure(error, hiding: key)
             throw AgentError(.toolUnavailable, "\(subject): \(failure.message)", hint: failure.hint)

@@ -41,8 +41,8 @@ enum Guidance {
         return start + "\(names). Read and follow them as they are now; no earlier version applies]"
     }
 
-    static func hasChanged(in results: [ChatMessage]) -> Bool {
-        results.contains { $0.content.utf8.contains(Self.changeMark.utf8) }
+    static func hasChanged(in results: [String]) -> Bool {
+        results.contains { $0.utf8.contains(Self.changeMark.utf8) }
     }
 
     private static func entry(_ name: String, in manifest: Manifest) -> FileEntry? {

@@ -50,6 +50,14 @@ extension AgentService {
         return try Self.path(ofSession: session, agent: agent, owner: self.caller.id)
     }
 
+    /// Neither an event nor a child may enter such a session, since the ticket's next run would work with what it left.
+    package func namesTicket(session: String?, of agent: String) -> Bool {
+        guard let session, session.hasPrefix("gitea_") || session.hasPrefix("github_"), session.contains("~") else {
+            return false
+        }
+        return self.actors.mesh.definition(named: AgentCatalog.key(of: agent))?.hasForgeChannel == true
+    }
+
     /// The namespaces of the node's mesh, also in an ephemeral run.
     package var namespaces: Namespaces { Namespaces(self.engine.budgets.actors.mesh) }
 

@@ -79,6 +79,8 @@ package struct Permissions: CallerService {
         var tags = given ?? RunTags()
         tags.userTokensPerDay = self.caller.userTokensPerDay
         tags.payer = start.payer
+        if start.starter != nil { try self.engine.mesh.require(.otherOwners) }
+        tags.starter = start.starter
         tags.namespace = self.caller.namespace ?? agent.contract.namespace
         tags.reach = definition?.team ?? self.caller.namespace
         if agent.isGuarded, self.engine.mesh.supports(.guardedRuns) { tags.isGuarded = true }

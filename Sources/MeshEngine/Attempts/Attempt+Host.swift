@@ -1,4 +1,5 @@
 package import MeshAPI
+internal import MeshCore
 internal import MeshDocuments
 package import MeshRuns
 internal import MeshStore
@@ -48,6 +49,11 @@ extension Attempt: RunHost {
                 for: RunStart(
                     agent: child.agent, input: child.input, variables: child.variables, session: child.session),
                 checksInput: version?.hasOwnContract != true)
+            guard !self.service.namesTicket(session: request.session, of: child.agent) else {
+                throw MeshError(
+                    .invalidArgument, "the session of the child \(child.agent) has the name of a ticket's session",
+                    hint: "give the child another session, or none")
+            }
             try version?.apply(to: &request, in: self.service.engine)
             request.inherit(self.record.tags)
             if self.record.rows != nil { request.keepBase(of: self.record) }

@@ -74,6 +74,7 @@ package enum MeshFeature: String {
     case contentClassifiers = "content filters with a classifier"
     case sessionRules = "sandboxes with the rule for a ticket, a template in push, or settings for git"
     case changedGuidance
+    case otherOwners = "runs for another owner"
     case markedVariables = "lists of secret and plain variables"
 
     fileprivate var needsThirdRunFormat: Bool {
@@ -95,7 +96,7 @@ extension MeshClient {
         case .reranking, .contentClassifiers, .forgeChannels: self.usesSixthRunFormat
         case .webhookTemplates, .ignoredFiles: self.usesSixthRunFormat
         case .sessionRules, .changedGuidance: self.usesSixthRunFormat
-        case .expectedFiles: self.usesSixthRunFormat
+        case .expectedFiles, .otherOwners: self.usesSixthRunFormat
         case .overlays: self.usesSixthRunFormat
         case .skillCategories: self.usesFifthRunFormat
         case .uninvitedNames, .scratchSpace, .sandboxSettings: self.usesFifthRunFormat

@@ -39,6 +39,8 @@ public struct RunStart: Sendable {
     public var budget: Budget?
     /// See `RunTags.payer`.
     package var payer: Payer?
+    /// See `RunTags.starter`.
+    package var starter: String?
     /// Its sender may not try again, so the start is not refused: a used-up daily budget leaves a failed run to retry,
     /// and the run waits behind a question of its session.
     package var isNeverResent = false

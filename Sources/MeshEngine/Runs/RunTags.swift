@@ -17,6 +17,8 @@ package struct RunTags: Codable, Equatable, Sendable {
     package var payer: Payer?
     /// The id of the first payer, once a retry has replaced it.
     package var firstPayer: String?
+    /// The credential of the admin that has started the run for its owner.
+    package var starter: String?
     /// The namespace whose callers may see the run: its caller's, or else its agent's.
     package var namespace: String?
     /// The namespace that limits what the run calls. Nil if neither its caller nor its code is a team's.
@@ -41,7 +43,7 @@ package struct RunTags: Codable, Equatable, Sendable {
         case labels, priority, user, userTokensPerDay, payer, firstPayer, namespace, reach, evaluation, failsFast,
             isSuspect,
             isGuarded, guardedBy, uninvited, callers
-        case base
+        case base, starter
     }
 
     /// Nil if the call has none.

@@ -68,13 +68,15 @@ public struct AgentRoutes: RouteGroup {
         guard let session = start.session else {
             throw MeshError(.invalidArgument, "'owner' applies to a session", hint: "name one, or leave it out")
         }
-        let owners = try service.viewing(owner).withoutOwnBudget
+        var owners = try service.viewing(owner).withoutOwnBudget
+        owners.caller.namespace = service.caller.namespace ?? service.namespaces.namespace(ofOwner: owner)
         guard try await owners.hasSession(session, of: start.agent) else {
             throw MeshError(
                 .notFound, "the agent '\(start.agent)' has no session '\(session)' of the owner '\(owner.prefix(200))'",
                 hint: "'meshnode sessions list' shows the sessions and their owners")
         }
         start.payer = Payer(service.caller)
+        start.starter = service.caller.credential
         return owners
     }
 

@@ -3,7 +3,7 @@ internal import MeshRuns
 internal import NIOHTTP1
 internal import Synchronization
 
-/// The transfers that LFS servers have offered to one call.
+/// The transfers that LFS servers have offered to one call, and the repositories that have answered it.
 ///
 /// An offer's URL and headers may have credentials, and some servers repeat the rule's own there. So the proxy keeps the
 /// offer, and the program gets a URL that stands for it.
@@ -20,6 +20,7 @@ final class LFSTransfers: Sendable {
     private struct State {
         var recent: [String: Offer] = [:]
         var older: [String: Offer] = [:]
+        var repositories: Set<String> = []
     }
 
     /// It follows the server's path in the URLs that the program gets.
@@ -28,8 +29,26 @@ final class LFSTransfers: Sendable {
     private static let offerBytesMax = 16 << 10
     /// A call keeps at least so many of the latest offers, and at most twice as many.
     private static let offersMin = 2 * LFSBatch.objectsMax
+    private static let repositoriesMax = 1_000
+    private static let advertisements = ["upload", "receive"].map { "application/x-git-\($0)-pack-advertisement" }
 
     private let state = Mutex(State())
+
+    /// Remembers the request's repository if the response is that of git's server.
+    func note(_ response: HTTPResponseHead, to request: ProxyRequest) {
+        guard response.status.code == 200, !request.isOfLFS, let repository = request.repository,
+            let type = response.headers.first(name: "Content-Type"), Self.advertisements.contains(where: type.hasPrefix)
+        else { return }
+        self.state.withLock { state in
+            if state.repositories.count >= Self.repositoriesMax { state.repositories = [] }
+            state.repositories.insert(repository)
+        }
+    }
+
+    func knowsRepository(of request: ProxyRequest) -> Bool {
+        guard let repository = request.repository else { return false }
+        return self.state.withLock { $0.repositories.contains(repository) }
+    }
 
     /// Keeps one of the `actions` in the answer to a batch, and returns the URL that stands for it. Nil if it is invalid.
     func keep(_ action: JSONValue, named name: String, of object: String, for batch: ProxyRequest, by rule: NetworkRule)

@@ -7,7 +7,8 @@ extension HTTPHeaders {
     package func askedPause(at status: UInt) -> Duration? {
         guard [403, 429, 503].contains(status) else { return nil }
         if let pause = self.retryAfter(isLimited: false) { return pause }
-        guard self.first(name: "x-ratelimit-remaining") == "0",
+        // A gateway adds these headers to any answer, also to the failure of a request that was executed.
+        guard status != 503, self.first(name: "x-ratelimit-remaining") == "0",
             let reset = self.first(name: "x-ratelimit-reset").flatMap({ UInt32($0) })
         else { return nil }
         // It counts seconds, since 1970 for some servers and from now for others.

@@ -87,8 +87,16 @@ struct NetworkRule: Sendable {
     /// Its credentials, as another rule would have to write them. A value that is written out may be a secret itself.
     var suggestedHeaders: String? {
         guard let headers = self.headers else { return "Authorization: \"Basic ${secret:NAME}\"" }
-        let named = headers.values.filter { $0.value.contains("${") }.sorted { $0.key < $1.key }
+        let named = headers.values.filter { Self.onlyNamesSecret($0.value) }.sorted { $0.key < $1.key }
         return named.isEmpty ? nil : named.map { "\($0): \(JSONValue.string($1).json)" }.joined(separator: ", ")
+    }
+
+    /// Whether it has the form `[scheme ]${secret:NAME}`.
+    private static func onlyNamesSecret(_ value: String) -> Bool {
+        let scheme = value.prefix { $0.isASCII && $0.isLetter }
+        let start = scheme.isEmpty ? "${secret:" : scheme + " ${secret:"
+        guard scheme.count <= 10, value.hasPrefix(start), value.hasSuffix("}") else { return false }
+        return String(value.dropFirst(start.count).dropLast()).isIdentifier(bytesMax: 256, punctuation: "-_./")
     }
 
     func covers(_ request: ProxyRequest) -> Bool {

@@ -26,6 +26,8 @@ struct ProxyRequest: Sendable {
     var kind: Kind
     /// Nil if the body comes in chunks.
     let bodyBytes: Int?
+    /// Its `repository` has answered this call as git's server does.
+    var isOfKnownRepository = false
 
     /// If it `isOffered`, an LFS server has chosen its URL, which is then no part of that server's API.
     init(_ head: HTTPRequestHead, to origin: Origin, isOffered: Bool = false) throws(Refusal) {
@@ -50,6 +52,20 @@ struct ProxyRequest: Sendable {
 
     var isOfLFS: Bool { [.lfsDownload, .lfsUpload, .lfsLocks, .lfsTransfer].contains(self.kind) }
 
+    /// The repository whose `info/refs` or `info/lfs` it asks for. It lacks `.git`, which git-lfs adds to a remote's URL.
+    var repository: String? {
+        guard self.isBelowInfoLFS || self.target.segments.suffix(2) == ["info", "refs"] else { return nil }
+        let path = self.target.segments.dropLast(self.segmentsOfGit).map { "/" + $0 }.joined()
+        return self.origin.description + path.dropLast(path.hasSuffix(".git") ? 4 : 0)
+    }
+
+    var isBelowInfoLFS: Bool { self.isOfLFS && self.target.segments.dropLast(2).suffix(2) == ["info", "lfs"] }
+
+    /// Elsewhere, a server may take a POST for a write, whatever its path ends in.
+    func reachesLFSServer(under prefix: [String]) -> Bool {
+        self.isBelowInfoLFS && (self.isOfKnownRepository || self.target.segments.dropLast(4).elementsEqual(prefix))
+    }
+
     /// Its URL without the query, or that of the repository if git has sent it.
     var resource: String { self.url(of: self.target.segments.dropLast(self.segmentsOfGit)) }
 
@@ -67,7 +83,7 @@ struct ProxyRequest: Sendable {
     /// How many segments follow the repository's.
     private var segmentsOfGit: Int {
         let segments = self.target.segments
-        if self.isOfLFS { return segments.dropLast(2).suffix(2) == ["info", "lfs"] ? 4 : 2 }
+        if self.isOfLFS { return self.isBelowInfoLFS ? 4 : 2 }
         return segments.suffix(2) == ["info", "refs"] ? 2 : [.fetch, .push].contains(self.kind) ? 1 : 0
     }
 

@@ -80,10 +80,12 @@ package struct SandboxNetwork: Sendable {
         let covering = self.rules.filter { $0.covers(request) }.sorted { $0.prefix.count > $1.prefix.count }
         let allowing = covering.first { rule in
             switch request.kind {
-            case .read, .fetch, .lfsDownload: true
+            case .read, .fetch: true
+            case .lfsDownload: rule.allowsWrites || request.reachesLFSServer(under: rule.prefix)
             case .write, .lfsTransfer: rule.allowsWrites
             case .pushDiscovery, .push: !rule.push.isEmpty && branches.allSatisfy(rule.push.allows)
-            case .lfsUpload, .lfsLocks: rule.allowsWrites || !rule.push.isEmpty
+            case .lfsUpload, .lfsLocks:
+                rule.allowsWrites || !rule.push.isEmpty && request.reachesLFSServer(under: rule.prefix)
             }
         }
         guard let allowing else { throw self.refusal(of: request, branches: branches, covering: covering) }
@@ -96,12 +98,19 @@ package struct SandboxNetwork: Sendable {
         var lack = "no rule allows it"
         var fields = "url: \"\(request.suggestedURL(beside: neighbors.map(\.prefix)))\""
         switch request.kind {
+        case .lfsDownload where !request.isBelowInfoLFS, .lfsLocks where !request.isBelowInfoLFS:
+            fields += ", write: true"
         case .read, .fetch, .lfsDownload: break
         case .write, .lfsTransfer: fields += ", write: true"
         case .pushDiscovery, .push, .lfsUpload, .lfsLocks:
             lack = Self.limit(ofPushesBy: covering)
             let wanted = branches.count > 1 ? JSONValue(encoding: branches) : .string(branches.first ?? "BRANCH")
             fields += ", push: \(wanted.json)"
+        }
+        if request.isBelowInfoLFS, !covering.isEmpty,
+            !covering.contains(where: { request.reachesLFSServer(under: $0.prefix) })
+        {
+            lack = "no rule names this repository, and git has not contacted it in this call, as 'git fetch' would"
         }
         let similar = neighbors.first { $0.url == request.resource + ".git" || $0.url + ".git" == request.resource }
         if let similar { lack += ", but there is a rule for \(similar.url)" }

@@ -26,6 +26,8 @@ struct AdmittedRequest: Sendable {
     )
         async throws
     {
+        var request = request
+        request.isOfKnownRepository = transfers.knowsRepository(of: request)
         let offer = request.kind == .lfsTransfer ? try transfers.offer(for: request) : nil
         if let offer {
             (self.request, self.rule) = try Self.transfer(request, as: offer, by: network)
@@ -45,6 +47,10 @@ struct AdmittedRequest: Sendable {
         if request.kind == .lfsDownload {
             try await self.readBatch(from: client)
             self.rule = try network.rule(for: self.request)
+        }
+        if request.kind == .lfsLocks {
+            let bytes = try await self.readWhole(from: client, or: LFSLocks.malformed)
+            self.start.body = [ByteBuffer(bytes: try LFSLocks.body(from: bytes))]
         }
         try await self.writeHead(offered: offer?.headers)
     }
@@ -102,11 +108,15 @@ struct AdmittedRequest: Sendable {
         self.updates = commands.updates
     }
 
-    private mutating func readBatch(from client: ClientConnection) async throws {
+    private mutating func readWhole(from client: ClientConnection, or refusal: Refusal) async throws -> [UInt8] {
         var bytes = self.start.body.flatMap { Array(buffer: $0) }
         while !self.start.isLast, bytes.count <= LFSBatch.bytesMax { bytes += try await self.readMore(from: client) }
-        guard bytes.count <= LFSBatch.bytesMax else { throw LFSBatch.malformed }
-        let batch = try LFSBatch(bytes)
+        guard bytes.count <= LFSBatch.bytesMax else { throw refusal }
+        return bytes
+    }
+
+    private mutating func readBatch(from client: ClientConnection) async throws {
+        let batch = try LFSBatch(await self.readWhole(from: client, or: LFSBatch.malformed))
         self.batch = batch
         self.start.body = [ByteBuffer(bytes: batch.body)]
         if batch.isUpload { self.request.kind = .lfsUpload }
@@ -129,12 +139,13 @@ struct AdmittedRequest: Sendable {
             self.secrets = APIKey.hiding([], inErrors: [query], beside: nil).hiding(stored: secrets)
             self.hasLastCredential = hasPlaceholder || offered != nil || added.contains(name: "Authorization")
         }
-        if let batch = self.batch {
+        let isRewritten = self.batch != nil || self.request.kind == .lfsLocks
+        if isRewritten {
             given.replaceOrAdd(name: "Content-Type", value: LFSBatch.mediaType + "; charset=utf-8")
-            given.replaceOrAdd(name: "Content-Length", value: "\(batch.body.count)")
+            given.replaceOrAdd(name: "Content-Length", value: "\(self.start.bodyBytes)")
         }
         var headers = ForwardedHeaders.passing(given, adding: added)
-        if self.request.bodyBytes == nil, self.batch == nil { headers.add(name: "Transfer-Encoding", value: "chunked") }
+        if self.request.bodyBytes == nil, !isRewritten { headers.add(name: "Transfer-Encoding", value: "chunked") }
         if self.endsUpstream { headers.add(name: "Connection", value: "close") }
         let target = self.request.target.respelled(with: self.rule.prefix)
         self.start.head = HTTPRequestHead(

@@ -37,6 +37,7 @@ struct Exchange: Sendable {
             } else {
                 self.usage.didRead(from: self.admitted.rule.origin)
             }
+            self.transfers.note(received, to: self.admitted.request)
             await self.reportCredentials(after: received)
             let shown = try await self.withoutCredentials(first)
             head = received

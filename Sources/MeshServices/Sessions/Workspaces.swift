@@ -71,7 +71,10 @@ package struct Workspaces: CallerService {
         let path = try self.service.path(ofSession: name, agent: agent)
         let gate = try await self.service.sessions.settledSession(at: path)
         if let run = gate.running.first { throw MeshError.sessionHasOpenRun(run) }
-        if baseName != nil { try self.engine.mesh.require(.bases) }
+        if let baseName {
+            try self.engine.mesh.require(.bases)
+            try AgentBases.check(name: baseName)
+        }
         let bases = try AgentBases(of: agent, using: self.actors)
         let base = try await bases.base(named: baseName, forSessionAt: path)
         guard let upload else { return Put() }

@@ -54,16 +54,16 @@ export class FileTree {
     const own = directories.get(undefined) ?? [];
     directories.delete(undefined);
     const directory = ([name, inner]) => {
-      const key = `${group.name} ${prefix}${name}`;
-      const isUnfolded = this.#unfolded.get(key) ?? group.isUnfolded(inner);
+      const path = prefix + name;
+      const isUnfolded = this.#unfolded.get(path) ?? group.isUnfolded(inner);
       const onclick = () => {
-        this.#unfolded.set(key, !isUnfolded);
+        this.#unfolded.set(path, !isUnfolded);
         this.#render();
       };
       return [
-        h("button.directory", { type: "button", style, onclick, "data-key": key, "aria-expanded": String(isUnfolded) },
+        h("button.directory", { type: "button", style, onclick, "data-key": `${group.name} ${path}`, "aria-expanded": String(isUnfolded) },
           h("span.clip", name), h("small.muted.number", format.counted(inner.length, "file"))),
-        isUnfolded && this.#rows(inner, prefix + name, depth + 1, group),
+        isUnfolded && this.#rows(inner, path, depth + 1, group),
       ];
     };
     const isLast = ([, inner]) => inner[0].change && inner.length > BULK_MIN;
