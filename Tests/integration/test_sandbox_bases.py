@@ -87,7 +87,7 @@ class Bases(WithBases, SandboxCase):
         self.assertEqual((stored.status, stored.json["files"]), (200, 498_997))
         calls = shell(IS_OVERLAY + "touch a b"), python("open('c', 'w')"), shell("rm -r node_modules/7; touch c; ls")
         started = self.start(agent, "ROUNDS" + json.dumps([[call] for call in calls]), session="s")
-        self.node.wait_until("the run has ended", lambda: self.get(f"/v1/runs/{started}")["ended"], timeout=900)
+        self.node.wait_until("the run has ended", lambda: self.get(f"/v1/runs/{started}")["ended"], seconds=900, poll=1)
         fits, stopped, after = json.loads(self.wait_run(started)["output"])
         self.assertEqual(fits, "[written: a, b]")
         self.assertRegex(stopped, f"{STOPPED}.*{FILE_LIMITS}")
