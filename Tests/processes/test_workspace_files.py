@@ -57,7 +57,7 @@ def header(name, **fields):
     member = tarfile.TarInfo(name)
     for field, value in fields.items():
         setattr(member, field, value)
-    return member.tobuf(tarfile.USTAR_FORMAT)
+    return member.tobuf(tarfile.PAX_FORMAT if member.size >= 8 << 30 else tarfile.USTAR_FORMAT)
 
 
 class FilesCase(WorkspaceCase):
