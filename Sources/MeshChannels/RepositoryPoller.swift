@@ -96,6 +96,7 @@ final class RepositoryPoller {
             }
         }
         try await stored.save(record)
+        if let (trouble, time) = self.client.refusedLabel, time + Self.checkPeriod > .now { troubles.append(trouble) }
         if self.client.lacksChecks {
             troubles.append(
                 ChannelTrouble(

@@ -56,6 +56,7 @@ class MainStories:
             rf"a label starts no run.*(eve is not in config.users.*#{number}|#{number}.*eve is not in config.users)"
         )
         self.assertRegex(self.node.log.read_text(), logged)
+        self.assertIn(f"the label on #{number} has started no run", self.warnings())
 
         self.ann.unlabel(number)
         self.bob.label(number)
@@ -196,7 +197,7 @@ class FurtherStories:
         self.ann.label(number)
         self.assertIn("Later.", last_message(model.wait_requests(2)))
         self.eve.edit(number, state="closed")
-        self.shown(number, "**canceled**", index=1)
+        self.shown(number, "**canceled**, because the issue was closed or lost its label", index=1)
         self.bob.comment(number, "Once more.")
         self.assert_quiet(number, 2)
         self.bob.edit(number, state="open")

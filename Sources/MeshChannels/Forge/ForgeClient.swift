@@ -36,6 +36,8 @@ final class ForgeClient {
     var created = 0
     /// The token may not read GitHub's check runs, nor those of its workflows.
     var lacksChecks = false
+    /// The latest label that somebody outside `config.users` has added, unless a member has labeled an issue since.
+    var refusedLabel: (trouble: ChannelTrouble, at: ContinuousClock.Instant)?
     /// GitHub has refused the check runs. A refusal counts against the rate limit, so it is not asked at each poll.
     var skipsCheckRuns = false
     private let http: OutboundClient

@@ -83,7 +83,9 @@ struct CommentText {
             let code = run.error?.code.isIdentifier(bytesMax: 64, punctuation: "_.-") == true ? run.error?.code : nil
             return self.signed(
                 "The run has **failed** with `\(code ?? "an error")`. Write a comment to let the agent go on.")
-        default: return self.signed("The run was **canceled**.")
+        default:
+            let reason = self.ticket.record.isActive ? "" : ", because the issue was closed or lost its label"
+            return self.signed("The run was **canceled**\(reason).")
         }
     }
 

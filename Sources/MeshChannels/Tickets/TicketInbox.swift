@@ -79,6 +79,12 @@ struct TicketInbox {
             let reason = isMember ? "it is older than the channel" : "\(printable(label.author)) is not in config.users"
             self.ticket.service.logger.warning(
                 "a label starts no run", metadata: ["ticket": "\(self.ticket.name)", "reason": "\(reason)"])
+            // A misspelled login would otherwise leave a new team without any sign.
+            let trouble = ChannelTrouble(
+                text: "the label on #\(self.ticket.number) has started no run, because \(reason)",
+                fix: "if that person is in the team, add the login; then let a member remove the label and add it again"
+            )
+            if !isMember, label.time >= self.began { self.ticket.client.refusedLabel = (trouble, .now) }
         }
         return false
     }
@@ -131,6 +137,7 @@ struct TicketInbox {
         let isUnchanged = seen.map { $0 == issue.textDigest } ?? (issue.updated <= grant.time + Self.skew)
         self.ticket.record.texts.accepted = isUnchanged ? issue.textDigest : nil
         self.ticket.record.grant = grant.key
+        self.ticket.client.refusedLabel = nil
     }
 
     /// Cancels the newest run first, so that none of those that wait begins.
