@@ -56,7 +56,7 @@ class MainStories:
             rf"a label starts no run.*(eve is not in config.users.*#{number}|#{number}.*eve is not in config.users)"
         )
         self.assertRegex(self.node.log.read_text(), logged)
-        self.assertIn(f"the label on #{number} has started no run", self.warnings())
+        self.assertIn(f"the label on #{number} has started no run", self.troubles())
 
         self.ann.unlabel(number)
         self.bob.label(number)
