@@ -38,6 +38,8 @@ final class Diagnosis {
     static let lateBy = TimeAmount.milliseconds(1300)
     /// What comes after its round was judged is late, not hostile.
     private static let keptFor = TimeAmount.seconds(5)
+    /// A probe may come this much before the question that begins its round.
+    private static let earlyBy = TimeAmount.seconds(3)
 
     private let loop: any EventLoop
     private let outlet: Outlet
@@ -46,6 +48,7 @@ final class Diagnosis {
     private var questions: [UInt64: Question] = [:]
     private var lastQuestion: UInt64 = 0
     private var rounds: [UInt64: DatagramSizes] = [:]
+    private var earlyProbes = 0
     private var dials = 0
     private var isClosed = false
 
@@ -95,10 +98,17 @@ final class Diagnosis {
 
     // MARK: being asked
 
-    /// False: nobody expects this probe.
-    func received(probe number: UInt64, bytes: Int) -> Bool {
-        guard let size = DatagramSizes.probes.first(where: { $0.bytes == bytes })?.size else { return false }
-        return self.rounds[number]?.insert(size) != nil
+    /// Calls `refuse` if nobody expects this probe. On a busy machine a probe overtakes its question, so one of an
+    /// unknown round is judged a little later.
+    func received(probe number: UInt64, bytes: Int, refuse: @escaping () -> Void) {
+        guard let size = DatagramSizes.probes.first(where: { $0.bytes == bytes })?.size else { return refuse() }
+        guard self.rounds[number]?.insert(size) == nil else { return }
+        guard self.earlyProbes < Self.roundsMax else { return refuse() }
+        self.earlyProbes += 1
+        self.after(Self.earlyBy) {
+            self.earlyProbes -= 1
+            if self.rounds[number]?.insert(size) == nil { refuse() }
+        }
     }
 
     func received(_ frame: PeerFrame, from node: NodeID) throws(WireError) {

@@ -68,7 +68,10 @@ final class Gossip: ChannelInboundHandler {
             let packet = unsafe RawSpan(_unsafeBytes: bytes)
             do throws(DatagramRefusal) {
                 guard let probe = try self.engine.receive(packet: packet, from: source, at: now) else { return nil }
-                return self.diagnosis.received(probe: probe, bytes: bytes.count) ? nil : .unexpected
+                self.diagnosis.received(probe: probe, bytes: bytes.count) { [refusals = self.refusals] in
+                    refusals.count(.datagram(.unexpected), at: .now(), "\(source)")
+                }
+                return nil
             } catch { return error }
         }
         if let failure {
