@@ -1,4 +1,4 @@
-"""An operator who sets up three machines with the cloud-init file and the production guide, and deploys shop.py."""
+"""An operator who sets up three machines with the cloud-init file and the production guide, and deploys guest_shop.py."""
 
 import hashlib
 import http.client
@@ -157,7 +157,7 @@ class Production:
 
     def deploy(self) -> None:
         say("deploying a project with a uv.lock")
-        shutil.copy(Path(__file__).with_name("shop.py"), self.project)
+        shutil.copy(Path(__file__).with_name("guest_shop.py"), self.project / "shop.py")
         settings = PYPROJECT.format(dependencies=json.dumps(WHEELS), index=f"{self.ledger.url}/simple")
         (self.project / "pyproject.toml").write_text(settings)
         (self.project / "production.env").write_text(f"LEDGER_URL={self.ledger.url}/effects\n")
