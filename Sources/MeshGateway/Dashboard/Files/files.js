@@ -150,7 +150,8 @@ export function runFiles(signal) {
     const calls = run.steps.filter((step) => step.kind === "tool" && step.ended);
     const moment = (calls.length > 0 || run.files?.some((file) => file.step)) && [run.ended, calls.at(-1)?.ended, run.files?.length].join();
     if (!moment || moment === asked.moment || !run.ended && performance.now() - asked.at < CHANGED_PERIOD_MS) return;
-    const request = asked = { moment, at: performance.now() };
+    asked = { moment, at: performance.now() };
+    const request = asked;
     // A tool may return files without a workspace, and a guardrail may conceal one.
     api(url`/v1/runs/${run.id}/workspace?changed=true&limit=${CHANGED_MAX}`, { signal }).catch(absent).then((found) => {
       if (asked !== request) return;
