@@ -28,7 +28,8 @@ package struct SandboxImage: Sendable {
         guard name.utf8.count <= 512, let source = Self.source(named: name) else {
             throw fields.error(
                 "image", "is not the name of an image",
-                hint: "write it like registry.example.com/team/ci:7, or like docker-archive:/srv/ci.tar")
+                hint: "write it like registry.example.com/team/ci:7, without a scheme, "
+                    + "or like docker-archive:/srv/ci.tar, with an absolute path")
         }
         self.name = name
         self.source = source

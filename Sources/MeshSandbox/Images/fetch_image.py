@@ -27,6 +27,9 @@ DOCUMENT_BYTES_MAX = 4 << 20
 VARIABLES_BYTES_MAX = 64 << 10
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 ADVICE = {
+    "loading tar component|is a directory": "the file must be an uncompressed archive from 'docker save'",
+    "no such file or directory": "put the archive at that path on every node that may run the agent",
+    "connection refused|no such host": "check the registry's address, and that this node can reach it",
     "unauthorized|authentication required|denied|invalid username": "check the image's name and the tool's image_auth",
     "manifest unknown|name unknown": "the registry has no such image",
     "no image found in (manifest list|image index)": "the image lacks this node's architecture",
@@ -70,6 +73,8 @@ def reason_in(errors: str) -> str:
     """skopeo's last words are a line of a log. The cause is at their end, and a long text gets cut."""
     last = (errors.strip().splitlines() or ["it has failed"])[-1]
     said = last.partition('msg="')[2].removesuffix('"').replace('\\"', '"').replace("\\n", " ") or last
+    # skopeo begins like this whatever has failed.
+    said = re.sub(r'^Error parsing image name "[^"]*": ', "", said)
     advice = next((text + "; " for pattern, text in ADVICE.items() if re.search(pattern, said)), "")
     return f"{advice}skopeo says: {said if len(said) < 200 else '...' + said[-200:]}"
 
