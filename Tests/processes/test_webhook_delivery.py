@@ -159,7 +159,9 @@ class Delivery(AccessCase):
         path = f"/v1/agents/{flow}/run?owner={self.name_of(owner)}"
         for key in admin, None:
             body = {"input": "pay", "session": "one"}
-            run = (self.fetch(key, "POST", path, body, None) if key else self.node.request("POST", path, json.dumps(body))).json
+            run = (
+                self.fetch(key, "POST", path, body, None) if key else self.node.request("POST", path, json.dumps(body))
+            ).json
             self.assertEqual(run.get("status"), "input_required", run)
             self.fetch(owner, "GET", f"/v1/runs/{run['id']}")
             resume = f"/v1/runs/{run['id']}/resume"
