@@ -1,4 +1,4 @@
-"""An operator who sets up three machines with the cloud-init file and the production guide, and deploys guest_shop.py."""
+"""An operator who sets up three machines with the cloud-init file and the production guide, and deploys a project."""
 
 import hashlib
 import http.client
