@@ -243,7 +243,8 @@ class Search(BrowserCase):
         secrets = [SYSTEM, KNOWLEDGE, COLLEAGUE, *(talk.marker for talk in others), *ids]
         found = [secret for secret in secrets if secret.encode() in response.body]
         allowed = range(200, 500) if route["browsers"] or route["roles"] is None else [403]
-        is_own = any(run[:12] in target for run in own.runs[:1]) or target.startswith(own.path) or "/run" in target[-4:]
+        starts_own = target.endswith(("/run", f"/run?owner={self.name_of(own.key)}"))
+        is_own = any(run[:12] in target for run in own.runs[:1]) or target.startswith(own.path) or starts_own
         if response.status not in allowed or (route["browsers"] and response.status < 300 and not is_own):
             found.append(f"status {response.status}")
         return [f"{each} in {request} of {own}" for each in found], response.status
