@@ -28,7 +28,7 @@ struct BackupCommand: DataDirectoryCommand {
     @Flag(help: "Read the backup instead, and check all of it. This needs no node.") var verify = false
     @Flag(inversion: .prefixedNo, help: "Record it as the mesh's last backup. The default, except with --verify.")
     var record: Bool?
-    @Flag(help: "Write it without compression, as release 0.3.0 reads it.") var uncompressed = false
+    @Flag(help: "Write the backup without compression.") var uncompressed = false
     @Flag(help: "Also replace a file that is not a backup.") var force = false
     @OptionGroup var kept: KeptKeysOptions
 

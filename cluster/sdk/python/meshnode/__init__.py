@@ -61,7 +61,7 @@ globals()["__getattr__"] = _functools.partial(
     _counterparts.missing, __name__, _counterparts.ACTOR_NAMES | _counterparts.FLOW_NAMES
 )
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 
 __all__ = [
     "ActorContext",
