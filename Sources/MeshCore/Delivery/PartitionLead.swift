@@ -248,7 +248,6 @@ public struct HostMove: Hashable, Sendable {
 extension PartitionLead {
     /// Actors with an activation, in order.
     public var activePaths: [ActorPath] { self.activations.values.sorted() }
-    public var activationsNow: Int { self.activations.count }
 
     public func activity(of path: ActorPath) -> LeadActivity? {
         guard let slot = self.slots[path] else { return nil }

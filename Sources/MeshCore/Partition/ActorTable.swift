@@ -17,15 +17,13 @@ struct ActorTable: Sendable {
         /// It is in `idle`.
         var isListed = false
 
-        /// Also by how many more actors are busy, and whether this is the first change of the batch.
-        mutating func change<Result>(
-            _ body: (inout ActorRecord) -> Result
-        ) -> (result: Result, becameBusy: Int, isFirst: Bool) {
-            let (wasBusy, wasTouched) = (self.record.isBusy, self.isTouched)
+        /// Also returns whether this is the first change of the batch.
+        mutating func change<Result>(_ body: (inout ActorRecord) -> Result) -> (result: Result, isFirst: Bool) {
+            let wasTouched = self.isTouched
             let result = body(&self.record)
             self.isDirty = true
             self.isTouched = true
-            return (result, (self.record.isBusy ? 1 : 0) - (wasBusy ? 1 : 0), !wasTouched)
+            return (result, !wasTouched)
         }
     }
 
@@ -35,7 +33,6 @@ struct ActorTable: Sendable {
     /// Actors that had no waiting message when they came here, each once, and when they were last used then.
     private var idle: Deque<(path: ActorPath, use: UInt64)> = []
     private var uses: UInt64 = 0
-    private(set) var busyCount = 0
     private let idleMax: Int
 
     init(idleMax: Int) { self.idleMax = idleMax }
@@ -51,7 +48,7 @@ struct ActorTable: Sendable {
         precondition(!self.slots.contains(path), "\(path) was in memory already")
         let place: Place = record == nil ? .nowhere : isBusy ? .busy : .idle
         self.slots[path] = Slot(record: record ?? ActorRecord(), place: place, isTouched: !isBusy)
-        if isBusy { self.busyCount += 1 } else { self.touched.append(path) }
+        if !isBusy { self.touched.append(path) }
     }
 
     subscript(path: ActorPath) -> ActorRecord {
@@ -61,10 +58,9 @@ struct ActorTable: Sendable {
 
     /// Changes an actor that is in memory.
     mutating func change<Result>(_ path: ActorPath, _ body: (inout ActorRecord) -> Result) -> Result {
-        guard let (result, becameBusy, isFirst) = self.slots.change(path, { $0.change(body) }) else {
+        guard let (result, isFirst) = self.slots.change(path, { $0.change(body) }) else {
             preconditionFailure("\(path) is not in memory")
         }
-        self.busyCount += becameBusy
         if isFirst { self.touched.append(path) }
         return result
     }

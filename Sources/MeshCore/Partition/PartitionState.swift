@@ -36,7 +36,6 @@ public struct PartitionState: ReplicatedState {
     public func actor(_ path: ActorPath) -> ActorRecord? { self.actors.peek(path) }
     /// Sorted; takes as long as there are actors in memory.
     public var busyActors: [ActorPath] { self.actors.busy }
-    public var busyActorCount: Int { self.actors.busyCount }
     public func outbox(to destination: Partition) -> OutboxStream? { self.outboxes[destination] }
     /// Partitions that have not taken all of their messages, in order.
     public var waitingOutboxes: [Partition] { self.outboxes.filter { $0.value.count > 0 }.keys.sorted() }
