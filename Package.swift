@@ -100,7 +100,7 @@ func module(
     return .target(
         name: name, dependencies: dependencies, path: path, exclude: exclude, resources: resources,
         swiftSettings: settings + optimized + [.unsafeFlags(flags, .when(configuration: .release))],
-        linkerSettings: ["MeshGateway", "MeshSandbox"].contains(name) ? libcrypto : [])
+        linkerSettings: ["MeshGateway", "MeshSandbox", "MeshWorkspaces"].contains(name) ? libcrypto : [])
 }
 func program(
     _ name: String, _ dependencies: [Target.Dependency], path: String? = nil, linking: [LinkerSetting] = [],
@@ -278,7 +278,7 @@ let package = Package(
             ] + nio),
         module("MeshRuns", ["MeshAPI", "MeshCore", "MeshDocuments"]),
         module("MeshStore", ["MeshRuns", "MeshAPI", "MeshCore"]),
-        module("MeshWorkspaces", ["MeshStore", "MeshRuns", "MeshAPI", "MeshCore", "CSodium", "CLZ4"]),
+        module("MeshWorkspaces", ["MeshStore", "MeshRuns", "MeshAPI", "MeshCore", "CSodium", "CLZ4", "CLibcrypto"]),
         module(
             "MeshEngine",
             [

@@ -88,9 +88,9 @@ package struct Patch {
     /// Git's name for a file's content, with which it checks the file before and after a binary patch.
     private func objectName(of entry: FileEntry?) async throws -> String {
         guard let entry else { return String(repeating: "0", count: 40) }
-        var hash = SHA1()
-        hash.add(Array("blob \(entry.size)\0".utf8))
-        for piece in entry.pieces ?? [] { hash.add(try await self.reader.read(piece)) }
-        return hash.finish().hexadecimal
+        let hash = try SHA1()
+        try hash.add(Array("blob \(entry.size)\0".utf8))
+        for piece in entry.pieces ?? [] { try hash.add(await self.reader.read(piece)) }
+        return try hash.finish().hexadecimal
     }
 }
