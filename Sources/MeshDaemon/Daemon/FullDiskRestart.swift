@@ -8,7 +8,7 @@ internal import Logging
 /// would keep its leases. This way the other members take over as after a crash, and nobody has to start the node again.
 package struct FullDiskRestart: Sendable {
     /// Has the name of the process, which `execve` replaces.
-    private static let variable = "MESHLOCAL_RESTARTED"
+    private static let variable = "MESHNODE_FULL_DISK_RESTART"
     private static let namePath = "/proc/self/comm"
     /// With less than the reserve, a start is tried only this rarely. It is tried, because only a running node can delete.
     private static let lowRetry = (pause: Duration.seconds(60), freeMin: UInt64(4 << 20))
