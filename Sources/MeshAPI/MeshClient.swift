@@ -27,16 +27,8 @@ public protocol MeshClient: Sendable {
     /// Whether this node may have been away while a definition was applied on all running members.
     var mayLackDefinitions: Bool { get }
 
-    /// Whether every member understands `TurnAnswer.partitionChanges`. Once true, it stays true.
-    var usesPartitionKeys: Bool { get }
-    /// Whether every member understands `MeshVersion.thirdRunFormat`. Once true, it stays true.
-    var usesThirdRunFormat: Bool { get }
-    /// Whether every member understands `MeshVersion.fourthRunFormat`. Once true, it stays true.
-    var usesFourthRunFormat: Bool { get }
-    /// Whether every member understands `MeshVersion.fifthRunFormat`. Once true, it stays true.
-    var usesFifthRunFormat: Bool { get }
-    /// Whether every member understands `MeshVersion.sixthRunFormat`. Once true, it stays true.
-    var usesSixthRunFormat: Bool { get }
+    /// The highest `MeshVersion` that every member understands. It never decreases.
+    var meshVersion: UInt16 { get }
     /// False for a mesh in memory, whose turns may have any size.
     var isDurable: Bool { get }
     /// Nil for a mesh without actors of users.
@@ -46,10 +38,6 @@ public protocol MeshClient: Sendable {
 }
 
 extension MeshClient {
-    public var usesThirdRunFormat: Bool { self.usesPartitionKeys }
-    public var usesFourthRunFormat: Bool { self.usesThirdRunFormat }
-    public var usesFifthRunFormat: Bool { self.usesFourthRunFormat }
-    public var usesSixthRunFormat: Bool { self.usesFifthRunFormat }
     public var isDurable: Bool { true }
     public var mayLackDefinitions: Bool { false }
     public func takesOnlyAskedWork(_ node: NodeID) -> Bool { false }

@@ -31,7 +31,7 @@ package final class SnapshotDraft {
         self.writer = PackWriter(actors, lender: isOfBase ? base.snapshot.store : nil)
         // A node may learn the mesh's version later than the one that has written a larger snapshot.
         let isLarge = !WorkspaceLimits.ofOlderMembers.admit(count: base.count, bytes: base.size)
-        self.limits = isLarge || actors.mesh.usesSixthRunFormat ? .current : .ofOlderMembers
+        self.limits = isLarge || actors.mesh.meshVersion >= MeshVersion.sixthRunFormat ? .current : .ofOlderMembers
         self.count = base.count
         self.size = base.size
     }

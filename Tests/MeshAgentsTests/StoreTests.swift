@@ -17,7 +17,7 @@ private final class LossyMesh: MeshClient {
     var members: [NodeID] { self.memory.members }
     var isDraining: Bool { false }
     func name(of node: NodeID) -> String { "alpha" }
-    var usesPartitionKeys: Bool { true }
+    var meshVersion: UInt16 { MeshVersion.entries }
     func leads(actor path: ActorPath) -> Bool { true }
     func requireExtensions() {}
     func definition(named name: String) -> ActorDefinition? { nil }

@@ -133,7 +133,7 @@ final class TestMesh: PartitionedMesh {
     var isDraining: Bool { self.draining.load(ordering: .relaxed) }
     func name(of node: NodeID) -> String { self.memory.name(of: node) }
     var placement: Placement { self.memory.placement }
-    var usesPartitionKeys: Bool { self.isUpgraded.load(ordering: .relaxed) }
+    var meshVersion: UInt16 { self.isUpgraded.load(ordering: .relaxed) ? MeshVersion.entries : MeshVersion.extensions }
     var leaderships: [Partition: UInt64] { self.memory.leaderships }
     func leads(actor path: ActorPath) -> Bool { true }
     func hosts(for path: ActorPath, _ placement: ActorPlacement) -> [NodeID] { self.members }

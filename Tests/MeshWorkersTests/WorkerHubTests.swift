@@ -14,7 +14,7 @@ private final class Nodes: Sendable {
 
         var members: [NodeID] { self.nodes.services.withLock { $0.keys.sorted() } }
         func name(of node: NodeID) -> String { "n\(node.low)" }
-        var usesPartitionKeys: Bool { true }
+        var meshVersion: UInt16 { MeshVersion.entries }
         func leads(actor path: ActorPath) -> Bool { true }
         func requireExtensions() {}
         func call(_ message: OutgoingMessage) async throws -> MessageReply { throw CancellationError() }

@@ -29,7 +29,7 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
     /// Monotonic clocks have nothing in common, and the nodes' agreed times differ a little. In milliseconds.
     let bootTime: Int64
     let skew = Int64(Scheduler.shared.draw(-200...200))
-    let usesPartitionKeys = true
+    let meshVersion = MeshVersion.entries
     var isDraining = false
     /// Its services fail at once, as after a reset connection, while its attempts go on.
     var refusesRequests = false

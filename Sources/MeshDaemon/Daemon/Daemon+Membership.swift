@@ -57,7 +57,7 @@ extension Daemon {
         let sources = try await self.runtime.catchUp(remembered: remembered, grace: Self.rejoinGrace)
         try await self.clock.untilAgreed()
         // Without the version, a request to another member would wait for a mesh that may not be bootstrapped yet.
-        if self.runtime.usesPartitionKeys { await workers.fetchReports(of: sources) }
+        if self.runtime.meshVersion >= MeshVersion.partitionKeys { await workers.fetchReports(of: sources) }
     }
 
     private func untilJoined(within grace: Duration) async -> Bool {

@@ -391,16 +391,15 @@ package struct Daemon: Sendable {
             }
             try self.directory.record(format)
         }
-        while !self.runtime.usesPartitionKeys { try await Task.sleep(for: .milliseconds(100)) }
-        try await record(.partitionKeys)
-        while !self.runtime.usesThirdRunFormat { try await Task.sleep(for: .milliseconds(100)) }
-        try await record(.thirdRunFormat)
-        while !self.runtime.usesFourthRunFormat { try await Task.sleep(for: .milliseconds(100)) }
-        try await record(.fourthRunFormat)
-        while !self.runtime.usesFifthRunFormat { try await Task.sleep(for: .milliseconds(100)) }
-        try await record(.fifthRunFormat)
-        while !self.runtime.usesSixthRunFormat { try await Task.sleep(for: .milliseconds(100)) }
-        try await record(.sixthRunFormat)
+        let formats: KeyValuePairs<UInt16, DataDirectory.Format> = [
+            MeshVersion.partitionKeys: .partitionKeys, MeshVersion.thirdRunFormat: .thirdRunFormat,
+            MeshVersion.fourthRunFormat: .fourthRunFormat, MeshVersion.fifthRunFormat: .fifthRunFormat,
+            MeshVersion.sixthRunFormat: .sixthRunFormat,
+        ]
+        for (version, format) in formats {
+            while self.runtime.meshVersion < version { try await Task.sleep(for: .milliseconds(100)) }
+            try await record(format)
+        }
     }
 
     /// Where a reload looks for a token that is new.

@@ -76,7 +76,11 @@ struct ScheduleDefinitions: Sendable {
             for pause in [Duration.zero, .seconds(10)] {
                 var next = pause
                 while (try? await Task.sleep(for: next)) != nil {
-                    if self.runtime.usesSixthRunFormat, (try? await self.service.followClock()) != nil { break }
+                    if self.runtime.meshVersion >= MeshVersion.sixthRunFormat,
+                        (try? await self.service.followClock()) != nil
+                    {
+                        break
+                    }
                     next = min(next + Self.period, .seconds(60))
                 }
             }

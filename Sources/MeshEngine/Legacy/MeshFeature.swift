@@ -77,40 +77,33 @@ package enum MeshFeature: String {
     case otherOwners = "runs for another owner"
     case markedVariables = "lists of secret and plain variables"
 
-    fileprivate var needsThirdRunFormat: Bool {
+    /// The `MeshVersion` from which every member understands the feature.
+    fileprivate var version: UInt16 {
         switch self {
-        case .payers, .namespaceBudgets, .backupTimes,
-            .checkedNames, .guardedRuns, .keyPrefixes, .distantChildren,
-            .positions, .runWarnings, .toolCalls, .unknownPrices, .inheritedVersions, .flowControl, .undoOnFailure,
-            .newerFields, .largeRuns, .batches, .providerWaits, .triggers, .secrets:
-            true
-        default: false
+        case .signals, .retries, .drafts, .evaluations, .erasures, .namespaces, .continuations, .approvers, .tags,
+            .audit, .keyOptions, .sharedFiles, .sessionLists, .usageIntervals, .runSchedules, .dispatcher,
+            .partitionKeys, .gatePages, .encryptedWebhooks:
+            MeshVersion.partitionKeys
+        case .positions, .checkedNames, .guardedRuns, .providerWaits, .batches, .runWarnings, .toolCalls, .largeRuns,
+            .triggers, .unknownPrices, .backupTimes, .inheritedVersions, .flowControl, .undoOnFailure, .payers,
+            .keyPrefixes, .distantChildren, .namespaceBudgets, .secrets, .newerFields:
+            MeshVersion.thirdRunFormat
+        case .conversations, .workspaces, .patientWebhooks, .browsers, .keyUpdates, .summaries, .currentLimits,
+            .deletedNames, .sessionExpiry, .troubles, .countedBudgets, .queuePauses, .diskReports:
+            MeshVersion.fourthRunFormat
+        case .rewoundPuts, .bases, .scratchSpace, .sandboxSettings, .callRecords, .skillCategories, .repairs,
+            .joinedCommits, .deploys, .uninvitedNames, .clientConversations, .lentWorkspaces, .sessionTraces,
+            .appliedWrites, .slackConversations, .slackOptions:
+            MeshVersion.fifthRunFormat
+        case .stepTables, .overlays, .packageSources, .forgeChannels, .webhookTemplates, .ignoredFiles, .reranking,
+            .expectedFiles, .contentClassifiers, .sessionRules, .changedGuidance, .otherOwners, .markedVariables:
+            MeshVersion.sixthRunFormat
         }
     }
 }
 
 extension MeshClient {
-    package func supports(_ feature: MeshFeature) -> Bool {
-        switch feature {
-        case .stepTables, .packageSources, .markedVariables: self.usesSixthRunFormat
-        case .reranking, .contentClassifiers, .forgeChannels: self.usesSixthRunFormat
-        case .webhookTemplates, .ignoredFiles: self.usesSixthRunFormat
-        case .sessionRules, .changedGuidance: self.usesSixthRunFormat
-        case .expectedFiles, .otherOwners: self.usesSixthRunFormat
-        case .overlays: self.usesSixthRunFormat
-        case .skillCategories: self.usesFifthRunFormat
-        case .uninvitedNames, .scratchSpace, .sandboxSettings: self.usesFifthRunFormat
-        case .bases: self.usesFifthRunFormat
-        case .callRecords, .repairs, .rewoundPuts, .joinedCommits: self.usesFifthRunFormat
-        case .clientConversations, .deploys: self.usesFifthRunFormat
-        case .lentWorkspaces, .sessionTraces, .appliedWrites: self.usesFifthRunFormat
-        case .slackConversations, .slackOptions: self.usesFifthRunFormat
-        case .conversations, .workspaces, .patientWebhooks, .browsers, .keyUpdates, .summaries, .currentLimits,
-            .deletedNames, .sessionExpiry, .troubles, .countedBudgets, .queuePauses, .diskReports:
-            self.usesFourthRunFormat
-        default: feature.needsThirdRunFormat ? self.usesThirdRunFormat : self.usesPartitionKeys
-        }
-    }
+    package func supports(_ feature: MeshFeature) -> Bool { self.meshVersion >= feature.version }
 
     package func require(_ feature: MeshFeature) throws(MeshError) {
         guard !self.supports(feature) else { return }

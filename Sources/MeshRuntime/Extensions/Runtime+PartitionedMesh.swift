@@ -4,11 +4,7 @@ public import MeshCore
 extension Runtime: PartitionedMesh {
     public var placement: Placement { self.partitions.configuration.placement }
 
-    public var usesPartitionKeys: Bool { self.gate.version >= MeshVersion.partitionKeys }
-    public var usesThirdRunFormat: Bool { self.gate.version >= MeshVersion.thirdRunFormat }
-    public var usesFourthRunFormat: Bool { self.gate.version >= MeshVersion.fourthRunFormat }
-    public var usesFifthRunFormat: Bool { self.gate.version >= MeshVersion.fifthRunFormat }
-    public var usesSixthRunFormat: Bool { self.gate.version >= MeshVersion.sixthRunFormat }
+    public var meshVersion: UInt16 { self.gate.version }
 
     public var leaderships: [Partition: UInt64] {
         var terms: [Partition: UInt64] = [:]

@@ -33,12 +33,10 @@ extension Runtime {
 
     /// Streams to nodes that cannot read the mesh's log entries are refused.
     public var protocols: ClosedRange<UInt8> {
-        if self.usesSixthRunFormat { return ProtocolVersion.sixthRunFormat...ProtocolVersion.current }
-        if self.usesFifthRunFormat { return ProtocolVersion.fifthRunFormat...ProtocolVersion.current }
-        if self.usesFourthRunFormat { return ProtocolVersion.fourthRunFormat...ProtocolVersion.current }
-        if self.usesThirdRunFormat { return ProtocolVersion.thirdRunFormat...ProtocolVersion.current }
-        if self.usesPartitionKeys { return ProtocolVersion.partitionKeys...ProtocolVersion.current }
-        return self.gate.isOpen ? ProtocolVersion.extensions...ProtocolVersion.current : ProtocolVersion.spoken
+        let version = self.gate.version
+        let spoken = ProtocolVersion.spoken
+        let oldest = spoken.first { MeshVersion.supported(by: $0...$0) >= version } ?? spoken.upperBound
+        return oldest...spoken.upperBound
     }
 
     /// Runs until the mesh has this program's version.

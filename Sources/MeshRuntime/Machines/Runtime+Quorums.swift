@@ -8,7 +8,7 @@ extension Runtime {
     /// The running members of which any one can be lost, while every group in which it votes keeps a quorum.
     /// Nil while the mesh has an older member, which cannot be asked, or if a member that is alive does not answer in time.
     public func dispensableMembers() async -> Set<NodeID>? {
-        guard self.usesFifthRunFormat else { return nil }
+        guard self.meshVersion >= MeshVersion.fifthRunFormat else { return nil }
         let reports = await self.answers(of: self.liveMembers, to: .voters, within: Self.votersTimeout)
             .compactMapValues { try? VoterReport(bytes: $0) }
         let expected = self.partitions.meta.state.withLock { $0.members }.filter {

@@ -19,7 +19,7 @@ extension Runtime {
         guard !declining.isEmpty, self.partitions.meta.isFounded else { return [:] }
         let wanted = self.partitions.meta.replicasWanted
         return declining.compactMapValues { member in
-            guard self.usesFifthRunFormat else {
+            guard self.meshVersion >= MeshVersion.fifthRunFormat else {
                 return Warning(
                     "--no-replicas on \(member.name) waits until every member is upgraded, so it may hold replicas",
                     fix: "keep it running, and finish the upgrade; 'meshnode members' shows the versions")

@@ -28,7 +28,7 @@ package final class InMemoryMesh: PartitionedMesh {
     package let localNode: NodeID
     package let isDraining = false
     package let isDurable = false
-    package let usesPartitionKeys = true
+    package let meshVersion = MeshVersion.entries
     package let placement = Placement(cluster: ClusterID(high: 0, low: 0), partitions: 1)
     package let leaderships = [Partition(index: 0): UInt64(1)]
     private let name: String

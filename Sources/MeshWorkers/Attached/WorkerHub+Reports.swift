@@ -77,7 +77,7 @@ extension WorkerHub: MeshService {
                     connection.checkPulse()
                     connection.checkStandby()
                 }
-                if self.mesh.usesFourthRunFormat {
+                if self.mesh.meshVersion >= MeshVersion.fourthRunFormat {
                     let report = self.report()
                     for (node, errand) in self.errands(for: report, among: members) {
                         group.addTask { await self.perform(errand, with: report, at: node) }
@@ -195,7 +195,7 @@ extension WorkerHub: MeshService {
     }
 
     private func forgetNodes(except members: [NodeID]) {
-        let expires = !self.mesh.usesFourthRunFormat
+        let expires = self.mesh.meshVersion < MeshVersion.fourthRunFormat
         let hasChanged = self.state.withLock { state in
             let count = state.table.remote.count
             state.peers = state.peers.filter { members.contains($0.key) }

@@ -156,10 +156,10 @@ import Testing
             #expect(first.runtime.protocols == 6...12)
             mesh.setVersion(MeshVersion.extensions, of: old)
             try await eventually("both know") { [first, second].allSatisfy { $0.runtime.protocols == 7...12 } }
-            #expect(!first.runtime.usesPartitionKeys)
+            #expect(first.runtime.meshVersion < MeshVersion.partitionKeys)
             mesh.setVersion(MeshVersion.partitionKeys, of: old)
             try await eventually("both use keys of partitions") {
-                [first, second].allSatisfy(\.runtime.usesPartitionKeys)
+                [first, second].allSatisfy { $0.runtime.meshVersion >= MeshVersion.partitionKeys }
             }
             _ = try await first.runtime.apply([try agentDefinition("a")])
             await second.stop()
