@@ -22,7 +22,7 @@ final class CompactionGuard: Sendable {
     /// A later range may free the room that an earlier one lacked, but each miss is wasted work.
     private static let missesMax = 3
 
-    private let reserve: Int
+    private let thresholds: DiskThresholds
     private let survey: Mutex<Survey>
     private let merge = Atomic(0)
     /// Whether the owner of the storage asks for surveys. A daemon begins that only after its recovery.
@@ -31,7 +31,7 @@ final class CompactionGuard: Sendable {
 
     /// - Parameter isPaused: whether the database was opened with its compactions paused.
     init(reserve: Int, isPaused: Bool) {
-        self.reserve = reserve
+        self.thresholds = DiskThresholds(reserve: reserve)
         self.survey = Mutex(Survey(isPaused: isPaused))
     }
 
@@ -39,7 +39,7 @@ final class CompactionGuard: Sendable {
     var mergeBytes: Int { self.merge.load(ordering: .relaxed) }
 
     /// Whether only our own compaction can make the largest merge fit the reserve again.
-    var isBehind: Bool { self.survey.withLock { $0.isPaused && $0.mergeBytes > self.reserve / 2 } }
+    var isBehind: Bool { self.survey.withLock { $0.isPaused && $0.mergeBytes > self.thresholds.mergeBytesMax } }
 
     /// Adjusts for as long as compactions follow each other. While an iterator is open, none of them frees its input.
     func follow(_ database: Database) {
@@ -59,21 +59,20 @@ final class CompactionGuard: Sendable {
                 survey.mergeBytes = Family.ofGroups.map(database.largestMergeBytes).max() ?? 0
                 self.merge.store(survey.mergeBytes, ordering: .relaxed)
             }
-            // The margin is for what is flushed meanwhile, and for the files that RocksDB adds to a merge.
-            let mustPause = FreeSpace.bytes(at: database.path) < survey.mergeBytes * 3 / 2 + self.reserve / 2
+            let mustPause = FreeSpace.bytes(at: database.path) < self.thresholds.pause(forMergeOf: survey.mergeBytes)
             if mustPause != survey.isPaused, database.pauseCompactions(mustPause) { survey.isPaused = mustPause }
         }
     }
 
     /// What a compaction must leave free, for the journal and the next flush.
-    func floorBytes(of database: Database) -> Int { max(4 << 20, self.reserve / 16) + database.memtableBytes }
+    func floorBytes(of database: Database) -> Int { self.thresholds.compaction + database.memtableBytes }
 
     /// Rewrites a table range by range. Returns false if a range did not fit; the others stay done.
     ///
     /// RocksDB's own ranges are cheaper, but have no bound: with two distant files it rewrites all that lies between them.
     func compact(_ family: Family, in database: Database, rewritesAll: Bool) -> Bool {
         func whole() -> Bool { self.fits(in: database) { database.compact(family, rewritesAll: rewritesAll) } }
-        if FreeSpace.bytes(at: database.path) >= 2 * self.reserve, whole() { return true }
+        if FreeSpace.bytes(at: database.path) >= self.thresholds.warning, whole() { return true }
         var misses = 0
         for (first, last) in database.files(of: family).narrowRanges
         where misses < Self.missesMax && !self.isClosed.load(ordering: .relaxed) {

@@ -11,6 +11,7 @@ internal import MeshRuntime
 internal import MeshSandbox
 internal import MeshServices
 internal import MeshServing
+internal import MeshStorage
 internal import MeshStore
 internal import MeshWorkers
 
@@ -24,7 +25,7 @@ extension Daemon {
         // A sandbox is stopped before the node itself runs short of space.
         TreeCache.ofNode = TreeCache(
             at: URL(filePath: self.directory.path).absoluteURL.path + "/workspaces",
-            reserve: DiskRoom(of: self.directory.path).map { Int(clamping: $0.reserve) * 3 / 2 } ?? 0,
+            reserve: DiskRoom(of: self.directory.path)?.thresholds.caches ?? 0,
             actors: ActorClient(mesh: self.runtime))
         self.runtime.install(MeshExtension(services: [self.encryption]))
         var settings = AgentSettings()

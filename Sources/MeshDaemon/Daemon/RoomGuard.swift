@@ -1,4 +1,3 @@
-internal import Glibc
 internal import MeshAPI
 internal import MeshCore
 internal import MeshRuntime
@@ -53,8 +52,8 @@ final class RoomGuard: Sendable {
         return self.state.withLock { state in
             let before = state
             if let disk {
-                state.disk.note(free: disk.free, reserve: max(disk.reserve, UInt64(mergeBytes) + disk.reserve / 2))
-                state.isHalfSpent = disk.free < disk.reserve / 2
+                state.disk.note(free: disk.free, reserve: UInt64(disk.thresholds.reserve(forMergeOf: mergeBytes)))
+                state.isHalfSpent = disk.free < disk.thresholds.progress
             }
             if let memory { state.memory.note(free: memory.freeBytes, reserve: memory.reserve) }
             return Kind.allCases.filter { before.room($0).isShort != state.room($0).isShort }
@@ -67,7 +66,7 @@ final class RoomGuard: Sendable {
     var lookInterval: Duration { .milliseconds(min(max(self.spare(.disk) >> 20, 50), 1_000)) }
 
     /// Whether it is time to drop caches and to compact, which comes before any refusal.
-    var isDiskLow: Bool { self.state.withLock { $0.disk.free < $0.disk.reserve * 3 / 2 } }
+    var isDiskLow: Bool { self.state.withLock { $0.disk.free < DiskThresholds(reserve: Int($0.disk.reserve)).caches } }
 
     /// Why the whole mesh should refuse new work rather than let this disk fill; nil if it should go on.
     func note(haltReason: String?) { self.state.withLock { $0.haltReason = haltReason } }
@@ -128,40 +127,6 @@ final class RoomGuard: Sendable {
                 hint: kind == .disk ? "delete data, or free some space" : Self.memoryFix, retryAfter: .seconds(5))
         }
     }
-}
-
-/// The room on one file system, in bytes.
-struct DiskRoom: Hashable, Sendable {
-    var total: UInt64
-    /// For this user.
-    var free: UInt64
-    var isReadOnly: Bool
-
-    init(total: UInt64, free: UInt64, isReadOnly: Bool = false) {
-        self.total = total
-        self.free = free
-        self.isReadOnly = isReadOnly
-    }
-
-    init?(of path: String) {
-        var status = statvfs()
-        guard unsafe statvfs(path, &status) == 0 else { return nil }
-        let block = UInt64(status.f_frsize)
-        self.init(
-            total: UInt64(status.f_blocks) * block, free: UInt64(status.f_bavail) * block,
-            isReadOnly: status.f_flag & UInt(ST_RDONLY) != 0)
-    }
-
-    /// What the database may need to go on with what it has: its log and one round of flushes and compaction.
-    var reserve: UInt64 { min(max(self.total / 20, 32 << 20), UInt64(RocksStorage.reserveMax), self.total / 3) }
-
-    /// What downloads may still take. Without any, the idle ones are dropped.
-    var forCaches: UInt64 { self.free - min(self.free, self.reserve * 3 / 2) }
-}
-
-extension DataDirectory {
-    /// The free bytes that its disk keeps for the database.
-    var reserve: Int { DiskRoom(of: self.path).map { Int($0.reserve) } ?? RocksStorage.reserveMax }
 }
 
 extension HostReading.Room {

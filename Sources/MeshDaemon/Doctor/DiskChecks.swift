@@ -2,6 +2,7 @@ internal import Glibc
 internal import MeshAPI
 internal import MeshCore
 internal import MeshRuntime
+internal import MeshStorage
 internal import MeshTransport
 
 /// Whether a disk keeps what a node promises: room, speed, and a file system whose fsync means it.
@@ -33,7 +34,7 @@ struct DiskChecks {
                 .problem, "disk", self.directory, "\(free): below \(room.reserve.megabytes) new messages are rejected",
                 fix: "free disk space, or move the data directory to a larger disk")
         }
-        if room.free < room.reserve * 2 {
+        if room.free < room.thresholds.warning {
             return Finding(
                 .warning, "disk", self.directory,
                 "\(free); below \(room.reserve.megabytes) new messages will be rejected",

@@ -2,6 +2,7 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
 internal import MeshGateway
+internal import MeshStorage
 internal import MeshWorkers
 internal import MeshWorkspaces
 
@@ -262,7 +263,7 @@ struct Installation: Sendable {
     }
 
     private func checkRoom(for bytes: Int) throws(MeshError) {
-        guard let room = DiskRoom(of: self.root), room.free < room.reserve * 3 / 2 + UInt64(bytes) else { return }
+        guard let room = DiskRoom(of: self.root), room.free < room.thresholds.caches + bytes else { return }
         throw MeshError(.handlerFailed, "the node has too little disk space to install it", hint: "free some there")
     }
 }

@@ -14,7 +14,7 @@ struct LocalMachine: ServingHost {
     /// The operator's capabilities, which override what is read.
     let declared: [Label]
 
-    var diskRoom: Int? { DiskRoom(of: self.dataDirectory).map { Int(clamping: $0.forCaches) } }
+    var diskRoom: Int? { DiskRoom(of: self.dataDirectory)?.forCaches }
 
     var gpus: [GPUDevice] {
         guard case .reading(let latest) = self.probe.latest(at: .now()), let reading = latest.gpus?.reading else {
