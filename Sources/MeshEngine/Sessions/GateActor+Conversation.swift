@@ -1,7 +1,6 @@
 internal import MeshAPI
 package import MeshCore
 package import MeshStore
-internal import MeshWorkspaces
 
 /// What a session needs to know about an entry that it gets. It waits in mailboxes, so it is a stored format.
 package struct EntryChange: Codable, Sendable {
@@ -84,21 +83,14 @@ extension GateActor.Record {
         return true
     }
 
-    mutating func put(
-        _ files: SnapshotHold, origin: SnapshotHold, replacing old: Snapshot?, of count: Int, owner: String?,
-        in turn: inout ActorTurn
-    ) throws(MeshError) {
-        let table = try FileTable.load(turn)
-        let new = files.snapshot.isBlank ? nil : files.snapshot
-        // The command is a repeat.
-        if new != old, table.snapshot == new { return }
-        if let run = self.running.first { throw .sessionHasOpenRun(run) }
-        guard count == self.conversation.count, table.snapshot == old else {
-            throw MeshError(.conflict, "the session's files have changed meanwhile", hint: "put the files again")
-        }
-        self.noteFilling(for: [], in: &turn)
-        try FileTable.adopt(files, origin: origin, in: &turn)
-        self.markUsed(by: owner, in: &turn)
+    /// Gives a position the turn's entry. Returns false unless `run` holds the session and the position exists.
+    mutating func replace(_ position: Int, for run: String, _ change: EntryChange, in turn: inout ActorTurn) -> Bool {
+        guard self.running.contains(run), let entry = turn.entries.first, 0..<self.conversation.count ~= position
+        else { return false }
+        self.conversation.replace(
+            position..<position + 1, with: entry, blob: change.body, releasing: change.releases ?? [], in: &turn)
+        if position == self.conversation.count - self.exchangeCount { self.opening = self.opening ?? change.opening }
+        return true
     }
 
     private mutating func empty(from position: Int, releasing: [String]?, rewound: UInt64?, in turn: inout ActorTurn) {

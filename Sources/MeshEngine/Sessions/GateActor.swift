@@ -107,11 +107,6 @@ package struct GateActor: CommandActor {
 
     static let sessionWaitingMax = 4_096
     static let key = "gate"
-    /// A shorter queue needs no pages.
-    private static let frontMax = 16
-    /// Further runs that return join the back.
-    private static let returningMax = 4_096
-    private static let admissionsPerTurnMax = 256
 
     /// The pages must fit into the keys that the actor has left: 8 in a session, and 1,000 in a limit.
     let waitingMax: Int
@@ -150,143 +145,10 @@ package struct GateActor: CommandActor {
 
     package func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         var gate = try turn.load(Self.key) ?? Record()
-        var refill = gate.window?.due
-        turn.reply(true)
-        switch command {
-        case .read(let index): return turn.reply(gate, entries: SegmentedLog.page(from: index, in: turn.state))
-        case .readQueue:
-            return turn.reply(gate.waiting + (gate.pages?.all(in: turn) ?? []) + (gate.lanes?.all(in: turn) ?? []))
-        case .enter(let run, let capacity, let returns, let rank, let rejects, let user, let owner, let rate):
-            if let user, gate.user ?? user != user, SystemPath.isSegment(run) {
-                let error = AgentError(wrapping: MeshError.sessionOfAnotherUser)
-                return turn.tell(SystemPath.run(run), RunActor.Command.refused(error))
-            }
-            // A repeat that is not noticed here is admitted after its run has ended, and leaves at once.
-            guard SystemPath.isSegment(run), !gate.running.contains(run), !gate.waiting.contains(run),
-                gate.pages?.endsWith(run, in: turn) != true
-            else { return }
-            if rejects == true, let other = gate.running.first {
-                let error = AgentError(wrapping: MeshError.sessionIsBusy(with: other))
-                return turn.tell(SystemPath.run(run), RunActor.Command.refused(error))
-            }
-            let limit = self.mayUsePages() ? self.waitingMax : Self.sessionWaitingMax
-            let length =
-                gate.waiting.count + (gate.pages?.length(pageSize: self.pageSize) ?? 0)
-                + (gate.lanes?.length(pageSize: self.pageSize) ?? 0)
-            guard length < limit + (returns == true ? Self.returningMax : 0) else {
-                let error = AgentError(
-                    .overloaded, "\(limit) runs already wait at \(turn.path)", hint: "try again when some have ended")
-                return turn.tell(SystemPath.run(run), RunActor.Command.refused(error))
-            }
-            if let user, gate.user == nil {
-                gate.user = user
-                turn.trace(user: user.key)
-            }
-            if returns != true, self.mayUsePages() { gate.markUsed(by: owner, in: &turn) }
-            // A run that returns may have the limit of an older definition.
-            if returns != true || gate.running.isEmpty { gate.capacity = max(1, capacity) }
-            if let rate {
-                gate.window = gate.window ?? RateWindow(rate)
-                gate.window?.rate = rate
-            }
-            if returns == true, case let count = gate.returning ?? 0, count < Self.returningMax {
-                gate.waiting.insert(run, at: min(count, gate.waiting.count))
-                gate.returning = count + 1
-            } else if let rank, self.mayUsePages(), self.addToLane(run, rank: rank, of: &gate, in: &turn) {
-                break
-            } else if gate.pages == nil, gate.waiting.count < Self.frontMax || !self.mayUsePages() {
-                gate.waiting.append(run)
-            } else {
-                gate.pages = (gate.pages ?? QueuePages()).appending(run, pageSize: self.pageSize, in: &turn)
-            }
-        case .began(let run):
-            if gate.running.contains(run) { gate.window?.countStart(at: turn.now) }
-            gate.running.removeAll { $0 == run }
-        case .adjust(let capacity, let rate, let run):
-            gate.capacity = max(1, capacity)
-            if let rate { gate.window?.rate = rate }
-            if let run, !gate.running.contains(run), gate.running.count < Self.returningMax { gate.running.append(run) }
         // A timer that has fired early must be set again.
-        case .refill: refill = nil
-        case .listFiles: return turn.reply(try FileTable.load(turn))
-        case .readFile(let path): return turn.reply(try FileTable.load(turn).content(of: path, in: turn))
-        case .expectFiles(let run): return try FileTable.changeWriters(adding: run, in: &turn)
-        case .writeFiles(let changes, let run):
-            if let user = Self.user(ofFiles: turn.path) { turn.trace(user: user) }
-            if let run { try FileTable.changeWriters(removing: run, in: &turn) }
-            return try FileTable.apply(changes, in: &turn)
-        case .openVolume(let id):
-            if let user = Self.user(ofFiles: turn.path) { turn.trace(user: user) }
-            // Nothing says who writes the shared files.
-            if gate.callers != nil {
-                gate.noteFilling(for: [], in: &turn)
-                turn.store(gate, as: Self.key)
-            }
-            return try FileTable.openVolume(id, in: &turn)
-        case .leave(let run, let files, let usage, let attached, let change, let snapshot, let callers):
-            if gate.running.contains(run), !turn.entries.isEmpty || files != nil || snapshot != nil {
-                gate.noteFilling(for: callers ?? [], in: &turn)
-            }
-            if gate.running.contains(run) { gate.updateCopy(in: &turn) }
-            if gate.running.contains(run), let usage { gate.usage = (gate.usage ?? Usage()) + usage }
-            if gate.running.contains(run), let files { try FileTable.apply(files, in: &turn) }
-            if gate.running.contains(run), let snapshot { try FileTable.adopt(snapshot, in: &turn) }
-            if gate.running.contains(run), let exchange = turn.entries.first {
-                gate.add(exchange, change, attached: attached, in: &turn)
-            }
-            if !gate.running.contains(run), !gate.waiting.contains(run) {
-                gate.pages = gate.pages?.removing(run, in: &turn)
-                gate.lanes?.remove(run, in: &turn)
-            }
-            gate.running.removeAll { $0 == run }
-            if gate.waiting.prefix(gate.returning ?? 0).contains(run) { gate.returning? -= 1 }
-            gate.waiting.removeAll { $0 == run }
-        case .replace(let run, let position, let change):
-            guard gate.running.contains(run), let entry = turn.entries.first, 0..<gate.conversation.count ~= position
-            else { return }
-            gate.conversation.replace(
-                position..<position + 1, with: entry, blob: change.body, releasing: change.releases ?? [], in: &turn)
-            if position == gate.conversation.count - gate.exchangeCount {
-                gate.opening = gate.opening ?? change.opening
-            }
-        case .rewind(let position, let count, let change, let snapshot, let origin):
-            let isNew = try gate.rewind(from: position, of: count, change, in: &turn)
-            gate.updateCopy(in: &turn)
-            if isNew, let snapshot { try FileTable.adopt(snapshot, origin: origin, in: &turn) }
-        case .putFiles(let files, let origin, let old, let count, let owner):
-            try gate.put(files, origin: origin, replacing: old, of: count, owner: owner, in: &turn)
-        case .beginFiles(let run, let files, let callers):
-            guard gate.running.contains(run), try FileTable.load(turn).takesBase else { return }
-            gate.noteFilling(for: callers ?? [], in: &turn)
-            try FileTable.adopt(files, origin: files, in: &turn)
-        case .updateCopy: return gate.updateCopy(in: &turn)
-        case .rename(let title): gate.title = title
-        case .keep(let run, let milliseconds, let episodes, let shared, let copied):
-            guard gate.running.contains(run) else { return }
-            gate.isCopied = copied ?? gate.isCopied
-            gate.timeToLive = milliseconds
-            guard episodes else { break }
-            if shared != false {
-                gate.episodesSince = nil
-            } else if gate.hasEpisodes != true {
-                gate.episodesSince = turn.now
-            }
-            gate.hasEpisodes = true
-        case .expire:
-            guard gate.running.isEmpty, let life = gate.timeToLive,
-                !turn.postponeAfterJump("expire", notDueBefore: (gate.use?.last ?? 0) + life, Command.expire)
-            else { return }
-            return try self.clear(gate, sharedEpisodes: gate.episodesSince != nil, in: &turn)
-        case .expireIfIdle(let milliseconds):
-            let used = max(gate.use?.last ?? 0, gate.mark?.time ?? turn.now)
-            guard gate.running.isEmpty, gate.timeToLive == nil, used + milliseconds <= turn.now,
-                MeshTime.deletionHold == 0
-            else { return }
-            return try self.clear(gate, sharedEpisodes: gate.episodesSince != nil, in: &turn)
-        case .clear:
-            if let run = gate.running.first { throw .sessionHasOpenRun(run) }
-            return try self.clear(gate, sharedEpisodes: true, in: &turn)
-        }
+        let refill: UInt64? = if case .refill = command { nil } else { gate.window?.due }
+        turn.reply(true)
+        guard try self.perform(command, on: &gate, in: &turn) else { return }
         if self.keepsUse() {
             var use = gate.use ?? SessionUse()
             try use.note(command, in: turn)
@@ -295,79 +157,72 @@ package struct GateActor: CommandActor {
         gate.window?.advance(to: turn.now)
         self.admit(&gate, in: &turn)
         if let due = gate.window?.due, due != refill { turn.setTimer("refill", after: due - turn.now, Command.refill) }
-        if gate.running.isEmpty, let milliseconds = gate.timeToLive {
-            turn.setTimer("expire", after: milliseconds, Command.expire)
-        }
-        if gate.running.isEmpty, gate.window?.due == nil, gate.conversation.count == 0, gate.hasEpisodes != true,
-            !FileTable.exists(in: turn)
-        {
-            Self.remove(gate, in: &turn)
-        } else {
-            gate.list(in: &turn)
-            turn.store(gate, as: Self.key)
-        }
+        Self.storeOrRemove(&gate, in: &turn)
     }
 
-    /// The key in a `RunRecord.userFilesPath`.
-    private static func user(ofFiles path: ActorPath) -> String? {
-        let parts = path.segments
-        return parts.count == 4 && parts[1] == SystemPath.files.rawValue ? String(parts[3]) : nil
-    }
-
-    private static func remove(_ gate: Record, in turn: inout ActorTurn) {
-        if let user = gate.user?.key ?? Self.user(ofFiles: turn.path) { turn.removeTrace(user: user) }
-        for caller in gate.callers ?? [] { caller.remove(in: &turn) }
-        gate.unlist(in: &turn)
-        turn.removeState()
-    }
-
-    /// With `sharedEpisodes`, the logs of the agent and the user lose the session's episodes too.
-    private func clear(_ gate: Record, sharedEpisodes: Bool, in turn: inout ActorTurn) throws(MeshError) {
-        gate.conversation.removeSegments(in: &turn)
-        try FileTable.load(turn).release(in: &turn)
-        // Logs of episodes have the same commands.
-        if gate.hasEpisodes == true { turn.tell(SystemPath.episodes(ofSession: turn.path), Command.clear) }
-        if gate.hasEpisodes == true, sharedEpisodes, self.mayUsePages(), let session = SessionPath(turn.path) {
-            let command = SegmentActor.Command.forget(member: "session", value: session.name, since: gate.episodesSince)
-            for log in session.sharedEpisodes(of: gate.user) { turn.tell(log, command) }
-        }
-        gate.updateCopy(in: &turn)
-        turn.reply(gate.conversation.count > 0)
-        Self.remove(gate, in: &turn)
-    }
-
-    private func addToLane(_ run: String, rank: GateLanes.Rank, of gate: inout Record, in turn: inout ActorTurn) -> Bool
+    /// Returns whether the turn goes on to admit runs and to store the record.
+    private func perform(_ command: Command, on gate: inout Record, in turn: inout ActorTurn) throws(MeshError) -> Bool
     {
-        var lanes = gate.lanes ?? GateLanes()
-        defer { gate.lanes = lanes.isDefault ? nil : lanes }
-        let isOwnEmpty = gate.waiting.count == gate.returning ?? 0 && gate.pages == nil
-        return lanes.add(run, rank: rank, isOwnEmpty: isOwnEmpty, pageSize: self.pageSize, in: &turn)
-    }
-
-    /// At most 256 in a turn, which is within the number of messages that a turn may send.
-    private func admit(_ gate: inout Record, in turn: inout ActorTurn) {
-        let command = RunActor.Command.admitted(
-            gate: turn.path.description, history: gate.conversation.count, user: gate.user?.name)
-        let room = min(gate.capacity, gate.window?.room ?? .max) - gate.running.count
-        for _ in 0..<min(Self.admissionsPerTurnMax, max(0, room)) {
-            guard let run = self.next(of: &gate, in: &turn) else { return }
-            turn.tell(SystemPath.run(run), command)
-            gate.running.append(run)
-            // Each run sets the time to live again, since its definition may have none.
-            if gate.timeToLive.take() != nil { turn.cancelTimer("expire") }
+        switch command {
+        case .enter(let run, let capacity, let returns, let rank, let rejects, let user, let owner, let rate):
+            let arrival = Arrival(
+                run: run, capacity: capacity, returns: returns == true, rank: rank, rejects: rejects == true,
+                user: user, owner: owner, rate: rate)
+            return self.enqueue(arrival, at: &gate, in: &turn)
+        case .began(let run):
+            gate.countStart(of: run, at: turn.now)
+            return true
+        case .adjust(let capacity, let rate, let run):
+            gate.adjust(capacity: capacity, rate: rate, adding: run)
+            return true
+        case .refill: return true
+        case .leave(let run, let files, let usage, let attached, let change, let snapshot, let callers):
+            if gate.running.contains(run) {
+                if !turn.entries.isEmpty || files != nil || snapshot != nil {
+                    gate.noteFilling(for: callers ?? [], in: &turn)
+                }
+                gate.updateCopy(in: &turn)
+                if let usage { gate.usage = (gate.usage ?? Usage()) + usage }
+                if let files { try FileTable.apply(files, in: &turn) }
+                if let snapshot { try FileTable.adopt(snapshot, in: &turn) }
+                if let exchange = turn.entries.first { gate.add(exchange, change, attached: attached, in: &turn) }
+            }
+            gate.dequeue(run, in: &turn)
+            return true
+        case .replace(let run, let position, let change): return gate.replace(position, for: run, change, in: &turn)
+        case .rewind(let position, let count, let change, let snapshot, let origin):
+            let isNew = try gate.rewind(from: position, of: count, change, in: &turn)
+            gate.updateCopy(in: &turn)
+            if isNew, let snapshot { try FileTable.adopt(snapshot, origin: origin, in: &turn) }
+            return true
+        case .rename(let title):
+            gate.title = title
+            return true
+        case .putFiles(let files, let origin, let old, let count, let owner):
+            try gate.put(files, origin: origin, replacing: old, of: count, owner: owner, in: &turn)
+            return true
+        case .beginFiles(let run, let files, let callers):
+            return try gate.begin(files, for: run, callers: callers, in: &turn)
+        case .keep(let run, let milliseconds, let episodes, let shared, let copied):
+            guard gate.running.contains(run) else { return false }
+            gate.isCopied = copied ?? gate.isCopied
+            gate.timeToLive = milliseconds
+            if episodes { gate.keepEpisodes(shared: shared != false, at: turn.now) }
+            return true
+        case .read(let index): turn.reply(gate, entries: SegmentedLog.page(from: index, in: turn.state))
+        case .readQueue: turn.reply(gate.queue(in: turn))
+        case .updateCopy: gate.updateCopy(in: &turn)
+        case .listFiles: turn.reply(try FileTable.load(turn))
+        case .readFile(let path): turn.reply(try FileTable.load(turn).content(of: path, in: turn))
+        case .expectFiles(let run): try FileTable.changeWriters(adding: run, in: &turn)
+        case .writeFiles(let changes, let run): try Self.write(changes, of: run, in: &turn)
+        case .openVolume(let id): try gate.openVolume(id, in: &turn)
+        case .expire: try self.expire(gate, in: &turn)
+        case .expireIfIdle(let milliseconds): try self.expire(gate, ifIdleFor: milliseconds, in: &turn)
+        case .clear:
+            if let run = gate.running.first { throw .sessionHasOpenRun(run) }
+            try self.clear(gate, sharedEpisodes: true, in: &turn)
         }
-    }
-
-    private func next(of gate: inout Record, in turn: inout ActorTurn) -> String? {
-        while gate.waiting.isEmpty, let pages = gate.pages {
-            let (first, rest) = pages.removingFirst(in: &turn)
-            gate.waiting = first.filter { !gate.running.contains($0) }
-            gate.pages = rest
-        }
-        let returning = gate.returning ?? 0
-        let isOwnEmpty = gate.waiting.isEmpty
-        if returning == 0, let run = gate.lanes?.next(isOwnEmpty: isOwnEmpty, in: &turn) { return run }
-        gate.returning = returning > 1 ? returning - 1 : nil
-        return isOwnEmpty ? nil : gate.waiting.removeFirst()
+        return false
     }
 }
