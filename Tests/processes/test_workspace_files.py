@@ -398,6 +398,9 @@ class Commands(FilesCase):
         self.cli("get", target := self.directory(), "--run", run, "--step", "write")
         self.assertEqual(sorted(tree(target)), ["draft", "given.txt"])
         self.assertNotIn("wrote", self.succeed(self.node.command("run", self.name, rounds())).stderr)
+        text = rounds(shell("echo '*.o' >.gitignore; for n in $(seq 25); do echo 1 >$n.o; done; echo 1 >main.c"))
+        said = self.succeed(self.node.command("run", self.name, text)).stderr
+        self.assertIn("wrote: .gitignore, main.c; 25 files that git ignores]", said)
 
     def test_mistakes_are_named(self):
         self.put(self.name, {"a": "1"})

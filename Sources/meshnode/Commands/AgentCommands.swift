@@ -130,7 +130,8 @@ struct RunCommand: DataDirectoryCommand {
         let ended = try await runs.converse(in: started.id, streams: contract.printsChunks, prints: output.isText) {
             isTyped ? prompt.answer() : nil
         }
-        try output.show(ended) { ended.printFindings() }
+        let ignored = output.isText ? await runs.ignoredFiles(of: ended) : []
+        try output.show(ended) { ended.printFindings(onlyCounting: ignored) }
         try await runs.requireSuccess(of: ended)
     }
 
@@ -225,7 +226,8 @@ struct ChatCommand: DataDirectoryCommand {
             let ended = try await runs.converse(in: id, streams: streams, prints: prints, steering: steering) {
                 prompt.answer()
             }
-            try self.output.showNext(JSON.encode(ended)) { ended.printFindings() }
+            let ignored = prints ? await runs.ignoredFiles(of: ended) : []
+            try self.output.showNext(JSON.encode(ended)) { ended.printFindings(onlyCounting: ignored) }
             guard ended.status != .inputRequired else { break }
             if let failure = ended.failure { hasFailed = Meshnode.report(failure) != .success }
             while waiting == nil, let next = steering?.runs.popFirst() {
@@ -290,11 +292,15 @@ struct AgentsCommand: DataDirectoryCommand {
 }
 
 extension RunView {
-    fileprivate func printFindings() {
-        if case let names = (self.files ?? []).filter({ $0.step != nil }).map(\.name), !names.isEmpty {
+    fileprivate func printFindings(onlyCounting ignored: Set<String>) {
+        var parts: [String] = []
+        if case let names = self.writtenFiles.filter({ !ignored.contains($0) }), !names.isEmpty {
             let more = names.count > 20 ? " and \(names.count - 20) more" : ""
-            warn(
-                raw: printable("[run \(self.id.prefix(12)) wrote: \(names.prefix(20).joined(separator: ", "))\(more)]"))
+            parts.append(names.prefix(20).joined(separator: ", ") + more)
+        }
+        if !ignored.isEmpty { parts.append("\(counted(ignored.count, "file")) that git ignores") }
+        if !parts.isEmpty {
+            warn(raw: printable("[run \(self.id.prefix(12)) wrote: \(parts.joined(separator: "; "))]"))
         }
         guard let sources = self.sources else { return }
         warn(raw: printable("[sources: \(sources.map(\.source).joined(separator: ", "))]"))
