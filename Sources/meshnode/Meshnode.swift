@@ -69,6 +69,9 @@ struct Meshnode: AsyncParsableCommand {
         do {
             try self.checkArguments()
             var command = try await self.asyncParseAsRoot()
+            if let command = command as? any DataDirectoryCommand {
+                command.directory.warnIfOverriding(command.client.dataDirectory)
+            }
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {

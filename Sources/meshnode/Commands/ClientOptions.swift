@@ -1,6 +1,8 @@
 internal import ArgumentParser
 internal import FoundationEssentials
+internal import MeshAPI
 internal import MeshClient
+internal import MeshCore
 
 /// Which node a command talks to; for every command but `start`.
 struct ClientOptions: ParsableArguments {
@@ -42,6 +44,12 @@ struct ClientOptions: ParsableArguments {
 struct DataDirectoryOptions: ParsableArguments {
     @Option(name: .customLong("data"), help: ArgumentHelp("The same as --data-dir.", valueName: "DIR"))
     var dataDirectory: String?
+
+    /// `--data` wins over `--data-dir` in either order.
+    func warnIfOverriding(_ other: String?) {
+        guard let used = self.dataDirectory, let other, other != used else { return }
+        warn(printable("--data-dir \(other) is not used, because --data names \(used); give only one of them"))
+    }
 }
 
 /// A command that asks a node.

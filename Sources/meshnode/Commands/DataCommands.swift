@@ -21,8 +21,13 @@ struct DataOptions: ParsableArguments {
 
     var named: String? { self.directory.dataDirectory ?? self.dataDirectory }
 
+    func path() -> String {
+        self.directory.warnIfOverriding(self.dataDirectory)
+        return dataDirectoryPath(named: self.named)
+    }
+
     func inspect<Result>(_ body: (DataInspection) throws -> Result) throws -> Result {
-        let path = dataDirectoryPath(named: self.named)
+        let path = self.path()
         let directory = try DataDirectory(existing: path)
         guard directory.hasDatabase else {
             throw CommandFailure(

@@ -14,7 +14,8 @@ struct MessageOptions: ParsableArguments {
     @Argument(help: "The actor's path, such as /text/wordcount/a.") var path: String
     @Argument(help: ArgumentHelp("Read the body from standard input.", valueName: "-")) var standardInput: String?
 
-    @Option(help: ArgumentHelp("The body itself, such as '{\"add\":1}'.", valueName: "JSON")) var data: String?
+    @Option(name: .customLong("data"), help: ArgumentHelp("The body itself, such as '{\"add\":1}'.", valueName: "JSON"))
+    var bodies: [String] = []
     @Option(help: ArgumentHelp("Read the body from this file; - is standard input.", valueName: "FILE")) var file:
         String?
     @Option(help: ArgumentHelp("How long to wait, such as 500ms or 30s.", valueName: "DURATION"))
@@ -24,6 +25,8 @@ struct MessageOptions: ParsableArguments {
     @Option(help: "durable survives crashes; ephemeral is faster and may be lost.") var delivery: MeshAPI.Delivery =
         .durable
     @Option(help: "Priority among the actor's waiting messages; default normal.") var priority: Envelope.Priority?
+
+    private var data: String? { self.bodies.last }
 
     /// Not as a part of parsing: what is behind a flag that does not exist would be told as a mistake before the flag is.
     private func checkSource() throws {
@@ -203,6 +206,7 @@ struct SendCommand: ClientCommand {
     }
 
     func run() async throws {
+        try self.checkBodies(self.message.bodies)
         if self.lines { return try await self.sendLines() }
         let path = try self.message.checkedPath()
         let body = try self.message.body()
@@ -276,6 +280,7 @@ struct CallCommand: ClientCommand {
     @OptionGroup var client: ClientOptions
 
     func run() async throws {
+        try self.checkBodies(self.message.bodies)
         let path = try self.message.checkedPath()
         let body = try self.message.body()
         let timeout = try self.message.checkedTimeout(default: .seconds(30))

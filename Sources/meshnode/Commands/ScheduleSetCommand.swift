@@ -31,8 +31,11 @@ struct ScheduleSetCommand: ScheduleClient {
         help: ArgumentHelp("The zone of --cron and of shown times, such as Europe/Berlin; else UTC.", valueName: "ZONE")
     )
     var timezone: String?
-    @Option(help: ArgumentHelp(#"The body of each message, or for an agent {"input": ...}."#, valueName: "JSON"))
-    var data = "null"
+    @Option(
+        name: .customLong("data"),
+        help: ArgumentHelp(
+            #"The body of each message, or for an agent {"input": ...}. Default 'null'."#, valueName: "JSON"))
+    var bodies: [String] = []
     @Option(
         help: ArgumentHelp(
             "While the previous run is open: skip (the default), queue, allow or replace.", valueName: "POLICY"),
@@ -45,6 +48,8 @@ struct ScheduleSetCommand: ScheduleClient {
     var catchUp: String?
     @Option(help: ArgumentHelp("Expire a message if its turn has not started within this time.", valueName: "DURATION"))
     var ttl: String?
+
+    private var data: String { self.bodies.last ?? "null" }
 
     func validate() throws {
         guard [self.cron, self.every, self.after].compactMap({ $0 }).count == 1 else {
@@ -60,6 +65,7 @@ struct ScheduleSetCommand: ScheduleClient {
     }
 
     func run() async throws {
+        try self.checkBodies(self.bodies)
         _ = try self.path(of: self.name)
         let timing = try self.timing()
         let isAgent = try await self.targetsAgent()
