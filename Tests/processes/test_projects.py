@@ -55,7 +55,10 @@ class Projects(ProjectCase):
         old, continuing = self.waiting_order("sofa"), self.waiting_order("bed")
 
         broken = "import os\nprint(os.environ['PASSWORD'], flush=True)\nimport a_missing_library\n" + shop("x")
-        self.fail_to_deploy({"shop.py": broken}, "named 'a_missing_library'")
+        failing = {"shop.py": broken, "pyproject.toml": '[project]\nname = "shop"\nversion = "1"\n'}
+        hint = "Add the package to the dependencies of pyproject.toml."
+        self.fail_to_deploy(failing, "named 'a_missing_library'", hint, f"and runs version {first}")
+        (self.project / "pyproject.toml").unlink()
         self.assertEqual(self.order(), ["a", "a"])
         second = self.deploy({"shop.py": shop("b").replace("Till", "Register")})
         listed = [(version, each["state"], each["open"]) for version, each in self.deploys().items()]
@@ -148,7 +151,7 @@ class Projects(ProjectCase):
         self.fail_to_deploy({"keys": "A=1"}, "unencrypted", flags=["--env-file", self.project / "keys"], status=2)
         self.fail_to_deploy({"meshnode.deploy.yaml": "\nreplica: 2"}, "line 2", "replicas", status=2)
         self.fail_to_deploy({"meshnode.deploy.yaml": 'requires: zone == "moon"'}, "no node can run shop.py")
-        self.fail_to_deploy({**ONE_REPLICA, "pyproject.toml": "["}, "the installer", "pyproject.toml")
+        self.fail_to_deploy({**ONE_REPLICA, "pyproject.toml": "["}, "the installer", "pyproject.toml", "is not deployed")
         self.assertEqual((self.deploys(), self.get("/v1/definitions?kind=Worker")["definitions"]), ({}, []))
         self.refuse(self.node.command("rollback", "shop"), 4, "no project 'shop'")
 

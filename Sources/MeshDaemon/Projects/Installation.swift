@@ -68,6 +68,13 @@ struct Installation: Sendable {
 
     func has(_ name: String) -> Bool { FileManager.default.fileExists(atPath: self.directory + "/" + name) }
 
+    /// The file that the Python installer obeys, in the order of its `find_lock`. Nil if the version has none.
+    var pythonList: String? {
+        if self.has("uv.lock") || self.has(".meshnode-workspace/uv.lock") { return "uv.lock" }
+        let list = Self.pythonFiles.first(where: self.has)
+        return list == "pyproject.toml" && self.has("poetry.lock") ? "poetry.lock" : list
+    }
+
     /// Does not follow a link.
     func remove(_ name: String) throws {
         let path = self.directory + "/" + name

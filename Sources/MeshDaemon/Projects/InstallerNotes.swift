@@ -2,11 +2,11 @@ internal import MeshGateway
 
 /// What the nodes' installers have said of a version, with the nodes that have said it.
 struct InstallerNotes {
-    private static let missingPackageSigns = ["No module named", "Cannot find package", "Cannot find module"]
-
     private var nodes: [String: [String]] = [:]
+    private let pythonList: String?
 
     init(_ answers: [ReleaseSurvey.Answer]) {
+        self.pythonList = answers.compactMap(\.pythonList).first
         for answer in answers {
             for note in Set(answer.notes ?? []) { self.nodes[note, default: []].append(answer.node) }
         }
@@ -23,11 +23,24 @@ struct InstallerNotes {
             if isWarning { result.warnings.append(line) } else { result.lines.append(line) }
         }
         result.lines += progress.lines
-        if progress.lines.contains(where: { line in Self.missingPackageSigns.contains { line.contains($0) } }) {
+        if let fix = progress.lines.compactMap(self.fixOfMissingPackage).first {
             result.lines.append(
-                "A node installs only the dependencies that the project lists, without those for development. Add the "
-                    + "package to requirements.txt, or to the dependencies of pyproject.toml or package.json.")
+                "A node installs only the dependencies that the project lists, without those for development. " + fix)
         }
         return result
+    }
+
+    private func fixOfMissingPackage(in line: String) -> String? {
+        if line.contains("Cannot find package") || line.contains("Cannot find module") {
+            return "Add the package to the dependencies of package.json."
+        }
+        guard line.contains("No module named") else { return nil }
+        return switch self.pythonList {
+        case "uv.lock": "Add the package with 'uv add'."
+        case "poetry.lock": "Add the package with 'poetry add'."
+        case "pyproject.toml": "Add the package to the dependencies of pyproject.toml."
+        case "requirements.txt": "Add the package to requirements.txt."
+        default: "Add the package to requirements.txt, or to the dependencies of pyproject.toml."
+        }
     }
 }

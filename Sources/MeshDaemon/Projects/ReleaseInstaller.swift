@@ -99,6 +99,10 @@ actor ReleaseInstaller: ReleaseHost {
         return Installation(of: release, in: self.root, guardian: self.guardian).notes.map { redactor.redact($0) }
     }
 
+    func pythonList(of release: ReleaseID) -> String? {
+        Installation(of: release, in: self.root, guardian: self.guardian).pythonList
+    }
+
     func plan(of release: ReleaseID) async throws -> ReleasePlan {
         if let known = self.plans[release] { return known }
         let plan = try await self.store.plan(of: release)

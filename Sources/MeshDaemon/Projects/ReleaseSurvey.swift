@@ -29,6 +29,8 @@ struct ReleaseSurvey: MeshService {
         var installation: ReleaseInstaller.Status?
         /// Of its installers. Nil from 0.5.0.
         var notes: [String]?
+        /// The file with the version's Python dependencies, if that node has it. Nil from 0.5.0.
+        var pythonList: String?
     }
 
     private static let serviceName = "releases"
@@ -68,6 +70,7 @@ struct ReleaseSurvey: MeshService {
             lacking: question.keys.filter { Secrets.environment[$0]?.isEmpty != false })
         if question.installs { answer.installation = await self.installer.status(of: question.release) }
         answer.notes = await self.installer.notes(of: question.release)
+        answer.pythonList = await self.installer.pythonList(of: question.release)
         return JSON.encode(answer)
     }
 

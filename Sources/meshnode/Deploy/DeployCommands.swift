@@ -98,7 +98,7 @@ struct DeploysCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "deploys", abstract: "List the deployed versions of projects, with their workers and open runs.")
 
-    private struct List: Decodable { var deploys: [DeployView] }
+    struct List: Decodable { var deploys: [DeployView] }
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var directory: DataDirectoryOptions

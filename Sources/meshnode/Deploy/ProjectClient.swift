@@ -60,8 +60,7 @@ struct ProjectClient {
             }
             switch progress.state {
             case .waiting: try await Task.sleep(for: .milliseconds(150))
-            case .failed:
-                throw CommandFailure("\(self.project) was not switched to \(change.version), and goes on as it was")
+            case .failed: throw CommandFailure(await self.failureText(of: change))
             case .switched, .unchanged:
                 for warning in progress.warnings { warn(printable(warning)) }
                 let isChanged = progress.state == .switched
@@ -71,8 +70,17 @@ struct ProjectClient {
                 }
             }
         }
-        throw CommandFailure(
-            "\(change.version) did not start within 45 minutes; \(self.project) goes on as it was", status: .timedOut)
+        let text = await self.failureText(of: change)
+        throw CommandFailure("\(change.version) did not start within 45 minutes; \(text)", status: .timedOut)
+    }
+
+    /// It asks what runs now, since the project may be new or removed, or another deploy may have switched it.
+    private func failureText(of change: ProjectSwitch) async -> String {
+        let text = "\(self.project) was not switched to \(change.version)"
+        guard let list = try? await self.nodes[0].decoded(DeploysCommand.List.self, "/v1/deploys", timeout: .seconds(5))
+        else { return text }
+        let current = list.value.deploys.first { $0.project == self.project && $0.state == .current }
+        return text + (current.map { ", and runs version \($0.version)" } ?? ", and is not deployed")
     }
 
     private mutating func send(_ method: String, _ path: String, _ body: [UInt8], timeout: Duration) async throws
