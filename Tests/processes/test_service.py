@@ -200,6 +200,8 @@ class Unit(unittest.TestCase):
         exposure = re.search(r"Overall exposure level for meshnode.service: ([0-9.]+)", result.stdout)
         self.assertTrue(exposure, result.stdout + result.stderr)
         self.assertLessEqual(float(exposure.group(1)), 2.0, result.stdout)
+        # It would silence libdispatch, but let workers and sandboxes raise their priority.
+        self.assertNotRegex(UNIT.read_text(), "(?m)^LimitNICE=")
 
 
 if __name__ == "__main__":
