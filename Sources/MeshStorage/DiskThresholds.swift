@@ -2,13 +2,13 @@
 public struct DiskThresholds: Equatable, Sendable {
     /// `doctor` warns, and a compaction proceeds in small ranges.
     public let warning: Int
-    /// Caches are dropped, and downloads, installations and sandboxes stop.
+    /// Caches are dropped, the database is compacted, and downloads, installations and sandboxes that write are stopped.
     public let caches: Int
     /// New work is refused. The rest is for the database's log, and for one round of flushes and compaction.
     public let reserve: Int
     /// Accepted runs pause too. The rest is for reads, deletes and compaction.
     public let progress: Int
-    /// A compaction is interrupted, unless the write buffers need more.
+    /// Our own compactions are interrupted at this plus the size of the write buffers.
     public let compaction: Int
 
     public init(reserve: Int) {

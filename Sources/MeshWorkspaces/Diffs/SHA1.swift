@@ -6,7 +6,10 @@ internal import MeshCore
     // Unsafe: this object owns the context, and libcrypto keeps no pointer to the arrays that it is given.
     private let context: OpaquePointer? = unsafe EVP_MD_CTX_new()
 
-    init() throws(MeshError) { try Self.check(unsafe EVP_DigestInit_ex(self.context, EVP_sha1(), nil)) }
+    init() throws(MeshError) {
+        precondition(unsafe self.context != nil, "libcrypto is out of memory")
+        try Self.check(unsafe EVP_DigestInit_ex(self.context, EVP_sha1(), nil))
+    }
 
     deinit { unsafe EVP_MD_CTX_free(self.context) }
 
