@@ -27,6 +27,30 @@ struct VisibleTextTests {
     }
 
     @Test(
+        "an accent or a similar character does not change what is markup",
+        arguments: [
+            "\u{1FEF}\u{1FEF}\u{1FEF}\n<!-- SECRET -->", "```\u{301}\n```\n<!-- SECRET -->",
+            "``` `\u{301}\n<!-- SECRET -->", "[\u{301}SECRET]: #", "[a](<b\tSECRET>)",
+        ])
+    func accents(markdown: String) { #expect(!VisibleText.of(markdown).contains("SECRET")) }
+
+    @Test(
+        "markup that a page takes for text does not swallow the start of other markup",
+        arguments: [
+            "a ](b<!--) SECRET -->", "![<!--](b) SECRET -->", "a ](`) `<!-- SECRET -->`",
+            "a <b c=\"\n\n<!-- \"> SECRET -->", "a <!--\n\n```\n-->\n```\n<!-- SECRET -->",
+        ])
+    func overlapping(markdown: String) { #expect(!VisibleText.of(markdown).contains("SECRET")) }
+
+    @Test("a template's comment may have code and tags")
+    func template() {
+        #expect(VisibleText.of("<!-- `a` <title>\n```\n-->\n`<b>`\n```\n<c>\n```") == "\n`<b>`\n```\n<c>\n```")
+    }
+
+    @Test("a title has one line")
+    func title() { #expect(VisibleText.ofTitle("a\r\nb\rc\u{2028}d") == "a b c d") }
+
+    @Test(
         "what a page shows is kept",
         arguments: [
             "`A | B` and `Vec<T>`", "vec![1, 2] fails, see [the log](u)", "Log:\n[ERROR]: timeout", "a[i][j]",
@@ -44,6 +68,12 @@ struct VisibleTextTests {
     @Test("repeated marks take no quadratic time", .timeLimit(.minutes(1)), arguments: ["![", "<pre>\n", "<!--", "]["])
     func repeated(mark: String) {
         #expect(VisibleText.of("a\n" + String(repeating: mark, count: 10_000) + "\n\n](</pre>").hasPrefix("a"))
+    }
+
+    @Test("nested marks take no quadratic time", .timeLimit(.minutes(1)), arguments: [("![", "]"), ("[\n", "]:")])
+    func nested(open: String, close: String) {
+        let markdown = String(repeating: open, count: 20_000) + "`" + String(repeating: close, count: 20_000) + " b c"
+        #expect(VisibleText.of(markdown).hasSuffix(" b c"))
     }
 
     @Test("characters without a shape are removed")
@@ -71,6 +101,7 @@ struct QuietTextTests {
         arguments: [
             ("cc @bob", "@b"), ("@ann/team", "@a"), ("(@Anna)", "@A"), ("&#64;bob", "&#"), ("![x](http://a/b)", "!["),
             ("<img src=x>", "<i"), ("<!-- x", "<!"), ("  ```\nx\n```\n@bob", "@b"), ("<div>\n```\nx\n```\n@bob", "@b"),
+            ("```\u{301}\n```\n@bob", "@b"), ("\u{1FEF}\u{1FEF}\u{1FEF}\n@bob", "@b"),
         ])
     func broken(markdown: String, active: String) {
         #expect(!self.quiet.of(markdown).utf8.contains(active.utf8))
@@ -87,6 +118,12 @@ struct QuietTextTests {
         let text = self.quiet.of("```\n" + String(repeating: "x", count: 70_000))
         #expect(text.count < 61_000 && text.contains("x\n```\n"))
     }
+
+    @Test("a cut does not turn a participant into another person")
+    func cutMention() { #expect(!self.quiet.of(String(repeating: " ", count: 59_997) + "@ann").contains("@an")) }
+
+    @Test("a long fence does not double the answer's length")
+    func longFence() { #expect(self.quiet.of(String(repeating: "`", count: 50_000)).count < 61_000) }
 
     @Test("an argument cannot leave its block, or hide a character")
     func verbatim() { #expect(QuietText.verbatim("```\n\u{202E}") == "````\n```\n\\u{202e}\n````") }

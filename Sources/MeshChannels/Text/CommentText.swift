@@ -107,7 +107,7 @@ struct CommentText {
     }
 
     /// The arguments of a call are shown one by one, so that a text of several lines can be read.
-    private static func prompt(_ prompt: String) -> String {
+    static func prompt(_ prompt: String) -> String {
         let start = "Approve the call of "
         let parts = prompt.dropFirst(start.count).dropLast().split(separator: " with ", maxSplits: 1)
         guard prompt.hasPrefix(start), parts.count == 2,

@@ -30,7 +30,8 @@ struct MarkupCursor {
         self.skipSpace()
         if self.skip("<") {
             let address = self.read { $0 != ">" && $0 != "<" && $0 != "\n" }
-            return self.skip(">") ? address.isEmpty || address.contains(0x20) ? Array("#".utf8) : Array(address) : []
+            guard self.skip(">") else { return [] }
+            return address.isEmpty || address.contains { $0 <= 0x20 } ? Array("#".utf8) : Array(address)
         }
         var depth = 0
         return Array(

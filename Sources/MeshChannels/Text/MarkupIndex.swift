@@ -1,8 +1,8 @@
 /// Answers where the next mark in a Markdown text is, without reading any part of it many times.
 struct MarkupIndex {
     private let bytes: [UInt8]
-    /// The result of the last search for each text.
-    private var searches: [String: (from: Int, found: Int?)] = [:]
+    /// All places of each text that has been searched for, in order.
+    private var places: [String: [Int]] = [:]
     /// The place of the `]` that matches each `[` within its paragraph.
     private(set) var closing: [Int: Int] = [:]
     /// Whether a line could separate the head of a table from its body.
@@ -26,12 +26,21 @@ struct MarkupIndex {
 
     /// The first place of a text, which is given in lower case.
     mutating func find(_ text: String, from start: Int) -> Int? {
-        if let last = self.searches[text], last.from <= start, start <= last.found ?? .max { return last.found }
-        let wanted = Array(text.utf8)
-        let found = self.bytes.indices.dropFirst(start).first { index in
-            self.bytes[index...].starts(with: wanted) { $0 == $1 || $0 | 0x20 == $1 && (0x41...0x5A).contains($0) }
+        let places = self.places[text] ?? self.allPlaces(of: Array(text.utf8))
+        self.places[text] = places
+        var (low, high) = (0, places.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if places[middle] < start { low = middle + 1 } else { high = middle }
         }
-        self.searches[text] = (start, found)
-        return found
+        return low < places.count ? places[low] : nil
+    }
+
+    /// No mark begins with a letter.
+    private func allPlaces(of wanted: [UInt8]) -> [Int] {
+        self.bytes.indices.filter { index in
+            self.bytes[index] == wanted[0]
+                && self.bytes[index...].starts(with: wanted) { ((0x41...0x5A).contains($0) ? $0 | 0x20 : $0) == $1 }
+        }
     }
 }

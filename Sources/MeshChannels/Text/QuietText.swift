@@ -6,6 +6,8 @@ internal import MeshRuns
 struct QuietText {
     /// A comment on GitHub has at most 65,536 characters.
     private static let lengthMax = 60_000
+    /// The marks that close a block after a cut must fit into the comment too.
+    private static let marksMax = 1_000
     private static let gap: Unicode.Scalar = "\u{200B}"
 
     /// Logins in lower case.
@@ -20,22 +22,34 @@ struct QuietText {
         var isCut = false
         for line in markdown.markdownLines {
             var quiet = String(line)
+            let bytes = ArraySlice(line.utf8)
             if let open = fence {
-                if open.isClosed(by: line) { fence = nil }
-            } else if knowsBlocks, let opened = CodeFence(line), opened.indentation == 0 {
+                if open.isClosed(by: bytes) { fence = nil }
+            } else if knowsBlocks, let opened = CodeFence(bytes), opened.indentation == 0,
+                opened.marks.count <= Self.marksMax
+            {
                 fence = opened
             } else {
-                if line.contains("```") || line.contains("~~~") || line.contains("$$") { knowsBlocks = false }
+                if ["```", "~~~", "$$"].contains(where: { bytes.has($0.utf8) }) { knowsBlocks = false }
                 quiet = self.quiet(line)
             }
-            lines.append(quiet.clipped(to: Self.lengthMax - length))
+            lines.append(Self.clipped(quiet, to: Self.lengthMax - length))
             length += quiet.unicodeScalars.count + 1
             isCut = length > Self.lengthMax
             if isCut { break }
         }
-        if let fence { lines.append(String(fence.marks)) }
+        if let fence { lines.append(String(decoding: fence.marks, as: UTF8.self)) }
         if isCut { lines.append("\n(The rest is too long for a comment. `meshnode runs show` has all of it.)") }
         return lines.joined(separator: "\n")
+    }
+
+    /// It does not cut within a mention, since the start of a participant's login may be another person's.
+    static func clipped(_ quiet: String, to count: Int) -> String {
+        let start = quiet.clipped(to: count).unicodeScalars
+        guard quiet.unicodeScalars.count > count, let sign = start.suffix(101).lastIndex(of: "@") else {
+            return String(start)
+        }
+        return String(start[..<sign])
     }
 
     private func quiet(_ line: Substring) -> String {

@@ -29,17 +29,24 @@ struct VisibleText {
     /// After a list has begun, an indented line may belong to it and be no code.
     private var hasList = false
     private var previous = Line.blank
+    /// What has made the scanner leave out the rest of the text.
+    private var obstacle: String?
 
     private enum Line { case blank, indentedCode, prose, other }
 
     static func of(_ markdown: String) -> String {
         var scanner = VisibleText(bytes: Array(markdown.markdownLines.joined(separator: "\n").utf8))
         while scanner.place < scanner.bytes.count { scanner.readLine() }
+        if let obstacle = scanner.obstacle {
+            scanner.shown += "[The rest is left out, because the page may hide what follows \(obstacle).]".utf8
+        }
         return Self.withoutHiddenCharacters(String(decoding: scanner.shown, as: UTF8.self))
     }
 
     /// A title is not Markdown.
-    static func ofTitle(_ title: String) -> String { Self.withoutHiddenCharacters(title.replacing("\n", with: " ")) }
+    static func ofTitle(_ title: String) -> String {
+        Self.withoutHiddenCharacters(title.split(whereSeparator: \.isNewline).joined(separator: " "))
+    }
 
     static func hides(_ scalar: Unicode.Scalar) -> Bool {
         scalar.properties.isDefaultIgnorableCodePoint
@@ -64,7 +71,7 @@ struct VisibleText {
     }
 
     private var lineEnd: Int { self.bytes[self.place...].firstIndex(of: 0x0A) ?? self.bytes.count }
-    private var line: Substring { String(decoding: self.bytes[self.place..<self.lineEnd], as: UTF8.self)[...] }
+    private var line: ArraySlice<UInt8> { self.bytes[self.place..<self.lineEnd] }
     private var isInHTML: Bool { self.html.isOpen || self.place < self.html.end }
 
     private mutating func keep(upTo end: Int) {
@@ -73,28 +80,48 @@ struct VisibleText {
         self.place = end
     }
 
+    /// Moves past hidden markup. A page may take that for text, and then code or other markup may begin within it.
+    private mutating func skip(upTo end: Int) {
+        let skipped = self.bytes[self.place..<end]
+        let isBlockComment = end <= self.html.end && skipped.starts(with: "<!--".utf8)
+        if !isBlockComment, end < self.bytes.count {
+            if skipped.contains(UInt8(ascii: "`")) { self.hasLooseBacktick = true }
+            let laterLines = skipped.drop { $0 != 0x0A }
+            if laterLines.has("```".utf8) || laterLines.has("~~~".utf8) { self.knowsBlocks = false }
+            for start in skipped.indices where skipped[start] == UInt8(ascii: "<") {
+                self.place = start
+                guard self.endOfHTML(isFirst: false) ?? end > end else { continue }
+                self.obstacle = self.obstacle ?? "a tag within other markup"
+                self.place = self.bytes.count
+                return
+            }
+        }
+        self.place = end
+    }
+
     // MARK: Lines
 
     private mutating func readLine() {
         let line = self.line
         // What begins a line of a quotation or a list is in effect at the start of the line.
-        let content = line.drop { " \t>*+-.)0123456789".contains($0) }
+        let content = line.drop { " \t>*+-.)0123456789".utf8.contains($0) }
         let prefix = line[..<content.startIndex]
         let previous = self.previous
-        self.previous = line.first?.isLetter == true ? .prose : .other
-        if line.allSatisfy({ $0 == " " || $0 == "\t" }) {
+        self.previous = String(decoding: line.prefix(4), as: UTF8.self).first?.isLetter == true ? .prose : .other
+        if line.allSatisfy(" \t".utf8.contains) {
             (self.html.isOpen, self.hasLooseBacktick, self.previous) = (false, false, .blank)
             return self.keep(upTo: self.lineEnd + 1)
         }
         if prefix.isEmpty { self.hasNestedFence = false }
-        if line.hasPrefix("    ") || line.hasPrefix("\t"), previous == .blank || previous == .indentedCode,
-            !self.hasList,
-            !self.isInHTML
+        if line.starts(with: "    ".utf8) || line.first == 0x09, previous == .blank || previous == .indentedCode,
+            !self.hasList, !self.isInHTML
         {
             self.previous = .indentedCode
             return self.keep(upTo: self.lineEnd + 1)
         }
-        if prefix.contains(where: { "*+-.)".contains($0) }) || content.hasPrefix("[^") || content.hasPrefix(":") {
+        if prefix.contains(where: "*+-.)".utf8.contains)
+            || ["[^", ":"].contains(where: { content.starts(with: $0.utf8) })
+        {
             self.hasList = true
         }
         let isAtTop = CodeFence(line).map { $0.indentation < 4 } ?? false
@@ -103,42 +130,41 @@ struct VisibleText {
                 return self.readCode(fence: CodeFence(line) ?? fence)
             }
             // What follows the marks is hidden if they do open a block.
-            self.keep(upTo: self.lineEnd - fence.info.utf8.count)
-            self.place = self.lineEnd
+            self.keep(upTo: fence.marks.endIndex)
+            self.skip(upTo: line.endIndex)
             if isAtTop { self.knowsBlocks = false } else { self.hasNestedFence = true }
         } else if previous != .prose || !prefix.isEmpty, self.skipDefinition(content) {
             return
-        } else if content.hasPrefix("<") {
-            self.html.isOpen = !content.hasPrefix("<!--") || self.html.isOpen
+        } else if content.first == UInt8(ascii: "<") {
+            self.html.isOpen = !content.starts(with: "<!--".utf8) || self.html.isOpen
             let ends = ["<!--": "-->", "<pre": "</pre>", "<textarea": "</textarea>"]
-            for (start, end) in ends where content.prefix(9).lowercased().hasPrefix(start) {
+            for (start, end) in ends where self.marks.find(start, from: content.startIndex) == content.startIndex {
                 let close = self.marks.find(end, from: self.place) ?? self.bytes.count
                 self.html.end = max(self.html.end, self.marks.find("\n", from: close) ?? self.bytes.count)
             }
         }
-        let start = self.lineEnd - content.utf8.count
         while self.place < self.bytes.count, self.bytes[self.place] != 0x0A {
-            self.readInline(isFirst: self.place == start)
+            self.readInline(isFirst: self.place == content.startIndex)
         }
         self.keep(upTo: self.place + 1)
     }
 
     private mutating func readCode(fence: CodeFence) {
-        let language = fence.info.drop { $0 == " " }.prefix { !$0.isWhitespace }
-        self.keep(upTo: self.lineEnd - fence.info.utf8.count)
-        if language.utf8.count <= 16 { self.shown += language.utf8 }
+        let language = fence.info.drop { $0 == 0x20 }.prefix { $0 > 0x20 }
+        self.keep(upTo: fence.marks.endIndex)
+        if language.count <= 16 { self.shown += language }
         self.place = self.lineEnd
         self.keep(upTo: self.place + 1)
         while self.place < self.bytes.count {
             let line = self.line
             // A list that has the block would end here.
-            if !line.isEmpty, line.prefix(fence.indentation).contains(where: { $0 != " " }) {
+            if !line.isEmpty, line.prefix(fence.indentation).contains(where: { $0 != 0x20 }) {
                 self.knowsBlocks = false
                 return
             }
             self.keep(upTo: self.lineEnd + 1)
             guard fence.isClosed(by: line) else { continue }
-            if fence.indentation > 0, line.prefix(while: { $0 == " " }).count != fence.indentation {
+            if fence.indentation > 0, line.prefix(while: { $0 == 0x20 }).count != fence.indentation {
                 self.knowsBlocks = false
             }
             return
@@ -146,26 +172,32 @@ struct VisibleText {
     }
 
     /// Skips `[NAME]: ADDRESS "TITLE"`. Only the address of a link that the text uses is kept.
-    private mutating func skipDefinition(_ content: Substring) -> Bool {
-        let start = self.lineEnd - content.utf8.count
-        guard content.hasPrefix("["), let close = self.marks.closing[start],
-            self.bytes[close...].starts(with: "]:".utf8)
-        else { return false }
-        let name = String(decoding: self.bytes[start...close], as: UTF8.self)
-        var cursor = MarkupCursor(bytes: self.bytes, place: close + 2)
-        let address = cursor.readAddress()
-        let afterAddress = cursor
-        if !cursor.skipTitle() || !cursor.isAtLineEnd { cursor = afterAddress }
-        // A footnote has any text, and is shown only if something refers to it.
-        let isFootnote = name.hasPrefix("[^")
-        guard isFootnote || cursor.isAtLineEnd && !address.isEmpty else { return false }
-        let isUsed = self.shown.suffix(8_192).contains(name.utf8)
-        if isFootnote, isUsed { return false }
-        if isUsed { self.shown += "\(name): ".utf8 + address + [0x0A] }
-        self.place = isFootnote ? self.marks.find("\n\n", from: start) ?? self.bytes.count : cursor.place
+    private mutating func skipDefinition(_ content: ArraySlice<UInt8>) -> Bool {
+        let start = content.startIndex
+        guard let close = self.marks.closing[start], self.bytes[close...].starts(with: "]:".utf8) else { return false }
+        let name = self.bytes[start...close]
+        let end: Int
+        if name.starts(with: "[^".utf8) {
+            // A footnote has any text, and is shown only if something refers to it.
+            guard name.contains(0x0A) || !self.isUsed(name) else { return false }
+            end = self.marks.find("\n\n", from: start) ?? self.bytes.count
+        } else {
+            // A name has no brackets of its own.
+            guard name.indices.dropFirst().allSatisfy({ self.marks.closing[$0] == nil }) else { return false }
+            var cursor = MarkupCursor(bytes: self.bytes, place: close + 2)
+            let address = cursor.readAddress()
+            let afterAddress = cursor
+            if !cursor.skipTitle() || !cursor.isAtLineEnd { cursor = afterAddress }
+            guard cursor.isAtLineEnd, !address.isEmpty else { return false }
+            if self.isUsed(name) { self.shown += Array(name) + ": ".utf8 + address + [0x0A] }
+            end = cursor.place
+        }
+        self.skip(upTo: end)
         self.place = min(self.lineEnd + 1, self.bytes.count)
         return true
     }
+
+    private func isUsed(_ name: ArraySlice<UInt8>) -> Bool { self.shown.suffix(8_192).has(name) }
 
     // MARK: Within a line
 
@@ -176,27 +208,27 @@ struct VisibleText {
         case "`": self.readSpan()
         case "<":
             guard let end = self.endOfHTML(isFirst: isFirst) else { return self.keep(upTo: self.place + 1) }
-            self.place = end
+            self.skip(upTo: end)
         case "!" where rest.starts(with: "![".utf8): self.readImage()
         case "[" where rest.starts(with: "[](".utf8):
             // A link without text has nothing to show.
             var cursor = MarkupCursor(bytes: self.bytes, place: self.place + 3)
             _ = cursor.readAddress()
             guard cursor.skipTitle(), cursor.skip(")") else { return self.keep(upTo: self.place + 1) }
-            self.place = cursor.place
+            self.skip(upTo: cursor.place)
         case "]" where rest.starts(with: "][".utf8):
             // The name of a link's definition may be a whole sentence.
             guard let close = self.marks.closing[self.place + 1], close - self.place > Self.nameBytesMax,
                 self.marks.find("]:", from: 0) != nil
             else { return self.keep(upTo: self.place + 1) }
             self.keep(upTo: self.place + 1)
-            self.place = close + 1
+            self.skip(upTo: close + 1)
         case "]" where rest.starts(with: "](".utf8):
             var cursor = MarkupCursor(bytes: self.bytes, place: self.place + 2)
             let address = cursor.readAddress()
             guard cursor.skipTitle(), cursor.skip(")") else { return self.keep(upTo: self.place + 1) }
             self.shown += "](".utf8 + address + ")".utf8
-            self.place = cursor.place
+            self.skip(upTo: cursor.place)
         default: self.keep(upTo: self.place + 1)
         }
     }
@@ -215,7 +247,7 @@ struct VisibleText {
                 || self.marks.find("]:", from: 0) != nil
         else { return self.keep(upTo: self.place + 1) }
         self.shown += "![image".utf8
-        self.place = close
+        self.skip(upTo: close)
     }
 
     private mutating func readSpan() {
@@ -251,7 +283,7 @@ struct VisibleText {
         guard !isClosing, (Self.hiddenElements + Self.replacedElements).contains(name) else { return cursor.place }
         if let end = self.marks.find("</\(name)", from: cursor.place) { return end }
         guard Self.hiddenElements.contains(name) else { return cursor.place }
-        self.shown += "[The rest is left out, because the page may hide what follows the tag \(name).]".utf8
+        self.obstacle = "the tag \(name)"
         return self.bytes.count
     }
 }

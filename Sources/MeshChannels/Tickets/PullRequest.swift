@@ -44,7 +44,7 @@ struct PullRequest {
         let ticket = self.ticket
         let quiet = QuietText(participants: ticket.record.participants)
         // Gitea knows a draft by its title.
-        let title = (ticket.client.isGitHub ? "" : "WIP: ") + quiet.of(ticket.record.title).clipped(to: 240)
+        let title = (ticket.client.isGitHub ? "" : "WIP: ") + QuietText.clipped(quiet.of(ticket.record.title), to: 240)
         let base = try await ticket.client.get("").string(at: "default_branch")
         let request: JSONValue = [
             "head": .string(ticket.branch), "base": .string(base), "title": .string(title), "draft": true,
