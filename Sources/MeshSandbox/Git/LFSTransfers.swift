@@ -62,7 +62,7 @@ final class LFSTransfers: Sendable {
         let url = ([batch.origin.description] + path).joined(separator: "/")
         let offer = Offer(method: method, origin: origin, target: target, headers: headers, rule: rule)
         self.state.withLock { state in
-            if state.recent.count >= Self.offersMin { state = State(older: state.recent) }
+            if state.recent.count >= Self.offersMin { (state.older, state.recent) = (state.recent, [:]) }
             state.recent[url] = offer
         }
         return url

@@ -53,8 +53,10 @@ package struct SandboxImage: Sendable {
         guard case .registry(let host, _, _, _) = self.source, let name = host.split(separator: ":").first else {
             return false
         }
-        let numbers = name.split(separator: ".", omittingEmptySubsequences: false).map { UInt8($0) }
-        return name == "localhost" || numbers.count == 4 && numbers[0] == 127 && !numbers.contains(nil)
+        // With `-0` or `09` for a number, a resolver would look the host up as a name.
+        let numbers = name.split(separator: ".", omittingEmptySubsequences: false)
+        let isAddress = numbers.count == 4 && numbers.allSatisfy { UInt8($0)?.description == String($0) }
+        return name == "localhost" || isAddress && numbers[0] == "127"
     }
 
     private static func source(named name: String) -> Source? {
@@ -70,7 +72,8 @@ package struct SandboxImage: Sendable {
         parts.append(String(tagged[0]))
         let tag = tagged.dropFirst().first.map(String.init)
         let digest = pinned.dropFirst().first
-        guard SecretHost(host) != nil, !host.hasSuffix(":"), digest.map(Self.isDigest) ?? true,
+        guard host.allSatisfy(\.isASCII), SecretHost(host) != nil, !host.hasSuffix(":"),
+            digest.map(Self.isDigest) ?? true,
             tag?.isIdentifier(bytesMax: 128, punctuation: "._-") ?? true,
             parts.allSatisfy({ part in
                 part.isIdentifier(bytesMax: 255, punctuation: "._-") && part == part.lowercased()

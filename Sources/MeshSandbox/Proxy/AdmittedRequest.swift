@@ -55,6 +55,12 @@ struct AdmittedRequest: Sendable {
         try await self.writeHead(offered: offer?.headers)
     }
 
+    /// A batch without a connection, with which the fuzzer tries answers.
+    init(_ request: ProxyRequest, by rule: NetworkRule, batch: LFSBatch) {
+        (self.request, self.rule, self.batch) = (request, rule, batch)
+        self.start = MessagePiece(head: request.head, isLast: true)
+    }
+
     /// The uploads of Git LFS belong to their batch, which is the write. An object's name is its digest, so sending one
     /// again changes nothing.
     var isWrite: Bool { [.write, .lfsUpload].contains(self.request.kind) || !self.updates.isEmpty }
