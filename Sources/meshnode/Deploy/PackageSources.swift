@@ -28,7 +28,7 @@ struct PackageSources {
         let lists = self.files.filter { $0.contains("requirements") && $0.hasSuffix(".txt") }.map(self.deployed)
         guard !isLocked,
             self.variables["PIP_EXTRA_INDEX_URL"] != nil
-                || lists.flatMap(Self.lines).contains(where: { $0.hasPrefix("--extra-index-url") })
+                || lists.flatMap(PackageLists.lines).contains(where: { $0.hasPrefix("--extra-index-url") })
         else { return }
         warn(
             "with --extra-index-url or PIP_EXTRA_INDEX_URL, pip takes a package from whichever index has the highest "
@@ -63,12 +63,12 @@ struct PackageSources {
     private func checkPython() throws {
         let own = TOMLValues(self.deployed("pyproject.toml"))
         let hasList = self.files.contains("requirements.txt") && !self.files.contains("uv.lock")
-        let listed = hasList ? Self.lines(self.deployed("requirements.txt")) : []
+        let listed = hasList ? PackageLists.lines(self.deployed("requirements.txt")) : []
         let extras = listed.contains { $0.contains(".[") } ? own.texts("project.optional-dependencies") : []
-        let isListed = hasList && !listed.contains { Self.namesProject($0) }
-        var lines = hasList ? self.requirements("requirements.txt") : []
+        let isListed = hasList && !listed.contains { PackageLists.namesProject($0) }
+        var lines = hasList ? PackageLists.requirements("requirements.txt", read: self.deployed) : []
         if !isListed { lines += own.texts("project.dependencies") + extras }
-        let names = Set(lines.compactMap(Self.pythonName)).subtracting(self.lockedByUv + ["meshnode"])
+        let names = Set(lines.compactMap(PackageLists.pythonName)).subtracting(self.lockedByUv + ["meshnode"])
         guard !names.isEmpty else { return }
         let named = ["pyproject.toml", "uv.toml", "requirements.txt"].map(self.deployed)
         for directory in self.directories {
@@ -83,14 +83,14 @@ struct PackageSources {
                 for member in members.union([directory]) where member != self.project {
                     bound += TOMLValues(Self.text(member + "/pyproject.toml")).texts("project.name")
                 }
-                if let name = names.intersection(bound.compactMap(Self.pythonName)).min() {
+                if let name = names.intersection(bound.compactMap(PackageLists.pythonName)).min() {
                     throw self.failure(
                         "\(name) comes from the workspace or the tool.uv.sources of \(directory)/pyproject.toml",
                         fix: "run 'uv lock' in the workspace, and do not let git ignore its uv.lock")
                 }
             }
             for (file, table) in files {
-                let urls = Self.indexes(in: TOMLValues(Self.text(file)), table: table)
+                let urls = PackageLists.indexes(in: TOMLValues(Self.text(file)), table: table)
                 try self.require(urls, of: file, in: named, fix: "name it in the project's pyproject.toml")
             }
         }
@@ -122,20 +122,6 @@ struct PackageSources {
         return names
     }
 
-    /// The entries of `packages` in a `pnpm-workspace.yaml`, as a block or on one line.
-    private static func pnpmPatterns(in directory: String) -> [String] {
-        let lines = Self.lines(Self.text(directory + "/pnpm-workspace.yaml")).drop { !$0.hasPrefix("packages:") }
-        guard let first = lines.first else { return [] }
-        var entries = [first.dropFirst("packages:".count)]
-        for line in lines.dropFirst() where !line.isEmpty {
-            guard line.hasPrefix("-") else { break }
-            entries.append(line.dropFirst())
-        }
-        return entries.flatMap { (entry: Substring) -> [String] in
-            entry.prefix { $0 != "#" }.split { " \t[],\"'".contains($0) }.map(String.init)
-        }.filter { !$0.hasPrefix("!") }
-    }
-
     private func checkNode() throws {
         let manifest = Self.json(self.deployed("package.json"))
         let lists = Self.nodeLists.compactMap { manifest[$0]?.object }
@@ -147,7 +133,8 @@ struct PackageSources {
         for directory in self.directories {
             let workspaces = Self.json(Self.text(directory + "/package.json"))["workspaces"]
             let patterns = (workspaces?.array ?? workspaces?["packages"]?.array ?? []).map(\.text)
-            let members = Self.expand(patterns + Self.pnpmPatterns(in: directory), in: directory)
+            let ofPnpm = PackageLists.pnpmPatterns(in: Self.text(directory + "/pnpm-workspace.yaml"))
+            let members = Self.expand(patterns + ofPnpm, in: directory)
             let isMember = directory != self.project && members.contains(self.project)
             let siblings = members.compactMap { Self.json(Self.text($0 + "/package.json"))["name"]?.string }
             if isMember, let name = Set(names).intersection(siblings).min() {
@@ -160,11 +147,7 @@ struct PackageSources {
             let isPnpmRoot = ProjectArchive.isFile(directory + "/pnpm-workspace.yaml")
             guard isMember || isPnpmRoot || directory == self.project else { continue }
             for file in [".npmrc", ".yarnrc", ".yarnrc.yml"].map({ directory + "/" + $0 }) {
-                let urls = Self.lines(Self.text(file)).filter { line in
-                    let scope = line.trimmingPrefix("\"").prefix { $0 != ":" }
-                    let applies = !scope.hasPrefix("@") || names.contains { $0.hasPrefix(scope + "/") }
-                    return applies && line.contains("://") && line.lowercased().contains("registry")
-                }.compactMap { $0.split { " \t=\"'".contains($0) }.first { $0.contains("://") }.map(String.init) }
+                let urls = PackageLists.registries(in: Self.text(file), for: names)
                 try self.require(
                     urls, of: file, in: [self.deployed(".npmrc")],
                     fix: "deploy a package-lock.json that is up to date, or an .npmrc that names it")
@@ -178,10 +161,8 @@ struct PackageSources {
             ["pip_", "uv_", "npm_config_"].contains(where: name.lowercased().hasPrefix)
         }
         for url in urls {
-            // Without the scheme, the credentials and a final slash.
-            let place = (url.split(separator: "://").last?.split(separator: "@").last ?? "").split(separator: "/")
-            let address = place.joined(separator: "/")
-            guard !Self.publicHosts.contains(place.first ?? ""),
+            let address = PackageLists.address(of: url)
+            guard !Self.publicHosts.contains(address.prefix { $0 != "/" }),
                 !(deployed + settings.values).contains(where: { $0.contains(address) })
             else { continue }
             throw self.failure("\(file) names the index \(address)", fix: fix + ", or name it in --env-file")
@@ -198,41 +179,6 @@ struct PackageSources {
 
     private func deployed(_ name: String) -> String {
         self.files.contains(name) ? Self.text(self.project + "/" + name) : ""
-    }
-
-    /// The lines of a list, and of those that it includes.
-    private func requirements(_ file: String, above: Set<String> = []) -> [String] {
-        guard !above.contains(file) else { return [] }
-        return Self.lines(self.deployed(file)).flatMap { line -> [String] in
-            let words = line.split { " \t=".contains($0) }
-            guard words.count > 1, ["-r", "--requirement"].contains(words[0]) else { return [line] }
-            let included = URL(filePath: "/" + file + "/../" + words[1]).standardized.path.dropFirst()
-            return self.requirements(String(included), above: above.union([file]))
-        }
-    }
-
-    private static func namesProject(_ line: String) -> Bool {
-        let path = line.split(separator: " ").last?.prefix { $0 != "[" }
-        return path == "." || path == "./"
-    }
-
-    /// Normalized. Nil for an option, a path, or a requirement that has its own URL.
-    private static func pythonName(in requirement: String) -> String? {
-        let stem = requirement.prefix { $0 != ";" && $0 != "#" }
-        let name = stem.prefix { $0.isLetter || $0.isNumber || "-_.".contains($0) }
-        guard let first = name.first, first.isLetter || first.isNumber, !name.hasSuffix(".whl"),
-            !stem.contains(where: { "@/".contains($0) })
-        else { return nil }
-        return name.lowercased().split { "-_.".contains($0) }.joined(separator: "-")
-    }
-
-    /// An `explicit` index serves only the packages that name it.
-    private static func indexes(in values: TOMLValues, table: String) -> [String] {
-        let entries = values.below(table + "index")
-        let explicit = entries.filter { $0.keys.last == "explicit" && $0.text == "true" }.map(\.keys.first)
-        let options = ["index-url", "extra-index-url", "find-links"].flatMap { [table + $0, table + "pip." + $0] }
-        return entries.filter { $0.keys.last == "url" && !explicit.contains($0.keys.first) }.map(\.text)
-            + options.flatMap(values.texts)
     }
 
     /// The directories that a workspace's patterns name.
@@ -260,6 +206,8 @@ struct PackageSources {
                     found += level
                     level.removeAll { (try? FileManager.default.destinationOfSymbolicLink(atPath: $0)) != nil }
                 }
+                // Each further `**` would multiply the repetitions.
+                found = Array(Set(found))
             }
             all.formUnion(found)
         }
@@ -273,11 +221,5 @@ struct PackageSources {
 
     private static func json(_ text: String) -> JSONValue {
         (try? JSON.decode(JSONValue.self, from: text.utf8)) ?? .null
-    }
-
-    /// Without indentation and comments.
-    private static func lines(_ text: String) -> [String] {
-        text.split(whereSeparator: \.isNewline).map { String($0.drop(while: \.isWhitespace)) }
-            .filter { !$0.hasPrefix("#") && !$0.hasPrefix(";") }
     }
 }

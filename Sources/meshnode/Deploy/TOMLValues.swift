@@ -2,19 +2,21 @@
 ///
 /// It keeps escapes as they are written, and reports no mistakes. The installer on the nodes does that.
 struct TOMLValues {
+    private static let depthMax = 32
+
     private(set) var all: [(keys: [String], text: String)] = []
     private var rest: ArraySlice<UInt8>
+    /// The index of the latest element of each array of tables.
+    private var latest: [[String]: Int] = [:]
 
     init(_ text: String) {
         self.rest = Array(text.trimmingPrefix("\u{FEFF}").utf8)[...]
         var table: [String] = []
-        var elements = 0
         while self.skipSpace() {
             if self.take("[[") {
-                elements += 1
-                table = self.keys() + [String(elements)]
+                table = self.header(addsElement: true)
             } else if self.take("[") {
-                table = self.keys()
+                table = self.header(addsElement: false)
             } else {
                 self.pair(in: table)
             }
@@ -30,13 +32,25 @@ struct TOMLValues {
 
     func texts(_ path: String) -> [String] { self.below(path).map(\.text) }
 
+    /// After `[[a]]`, the header `[a.b]` names a table within the latest element of `a`.
+    private mutating func header(addsElement: Bool) -> [String] {
+        let keys = self.keys().prefix(Self.depthMax)
+        var table: [String] = []
+        for (number, key) in zip(1..., keys) {
+            table.append(key)
+            if addsElement, number == keys.count { self.latest[table, default: -1] += 1 }
+            if let index = self.latest[table] { table.append(String(index)) }
+        }
+        return table
+    }
+
     private mutating func pair(in table: [String]) {
         let keys = self.keys()
         if self.take("=") { self.value(at: table + keys) }
     }
 
     private mutating func value(at keys: [String]) {
-        guard self.skipSpace(), keys.count < 32 else { return }
+        guard self.skipSpace(), keys.count < Self.depthMax else { return }
         let isArray = self.take("[")
         guard isArray || self.take("{") else {
             let text = self.word(until: ",]}#")
@@ -72,6 +86,8 @@ struct TOMLValues {
                     bytes.append(next)
                 }
             }
+            // A string of several lines may end in quotes of its own.
+            while quote.count == 3, self.take(String(quote.prefix(1))) { bytes += quote.utf8.prefix(1) }
         } else {
             bytes = Array(self.rest.prefix { $0 > 0x20 && !ends.utf8.contains($0) })
             self.rest = self.rest.dropFirst(bytes.count)

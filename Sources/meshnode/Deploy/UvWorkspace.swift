@@ -1,6 +1,3 @@
-internal import MeshDaemon
-internal import MeshWorkspaces
-
 /// The uv workspace around a project, and the files of it that the project's installation needs.
 struct UvWorkspace {
     private typealias Package = [(keys: [String], text: String)]
@@ -14,20 +11,11 @@ struct UvWorkspace {
     /// The directories of the members.
     private var members: Set<String> = []
 
-    /// Nil unless a lock above the project has it as a member, and git does not ignore that lock.
-    static func around(_ project: String) async throws -> UvWorkspace? {
-        for root in LocalGit.directories(from: project).dropFirst() where ProjectArchive.isFile(root + "/uv.lock") {
-            var git = LocalGit(project: root)
-            guard let lock = WorkPath("uv.lock"), try await !git.ignores(lock, isDirectory: false) else { continue }
-            if let found = try Self(root: root, member: String(project.dropFirst(root.count + 1))) { return found }
-        }
-        return nil
-    }
-
-    private init?(root: String, member: String) throws {
+    /// Nil unless the lock has a member in the directory `member`, which is relative to the root.
+    init?(root: String, member: String, lock bytes: [UInt8]) {
         self.root = root
         // The lines that name archives are nearly all of a lock.
-        let lines = (try FileIO.read(root + "/uv.lock", limit: 100 << 20) ?? []).split(separator: 0x0A)
+        let lines = bytes.split(separator: 0x0A)
             .filter { !$0.starts(with: "    { url = ".utf8) && !$0.starts(with: "sdist = ".utf8) }
         let lock = TOMLValues(String(decoding: Array(lines.joined(separator: [0x0A])), as: UTF8.self))
         let packages = Dictionary(grouping: lock.below("package"), by: \.keys.first).values.map { values in
