@@ -194,13 +194,13 @@ let programs: [Target] = [
         ]),
 ]
 
-/// Links libFuzzer's runtime, and compiles only the daemon's configuration instead of all of MeshDaemon.
+/// Links libFuzzer's runtime, and compiles only a few parsers of MeshDaemon and meshnode instead of all their files.
 let fuzzers: [Target] = [
     .executableTarget(
         name: "meshfuzz",
         dependencies: [
             "MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshGateway", "MeshAPI", "MeshDocuments",
-            "MeshAgents", logging,
+            "MeshAgents", "MeshChannels", logging,
         ] + http + nio,
         path: "Tests/fuzz", exclude: ["corpus"], swiftSettings: settings + [.enableExperimentalFeature("Extern")],
         linkerSettings: [.unsafeFlags(["-sanitize=fuzzer"])])

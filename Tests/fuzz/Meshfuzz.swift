@@ -14,6 +14,9 @@ struct FuzzTarget: Sendable {
         FuzzTarget(name: "http", run: fuzzHTTP),
         FuzzTarget(name: "commands", run: fuzzCommands),
         FuzzTarget(name: "pushes", run: fuzzPushes),
+        FuzzTarget(name: "tickets", run: fuzzTickets),
+        FuzzTarget(name: "sandboxes", run: fuzzSandboxes),
+        FuzzTarget(name: "projects", run: fuzzProjects),
     ]
 
     /// libFuzzer starts itself again with its own arguments, so what to try is told by the environment.

@@ -1,0 +1,1 @@
+../../../Sources/MeshDaemon/Projects/NodeManifest.swift

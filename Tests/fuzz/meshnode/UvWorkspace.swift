@@ -1,0 +1,1 @@
+../../../Sources/meshnode/Deploy/UvWorkspace.swift
