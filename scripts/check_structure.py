@@ -1,11 +1,13 @@
 """Checks that the engine names no framework or provider.
 
 It also checks that the TypeScript client imports nothing that a browser lacks, that no TypeScript files import each
-other in a circle, that no Swift code has a form that the compiler gets wrong, and that no test imports another.
+other in a circle, that no Swift code has a form that the compiler gets wrong, that no test imports another, and that
+each process test is in the folder of an area.
 """
 
 import re
 import sys
+from collections import Counter
 from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
@@ -91,6 +93,18 @@ def imported_tests() -> Iterator[str]:
             yield f"{path.relative_to(SOURCES.parent)} imports {found[1]}; move what they share to a support module"
 
 
+def misplaced_tests() -> Iterator[str]:
+    processes = SOURCES.parent / "Tests/processes"
+    for path in sorted(processes.rglob("*.py")):
+        if path.parent == processes or (path.name.startswith("test_") and path.parent.parent != processes):
+            yield f"{path.relative_to(SOURCES.parent)} belongs in one of the folders in docs/internals/testing.md"
+    # scripts/test, pytest and Tests/cpu-times.txt know a file by its name alone.
+    for name, count in Counter(path.name for path in processes.glob("*/*.py")).items():
+        if count > 1:
+            yield f"{count} folders of Tests/processes have a file {name}; give each file its own name"
+
+
 if __name__ == "__main__":
-    checks = problems, not_for_browsers, import_circles, tuples_that_await, misplaced_functions, imported_tests
+    of_sources = problems, not_for_browsers, import_circles, tuples_that_await, misplaced_functions
+    checks = *of_sources, imported_tests, misplaced_tests
     sys.exit("\n".join(problem for check in checks for problem in check()) or None)

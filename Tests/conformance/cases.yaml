@@ -1,4 +1,4 @@
-# What the worker of every SDK must do. Tests/processes/test_conformance.py runs each case against a real node,
+# What the worker of every SDK must do. Tests/processes/workers/test_conformance.py runs each case against a real node,
 # and with the Python worker against FakeNode.
 #
 # A case has a `program`, a list of operations that the worker's interpreter executes with the SDK's public API. Its output

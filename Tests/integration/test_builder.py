@@ -227,7 +227,7 @@ class Builder(BrowserCase):
         self.assertEqual(self.node.request("POST", "/v1/definitions?watched=true", saved).status, 200)
         self.expect_status("Applied")
 
-        command = "-m", "meshnode", "worker", f"{ROOT}/Tests/processes/operating_agents.py:drifting"
+        command = "-m", "meshnode", "worker", f"{ROOT}/Tests/processes/support/operating_agents.py:drifting"
         worker = spawn_python(self.mesh, *command, MESHNODE_NODE=sockets(self.nodes), STEP="first")
         self.addCleanup(worker.process.terminate)
         wait_until("the worker is attached", lambda: "serving" in worker.text())

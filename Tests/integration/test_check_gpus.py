@@ -16,7 +16,10 @@ class CheckGPUs(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.folder = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        sources = {"libnvidia-ml.so.1": ROOT / "Tests/processes/fake_nvml/nvml.c", "libcuda.so.1": STAND_INS / "cuda.c"}
+        sources = {
+            "libnvidia-ml.so.1": ROOT / "Tests/processes/support/fake_nvml/nvml.c",
+            "libcuda.so.1": STAND_INS / "cuda.c",
+        }
         for name, source in sources.items():
             subprocess.run(
                 [os.environ.get("CC", "cc"), "-shared", "-fPIC", "-o", cls.folder / name, source], check=True

@@ -208,7 +208,7 @@ class Pages(BrowserCase):
 
     def test_a_stalled_run_shows_what_differs_and_is_retried(self):
         def deploy(step):
-            command = "-m", "meshnode", "worker", f"{ROOT}/Tests/processes/operating_agents.py:drifting"
+            command = "-m", "meshnode", "worker", f"{ROOT}/Tests/processes/support/operating_agents.py:drifting"
             worker = spawn_python(self.mesh, *command, MESHNODE_NODE=sockets(self.nodes), STEP=step)
             wait_until("the worker is attached", lambda: "serving" in worker.text())
             self.addCleanup(worker.process.terminate)

@@ -6,7 +6,7 @@ from agent_support import AgentCase
 from sdk_support import start_worker
 from support import wait_until
 
-HANDLERS = pathlib.Path(__file__).resolve().parents[1] / "processes/state_handlers.py"
+HANDLERS = pathlib.Path(__file__).resolve().parents[1] / "processes/support/state_handlers.py"
 
 
 class LargeState(AgentCase):

@@ -170,7 +170,7 @@ class Packages(PackageCase):
             python3 -m venv .venv && . .venv/bin/activate
             {install}
             unset MESHNODE_BIND MESHNODE_HTTP
-            OPENAI_BASE_URL={model.url}/v1 python3 -B /mnt/repository/Tests/processes/tutorial_reader.py >&2
+            OPENAI_BASE_URL={model.url}/v1 python3 -B /mnt/repository/Tests/processes/support/tutorial_reader.py >&2
         """)
         self.assertEqual((self.root / "root/shop/refunds.txt").read_text(), "paid back order 7\npaid back order 8\n")
 

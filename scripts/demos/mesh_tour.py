@@ -171,7 +171,7 @@ def show_gpus(mesh: Mesh) -> None:
     show(alpha, "capabilities")
     say("This model requires a GPU by its tags. Its engine is a stand-in that loads no weights and uses no GPU.")
     quote(MODEL)
-    (mesh.workdir / "fake_engine.py").symlink_to(ROOT / "Tests/processes/fake_engine.py")
+    (mesh.workdir / "fake_engine.py").symlink_to(ROOT / "Tests/processes/support/fake_engine.py")
     (mesh.workdir / "big.yaml").write_text(MODEL)
     show(alpha, "apply", "-f", "big.yaml")
 

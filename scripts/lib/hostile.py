@@ -1,4 +1,4 @@
-"""What a stranger on the network does to nodes, and what he hears: for Tests/processes/test_hostile.py.
+"""What a stranger on the network does to nodes, and what he hears: for Tests/processes/mesh/test_hostile.py.
 
 He can read and write packets; he holds no key.
 """

@@ -15,7 +15,8 @@ LIST, GUARANTEES = "Tests/quick.txt", "docs/guides/guarantees.md"
 PROCESSES, PYTHON_SDK, TYPESCRIPT_SDK = "Tests/processes", "cluster/sdk/python/tests", "cluster/sdk/typescript/tests"
 # The forms that scripts/test can run.
 ENTRY = re.compile(
-    rf"{PROCESSES}/test_\w+\.py(::\w+){{0,2}}|{PYTHON_SDK}/test_\w+\.py|{TYPESCRIPT_SDK}/[\w-]+\.test\.ts|Tests/\w+Tests"
+    rf"{PROCESSES}/\w+/test_\w+\.py(::\w+){{0,2}}"
+    rf"|{PYTHON_SDK}/test_\w+\.py|{TYPESCRIPT_SDK}/[\w-]+\.test\.ts|Tests/\w+Tests"
 )
 NAMED_TEST = re.compile(r"`(test_\w+(?:\.py)?|[\w-]+\.test\.ts|[A-Z]\w*Tests)`")
 
@@ -43,15 +44,16 @@ def methods(file: Path, name: str) -> Iterator[str]:
             for base in statement.bases:
                 yield from methods(file, ast.unparse(base))
         elif isinstance(statement, ast.ImportFrom) and any(alias.name == name for alias in statement.names):
-            source = file.with_name(f"{statement.module}.py")
-            yield from methods(source, name) if source.exists() else ()
+            for directory in {file.parent, ROOT / PROCESSES / "support"}:
+                source = directory / f"{statement.module}.py"
+                yield from methods(source, name) if source.exists() else ()
 
 
 @functools.cache
 def process_tests() -> list[str]:
     return [
-        f"{PROCESSES}/{file.name}::{case.name}::{method}"
-        for file in sorted((ROOT / PROCESSES).glob("test_*.py"))
+        f"{file.relative_to(ROOT)}::{case.name}::{method}"
+        for file in sorted((ROOT / PROCESSES).glob("*/test_*.py"))
         for case in parse(file)
         if isinstance(case, ast.ClassDef) and case.bases
         for method in methods(file, case.name)
@@ -70,7 +72,7 @@ def exists(entry: str) -> bool:
 def places(name: str) -> list[str]:
     """Finds the tests that the manual means by the name of a file, of a Swift suite or of a function."""
     if name.endswith((".py", ".ts")):
-        files = [ROOT / directory / name for directory in (PROCESSES, PYTHON_SDK, TYPESCRIPT_SDK)]
+        files = [*(ROOT / PROCESSES).glob(f"*/{name}"), ROOT / PYTHON_SDK / name, ROOT / TYPESCRIPT_SDK / name]
     elif name.endswith("Tests"):
         declaration = re.compile(rf"\bstruct {name}\b")
         sources = ROOT.glob("Tests/*Tests/**/*.swift")
