@@ -21,8 +21,6 @@ MUTEX_CONTENT = re.compile(r"\bMutex<(.*)>")
 TASK_LOCAL_TYPE = re.compile(r"@TaskLocal\s[^:=]*:([^=\n]*)")
 COLLECTION = re.compile(r"\[[^][]*\]")
 TEST_IMPORT = re.compile(r"(?m)^\s*(?:from|import) (test_\w+)")
-# These are older than the rule. Do not add to them.
-IMPORTING_TESTS = {"test_sandbox_hosts.py", "test_shipped_deploys.py"}
 TUPLE_TOKEN = re.compile(r"[][(){},]|\bawait\b")
 
 
@@ -88,9 +86,10 @@ def misplaced_functions() -> Iterator[str]:
 
 
 def imported_tests() -> Iterator[str]:
-    for path in sorted((SOURCES.parent / "Tests").rglob("*.py")):
-        if path.name not in IMPORTING_TESTS and (found := TEST_IMPORT.search(path.read_text())):
-            yield f"{path.relative_to(SOURCES.parent)} imports {found[1]}; move what they share to a support module"
+    for directory in "Tests", "cluster/sdk/python/tests":
+        for path in sorted((SOURCES.parent / directory).rglob("*.py")):
+            if found := TEST_IMPORT.search(path.read_text()):
+                yield f"{path.relative_to(SOURCES.parent)} imports {found[1]}; move what they share to a support module"
 
 
 def misplaced_tests() -> Iterator[str]:

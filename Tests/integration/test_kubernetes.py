@@ -8,17 +8,16 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from chart_support import APART, ARGO, CHART, EVERYTHING
+from chart_support import APART, ARGO, EVERYTHING
 from deployment_support import require_sandbox, run
-from one_node_cluster import PLUGINS, Cluster, skip
+from kubernetes_support import IMAGE, SMALL, ChartCase, build_images
+from one_node_cluster import PLUGINS
 from support import ROOT
 
 sys.path.append(str(ROOT / "Tests/testbed"))
 from runs import Remote
 
 TESTBED = ROOT / "cluster/compose/testbed"
-IMAGE = {"repository": "meshnode-test", "tag": "python", "pullPolicy": "Never"}
-SMALL = {"requests": {"cpu": "200m", "memory": "128Mi"}}
 WORKER = """
 apiVersion: meshnode/v1
 kind: Worker
@@ -27,35 +26,6 @@ spec:
   command: [meshnode, worker, packer.py]
   replicas: {min: 1, max: 1}
 """
-
-
-class ChartCase(unittest.TestCase):
-    """Each test has a namespace that enforces the restricted level."""
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster()
-        cls.addClassCleanup(cls.cluster.close)
-
-    def setUp(self):
-        self.namespace = f"test-{secrets.token_hex(3)}"
-        labels = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
-        metadata = {"name": self.namespace, "labels": labels}
-        self.cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
-        self.cluster.kubectl("config", "set-context", "--current", "--namespace", self.namespace)
-        self.kubectl, self.wait = self.cluster.kubectl, self.cluster.wait
-
-    def helm(self, verb, values, *flags, chart=CHART):
-        file = self.cluster.write("values.json", values)
-        result = self.cluster.run("helm", verb, "meshnode", chart, "--values", file, *flags)
-        self.assertNotIn("Warning", result.stderr)
-
-    def pods(self):
-        return self.cluster.get("pods", "--selector", "app.kubernetes.io/name=meshnode")["items"]
-
-    def remove(self):
-        self.cluster.run("helm", "uninstall", "meshnode")
-        self.wait("the pods are gone", lambda: not self.pods())
 
 
 class Admission(ChartCase):
@@ -113,15 +83,6 @@ class Admission(ChartCase):
         self.wait("each pod has a machine", lambda: placed(4, waiting=0))
         rules = self.cluster.get("pod/meshnode-0")["spec"]["affinity"]["podAntiAffinity"]
         self.assertIn(APART, rules["requiredDuringSchedulingIgnoredDuringExecution"])
-
-
-def build_images(binary, archive, tag):
-    result = run(ROOT / "Tests/testbed/images", os.path.realpath(binary), archive, tag, check=False)
-    if result.returncode == 77:
-        skip(result.stderr)
-    if result.returncode:
-        raise AssertionError(result.stderr)
-    return archive
 
 
 class Running(ChartCase):

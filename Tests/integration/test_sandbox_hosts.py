@@ -4,33 +4,18 @@ import json
 import os
 import secrets
 import shutil
-import subprocess
 import types
 import unittest
 from pathlib import Path
 
 import toolchain_projects as projects
 from deployment_support import require_sandbox, run
+from host_support import HostCase, UnitCase
+from kubernetes_support import IMAGE, SMALL, ChartCase, build_images
 from one_node_cluster import PLUGINS, own_cgroups
-from sandbox_support import RUN_CODE, Promises, SandboxCase, require_namespaces, shell
-from support import ROOT, Mesh, wait_until
-from test_kubernetes import IMAGE, SMALL, ChartCase, build_images
+from sandbox_support import RUN_CODE, Promises, shell
+from support import ROOT
 
-# Process 1 sees only the test's cgroup, and cannot change the kernel's settings.
-BOOT = """
-mount -t tmpfs tmpfs /sys/fs/cgroup
-mount -t cgroup2 cgroup2 /sys/fs/cgroup
-mount --bind -o ro /proc/sys /proc/sys
-exec env -i container=test SYSTEMD_UNIT_PATH=/run/units /lib/systemd/systemd --unit=meshnode.service
-"""
-# Nothing else is started, and the node's port is a free one.
-DROP_IN = """
-[Unit]
-DefaultDependencies=no
-[Service]
-Environment=MESHNODE_BIND={address}:0 MESHNODE_HTTP=none MODEL_KEY=unused
-StandardOutput=append:/var/lib/log
-"""
 # Runs the agent, while it serves a model that makes one call and answers with its result.
 ASK = """
 import http.server, json, subprocess, sys, threading
@@ -47,18 +32,6 @@ subprocess.run(["meshnode", "run", "coder", "go"])
 """
 
 
-class HostCase(SandboxCase):
-    @classmethod
-    def setUpClass(cls):
-        require_sandbox()
-        require_namespaces()
-        cls.mesh = Mesh()
-        cls.addClassCleanup(cls.mesh.close)
-        cls.node = cls.start_node()
-        cls.nodes = [cls.node]
-        cls.node.wait_until("the node is ready", lambda: cls.node.request("GET", "/readyz").status == 200)
-
-
 class OrdinaryUser(Promises, HostCase):
     @classmethod
     def start_node(cls):
@@ -67,59 +40,6 @@ class OrdinaryUser(Promises, HostCase):
         prefix = ["setpriv", "--reuid=7946", "--regid=7946", "--clear-groups"]
         host = types.SimpleNamespace(prefix=prefix, address=cls.mesh.address)
         return cls.mesh.node("alpha", host=host, environment={"HOME": str(cls.mesh.folder)}).start()
-
-
-class UnitCase(HostCase):
-    """systemd is process 1 of new namespaces, with this machine's files read-only."""
-
-    drop_ins = ("sandbox.conf",)
-
-    @classmethod
-    def start_node(cls):
-        folder = cls.mesh.folder
-        command = cls.container(folder.name, cls.addClassCleanup)
-        for name in "units/meshnode.service.d", "lib":
-            (folder / name).mkdir(parents=True)
-        shutil.copy(ROOT / "cluster/systemd/meshnode.service", folder / "units")
-        drop_in = DROP_IN.format(address=cls.mesh.address)
-        (folder / "units/meshnode.service.d/test.conf").write_text(drop_in)
-        for name in cls.drop_ins:
-            shutil.copy(ROOT / "cluster/systemd" / name, folder / "units/meshnode.service.d")
-        (folder / "passwd").write_text("root:x:0:0::/root:/bin/sh\nmeshnode:x:7946:7946::/:/bin/false\n")
-        (folder / "group").write_text("root:x:0:\nmeshnode:x:7946:\n")
-        command += ["--cap-add", "ALL", "--ro-bind", "/", "/", "--dev", "/dev", "--proc", "/proc"]
-        for path in "/run", "/tmp", "/var/tmp", "/usr/local/bin":
-            command += ["--tmpfs", path]
-        command += ["--bind", folder / "lib", "/var/lib", "--ro-bind", folder / "units", "/run/units"]
-        command += ["--ro-bind", folder / "passwd", "/etc/passwd", "--ro-bind", folder / "group", "/etc/group"]
-        command += ["--ro-bind", cls.mesh.binary, "/usr/local/bin/meshnode", "sh", "-euc", BOOT]
-        node = cls.mesh.node("alpha")
-        node.data, node.log = folder / "lib" / ("meshnode" if cls.drop_ins else "private/meshnode"), folder / "lib/log"
-        node.output = node.log
-        node.log.touch()
-        node.process = subprocess.Popen(command, stdin=subprocess.DEVNULL)
-        cls.addClassCleanup(node.kill)
-        node.wait_until("the unit is ready", lambda: "\nready" in "\n" + node.log.read_text())
-        return node
-
-    @classmethod
-    def container(cls, name, add_cleanup):
-        """The start of a bubblewrap command, whose program is process 1 in a cgroup of its own."""
-        own = next((path for _, kind, _, path in own_cgroups() if kind == "cgroup2"), None)
-        if own is None or not os.access(own, os.W_OK):
-            raise unittest.SkipTest("NOT TESTED HERE: systemd needs a cgroup of version 2")
-        group = own / name
-        group.mkdir()
-        add_cleanup(cls.remove, group)
-        command = ["sh", "-euc", f'echo 0 >{group}/cgroup.procs; exec "$@"', "sh", "bwrap", "--die-with-parent"]
-        command += ["--unshare-pid", "--unshare-uts", "--unshare-ipc", "--unshare-cgroup", "--as-pid-1"]
-        return command
-
-    @staticmethod
-    def remove(group):
-        wait_until("systemd has ended", lambda: "populated 0" in (group / "cgroup.events").read_text())
-        for directory, _, _ in os.walk(group, topdown=False):
-            os.rmdir(directory)
 
 
 class Unit(Promises, UnitCase):

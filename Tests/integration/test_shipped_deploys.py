@@ -7,11 +7,11 @@ import subprocess
 import unittest
 
 from deployment_support import run
+from host_support import BOOT, UnitCase
+from package_support import PackageCase, python_root, shell
 from real_model import cached
 from scripted import Call, ModelHandler, ScriptedServer, echo
 from support import wait_until
-from test_packages import PackageCase, python_root, shell
-from test_sandbox_hosts import BOOT, UnitCase
 from typescript_support import NODE, needs_typescript
 
 # Under the unit, the node cannot see these directories.

@@ -29,6 +29,7 @@ from meshnode import (
     TooLarge,
 )
 from meshnode.testing import Boundary, FakeNode, crash_at_every_step
+from step_support import echo, sent, until
 
 
 class Order(BaseModel):
@@ -40,20 +41,6 @@ class Refused(Exception):
     def __init__(self, *, status: int) -> None:
         super().__init__(f"refused with {status}")
         self.status = status
-
-
-async def until(condition: Callable[[], object]) -> None:
-    while not condition():
-        await asyncio.sleep(0.002)
-
-
-def sent(node: FakeNode, kind: str) -> list[str]:
-    return [frame["key"] for sender, frame in node.frames if (sender, frame["type"]) == ("worker", kind)]
-
-
-async def echo(value: Any) -> Any:
-    await asyncio.sleep(0)
-    return value
 
 
 async def test_a_value_is_the_same_in_the_first_execution_and_in_a_replay(mesh: AgentMesh) -> None:

@@ -1,10 +1,9 @@
 """LangGraph inside an agent, with the real package."""
 
 import asyncio
-import operator
 import uuid
 from collections.abc import Iterator
-from typing import Annotated, Any, TypedDict
+from typing import Any
 
 import pytest
 from langchain_core.language_models import BaseChatModel
@@ -17,27 +16,16 @@ from langgraph.pregel import Pregel
 from langgraph.types import Command, interrupt
 
 import meshnode.langgraph
+from graph_support import Log, check
 from meshnode import AgentMesh, BlockingContext, Context, MeshError
 from meshnode.langgraph import MeshSaver
-from meshnode.testing import FakeNode, Trial, crash_at_every_step
-
-
-class Log(TypedDict):
-    log: Annotated[list[Any], operator.add]
+from meshnode.testing import FakeNode, crash_at_every_step
 
 
 @pytest.fixture
 def saver(mesh: AgentMesh) -> Iterator[MeshSaver]:
     with MeshSaver(mesh, ask=True) as made:
         yield made
-
-
-def check(trials: list[Trial], output: Any) -> None:
-    """Only a step that was executed and not recorded may repeat its effect."""
-    assert len(trials) > 3
-    for trial in trials:
-        assert (trial.output, trial.error) == (output, None), trial
-        assert len(trial.repeated_effects) <= (trial.crash is not None and trial.crash.moment == "unrecorded"), trial
 
 
 async def test_a_loop_continues_from_its_checkpoint_with_the_right_steps(mesh: AgentMesh, saver: MeshSaver) -> None:

@@ -13,11 +13,11 @@ from langgraph.graph import END, START, MessagesState, StateGraph
 from langgraph.prebuilt import ToolNode
 from langgraph.types import interrupt
 
+from graph_support import Log, check
 from meshnode import AgentMesh, Context, MeshError, Question
 from meshnode._mesh._local import serving_through
 from meshnode.langgraph import MeshSaver
 from meshnode.testing import FakeNode, crash_at_every_step
-from test_langgraph import Log, check
 
 both_ways = pytest.mark.parametrize("is_async", [True, False])
 

@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
+from file_calls import exercise
 from meshnode import AgentMesh, Context, HandlerError, asya
 from meshnode.testing import FakeNode
-from test_files import exercise
 
 
 async def test_calls_behave_as_on_a_disk(mesh: AgentMesh, tmp_path: Path) -> None:

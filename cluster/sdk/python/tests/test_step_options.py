@@ -24,7 +24,7 @@ from meshnode import (
 )
 from meshnode._run import _watchdog
 from meshnode.testing import FakeNode, crash_at_every_step
-from test_context import echo, sent, until
+from step_support import echo, sent, until
 
 # No test lasts this long, so only `Limits` or a replay can fire such a timeout.
 LIMIT = 1000

@@ -6,7 +6,7 @@ import pytest
 
 from meshnode import AgentMesh, Context
 from meshnode.testing import FakeNode
-from test_context import echo
+from step_support import echo
 
 
 @pytest.mark.parametrize(
