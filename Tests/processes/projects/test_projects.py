@@ -151,7 +151,9 @@ class Projects(ProjectCase):
         self.fail_to_deploy({"keys": "A=1"}, "unencrypted", flags=["--env-file", self.project / "keys"], status=2)
         self.fail_to_deploy({"meshnode.deploy.yaml": "\nreplica: 2"}, "line 2", "replicas", status=2)
         self.fail_to_deploy({"meshnode.deploy.yaml": 'requires: zone == "moon"'}, "no node can run shop.py")
-        self.fail_to_deploy({**ONE_REPLICA, "pyproject.toml": "["}, "the installer", "pyproject.toml", "is not deployed")
+        self.fail_to_deploy(
+            {**ONE_REPLICA, "pyproject.toml": "["}, "the installer", "pyproject.toml", "is not deployed"
+        )
         self.assertEqual((self.deploys(), self.get("/v1/definitions?kind=Worker")["definitions"]), ({}, []))
         self.refuse(self.node.command("rollback", "shop"), 4, "no project 'shop'")
 
