@@ -4,6 +4,7 @@ import functools
 import hashlib
 import http.server
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -82,7 +83,7 @@ class Pip(unittest.TestCase):
         first, second = (self.project({"pyproject.toml": PROJECT + INDEX}, is_locked=True) for _ in range(2))
         self.assertEqual(self.origin(first), "team")
         self.publish("team", "billing", "1.0", "replaced")
-        (second / "uv.lock").write_text((second / "uv.lock").read_text() + "\n")
+        shutil.rmtree(self.root / "env")  # The same lock would get the first installation.
         self.assertIn("hash", self.origin(second).lower())
 
     def test_projects_with_other_indexes_share_no_installation(self) -> None:
