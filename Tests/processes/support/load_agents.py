@@ -13,7 +13,7 @@ Tokens = dict[str, str | None]
 """The results of steps, by their names. That of a `once` step is None if it was interrupted."""
 
 mesh = AgentMesh()
-log = os.open("steps.log", os.O_WRONLY | os.O_APPEND | os.O_CREAT)
+log = os.open(os.environ.get("STEPS_LOG", "steps.log"), os.O_WRONLY | os.O_APPEND | os.O_CREAT)
 
 
 async def step(ctx: Context, name: str, once: bool = False) -> Tokens:

@@ -20,6 +20,7 @@ from support import PATIENCE, Failure, Mesh, Node, Spawned, wait_until
 # isort: split
 from agent_client import FINAL_EVENTS, apply, list_runs
 
+WORKER = Path(__file__).with_name("load_agents.py")
 LIMIT, BURST, REQUEST_SECONDS = 2, 3, 2
 FLOW = [{"map": "{name: input, tokens: {}}"}, *[{"flow": "link"}] * 3, {"map": "tokens"}]
 # For each agent, the ends of its steps' names, and the agents of its children.
@@ -52,8 +53,8 @@ class Accepted:
 
 
 class RunLoad:
-    def __init__(self, mesh: Mesh, nodes: list[Node], seed: int, **environment: str) -> None:
-        """Starts a worker at each node, with this environment."""
+    def __init__(self, mesh: Mesh, nodes: list[Node], seed: int, is_deployed: bool = False, **environment: str) -> None:
+        """Starts a worker at each node, with this environment, unless a project has deployed `WORKER`."""
         self.mesh, self.nodes, self.seed, self.environment = mesh, nodes, seed, environment
         self.accepted: list[Accepted] = []
         self.errors: list[str] = []
@@ -63,13 +64,13 @@ class RunLoad:
         """The agents whose runs the test starts and checks itself."""
         self.rounds = [0] * len(CLIENTS)
         self.numbers, self.stopped = itertools.count(), threading.Event()
-        self.workers = [self.start_worker(node) for node in nodes]
+        self.workers = [] if is_deployed else [self.start_worker(node) for node in nodes]
         flow = {"apiVersion": "meshnode/v1", "kind": "Flow", "metadata": {"name": "chain"}, "spec": {"flow": FLOW}}
         apply(nodes, "chain", json.dumps(flow))
         self.clients = [threading.Thread(target=self.client, args=(each,), daemon=True) for each in range(len(CLIENTS))]
 
     def start_worker(self, node: Node) -> Spawned:
-        arguments = ["-m", "meshnode", "worker", Path(__file__).with_name("load_agents.py")]
+        arguments = ["-m", "meshnode", "worker", WORKER]
         worker = spawn_python(self.mesh, *arguments, MESHNODE_NODE=sockets([node]), **self.environment)
         node.wait_until("a worker is attached", lambda: "serving" in worker.text())
         return worker
@@ -173,9 +174,12 @@ class RunLoad:
     # The promises
 
     def broken_promises(self) -> list[str]:
-        log = [json.loads(line) for line in (self.mesh.folder / "steps.log").read_text().splitlines()]
+        log = self.log()
         checks = [self.results(log), self.executions(log), self.session_order(), self.limit(log)]
         return [*self.errors, *itertools.chain(*checks), *settled(self.listing), *settled(lambda: self.usage(log))]
+
+    def log(self) -> list[Any]:
+        return [json.loads(line) for line in (self.mesh.folder / "steps.log").read_text().splitlines()]
 
     def completed(self) -> list[Accepted]:
         return [run for run in self.accepted if run.view and run.view["status"] == "completed"]
@@ -234,12 +238,15 @@ class RunLoad:
             if run.agent == "chat" and run.view["output"]["order"] != order[: order.index(run.name) + 1]:
                 yield f"the session's runs were accepted as {order}, and {run.name} saw {run.view['output']['order']}"
                 break
+        if (found := self.user_messages("chat", "ordered")) != order:
+            yield f"the session's runs were accepted as {order}, and its conversation has {found}"
+
+    def user_messages(self, agent: str, session: str) -> list[str]:
         messages, after = [], ""
         while after is not None:
-            page = self.nodes[0].request("GET", f"/v1/agents/chat/sessions/ordered{after}").json
+            page = self.nodes[0].request("GET", f"/v1/agents/{agent}/sessions/{session}{after}").json
             messages, after = messages + page["messages"], page["next"] and f"?after={page['next']}"
-        if (found := [message["content"] for message in messages if message["role"] == "user"]) != order:
-            yield f"the session's runs were accepted as {order}, and its conversation has {found}"
+        return [message["content"] for message in messages if message["role"] == "user"]
 
     def limit(self, log: list[Any]) -> Iterator[str]:
         """Only the executions that were recorded count, since a stale one may outlast its place."""
@@ -269,6 +276,7 @@ class RunLoad:
         expected = {agent: (count, count, 2 * count, count / 4) for agent, count in counts.items()}
         for node in self.nodes:
             rows = node.request("GET", "/v1/usage?by=agent").json["rows"]
+            rows = [row for row in rows if row["agent"] not in self.other_agents]
             found = {row["agent"]: (row["steps"], row["tokens_in"], row["tokens_out"], row["cost"]) for row in rows}
             if found != expected:
                 yield f"the usage at {node.name} is {found}, not {expected}"
