@@ -165,7 +165,9 @@ struct PackageSources {
             guard !Self.publicHosts.contains(address.prefix { $0 != "/" }),
                 !(deployed + settings.values).contains(where: { $0.contains(address) })
             else { continue }
-            throw self.failure("\(file) names the index \(address)", fix: fix + ", or name it in --env-file")
+            // What precedes an `@` may be a password with a slash.
+            let shown = address.lastIndex(of: "@").map { "..." + address[$0...] } ?? address
+            throw self.failure("\(file) names the index \(shown)", fix: fix + ", or name it in --env-file")
         }
     }
 
