@@ -45,6 +45,7 @@ struct VisibleTextTests {
     @Test("a template's comment may have code and tags")
     func template() {
         #expect(VisibleText.of("<!-- `a` <title>\n```\n-->\n`<b>`\n```\n<c>\n```") == "\n`<b>`\n```\n<c>\n```")
+        #expect(VisibleText.of("Steps <!-- run `doctor` -->\nI call `Vec<T>`") == "Steps \nI call `Vec<T>`")
     }
 
     @Test("a title has one line")

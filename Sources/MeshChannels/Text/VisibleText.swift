@@ -85,7 +85,7 @@ struct VisibleText {
         let skipped = self.bytes[self.place..<end]
         let isBlockComment = end <= self.html.end && skipped.starts(with: "<!--".utf8)
         if !isBlockComment, end < self.bytes.count {
-            if skipped.contains(UInt8(ascii: "`")) { self.hasLooseBacktick = true }
+            if Self.mayOpenSpan(skipped) { self.hasLooseBacktick = true }
             let laterLines = skipped.drop { $0 != 0x0A }
             if laterLines.has("```".utf8) || laterLines.has("~~~".utf8) { self.knowsBlocks = false }
             for start in skipped.indices where skipped[start] == UInt8(ascii: "<") {
@@ -97,6 +97,15 @@ struct VisibleText {
             }
         }
         self.place = end
+    }
+
+    /// False if the text has no backtick, or if each span of code that begins in it certainly ends in it.
+    private static func mayOpenSpan(_ text: ArraySlice<UInt8>) -> Bool {
+        let runs = text.split { $0 != UInt8(ascii: "`") }.map(\.count)
+        guard !runs.isEmpty else { return false }
+        // An escape, a line or a cell may part two backticks. So may markup, except for that which begins the text.
+        guard !text.dropFirst(2).contains(where: "\\\n|<[(".utf8.contains) else { return true }
+        return runs.reduce(0) { open, run in open == 0 ? run : open == run ? 0 : open } != 0
     }
 
     // MARK: Lines
