@@ -1,4 +1,7 @@
-"""meshnode as a cluster under comparison: as it is shipped, with its database and HTTP open."""
+"""meshnode as a cluster under comparison: as it is shipped, with its database and HTTP open.
+
+Only n1 holds replicas, since serf has none. `scripts/bench idle` measures what replication adds.
+"""
 import json
 import signal
 import socket
@@ -48,7 +51,7 @@ class Meshnode(Cluster):
 
     @property
     def joining(self):
-        return ["--join", f"{self.address('n1')}:{PORT}", "--token-file", self.mesh.token_file]
+        return ["--join", f"{self.address('n1')}:{PORT}", "--token-file", self.mesh.token_file, "--no-replicas"]
 
     def launch(self, name):
         config = self.mesh.folder / f"{name}.yaml"
