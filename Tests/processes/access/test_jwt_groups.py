@@ -191,6 +191,8 @@ class MappedGroups(GroupsCase):
             runs = self.inbox(clerk, limit=limit)
             self.assertEqual([each["id"] for each in runs], own[::-1] + asked[::-1], limit)
             self.assertEqual([each["input"] for each in runs], ["a salary", "a salary", None, None])
+        # Parking changes how a run is listed, so it must not happen between the next two requests.
+        wait_until("they are parked", lambda: all("(parked)" in each["waiting_for"] for each in self.inbox(clerk)[:2]))
         self.assertEqual(self.inbox(clerk, "&q=salary"), self.inbox(clerk)[:2])
         self.assertEqual(self.inbox(self.key(namespace="sales")), [])
 
