@@ -28,9 +28,18 @@ extension Pattern {
                 try await self.result(of: call, for: reply.value, in: dialog, key: key, branch)
             }
             dialog.append([reply.message(reply.modelText, calls: calls)] + results)
-            if Guidance.hasChanged(in: results.map(\.content)) { try await self.renewGuidance(of: &dialog, in: run) }
+            try await self.renewGuidance(of: &dialog, after: results.map(\.content), in: run)
         }
         throw self.exhausted
+    }
+
+    /// Reads the instructions again if one of these results of tools says that they have changed.
+    func renewGuidance(of dialog: inout Transcript, after results: [String], in run: RunContext) async throws {
+        // The search reads every byte of the results, so an agent without instructions must not pay for it.
+        guard self.toolbox.followsGuidance, self.toolbox.workspace != nil, Guidance.hasChanged(in: results) else {
+            return
+        }
+        try await self.renewGuidance(of: &dialog, in: run)
     }
 
     /// No cut removes the instructions, so their old text would outlast the result that tells of the new one.

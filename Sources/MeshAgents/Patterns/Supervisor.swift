@@ -21,7 +21,7 @@ extension Pattern {
             }
             let result = try await self.delegate(
                 order?["task"] ?? .string(task), to: worker, key: reply.key + "/0", in: run)
-            if Guidance.hasChanged(in: [result]) { try await self.renewGuidance(of: &dialog, in: run) }
+            try await self.renewGuidance(of: &dialog, after: [result], in: run)
             dialog = dialog.adding(reply.modelText, as: .assistant).adding(report: "\(worker) answered:\n\(result)")
         }
         throw self.exhausted

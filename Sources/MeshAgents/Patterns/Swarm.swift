@@ -24,7 +24,7 @@ extension Pattern {
             if self.toolbox.descriptions.contains(where: { $0.name == next }) {
                 let context = order["context"] ?? .string(task)
                 let result = try await self.delegate(context, to: next, key: "handoff#\(handoffs)", in: run)
-                if Guidance.hasChanged(in: [result]) { try await self.renewGuidance(of: &dialog, in: run) }
+                try await self.renewGuidance(of: &dialog, after: [result], in: run)
                 note = "\(next) answered:\n\(result)\n\n\(note)"
             }
             role = self.spec.model.hasRole(next) || self.spec.roleMap[next] != nil ? next : "reasoner"
