@@ -37,9 +37,14 @@ struct SupportBundle: Encodable {
     func write(to path: String) throws {
         let text = try YAMLText.converting(JSON.encode(self))
         // The path lasts for the call.
-        let file = unsafe open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
+        let file = unsafe open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw fileFailure("write", path, fix: "give --bundle a file in a writable directory") }
         defer { close(file) }
+        // A pipe or a terminal has no end to seek.
+        guard lseek(file, 0, SEEK_END) <= 0 else {
+            throw CommandFailure(
+                "\(path) exists, so no bundle was written", hint: "remove that file, or give --bundle another name")
+        }
         try FileIO.writeAll(Array(text.utf8), to: file, path: path)
     }
 }

@@ -84,6 +84,9 @@ class Crashes(MeshCase):
         self.assertEqual(yaml.safe_load(file.read_text())["node"]["crash"]["signal"], "SIGBUS")
         self.refuse(node.command(*doctor, file / "below"), 1, "cannot write")
         self.refuse(node.command(*doctor, "-"), 2, "name of a file")
+        file.write_text("a backup")
+        self.refuse(node.command(*doctor, file), 1, "exists")
+        self.assertEqual(file.read_text(), "a backup")
 
     def test_version_shows_the_commit_that_the_linker_recorded(self) -> None:
         notes = subprocess.check_output(["readelf", "--notes", self.mesh.binary], text=True)
