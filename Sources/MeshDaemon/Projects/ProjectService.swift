@@ -115,6 +115,12 @@ struct ProjectService: ProjectControl {
         }
         var change = ProjectSwitch(version: version.name, serial: project.serial)
         change.isRollback = true
+        // A rollback may be the cure for a current version whose variables cannot be read.
+        if let current = try? await self.variables(given: nil, of: project),
+            let earlier = try? await self.installer.variables(of: project.release(version.name))
+        {
+            change.reverted = Set(current.keys).union(earlier.keys).filter { current[$0] != earlier[$0] }.sorted()
+        }
         return change
     }
 

@@ -57,6 +57,8 @@ package struct ProjectSwitch: Codable, Sendable {
     package var variables: [String] = []
     /// The names of those that are redacted, in whole or in part.
     package var secrets: [String]?
+    /// The names of the variables that a rollback changes, adds or removes.
+    package var reverted: [String]?
 
     package init(version: String, serial: Int) {
         self.version = version
@@ -64,7 +66,7 @@ package struct ProjectSwitch: Codable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case version, serial, began, variables, secrets
+        case version, serial, began, variables, secrets, reverted
         case isRollback = "rollback"
         case needsCode = "needs_code"
     }

@@ -72,12 +72,19 @@ extension RunView {
         let other =
             self.undoing == true ? "cancel \(self.id), which skips the undo" : "retry \(self.id) [--accept-changes]"
         let stall = self.stalled
-        let remedy = stall?.hint.map { $0 + "; then" } ?? "it continues when code that fits attaches; otherwise"
+        let remedy = stall?.hint.map { $0 + "; then" } ?? self.remedyForChangedCode
         let facts = [("line:     ", stall?.location), ("recorded: ", stall?.recorded), ("now:      ", stall?.asked)]
         let lines = facts.compactMap { name, value in value.map { name + $0 } }
         let caution = "a retry may execute completed steps again; with --dry-run, it only lists them"
         return (lines + (self.undoing == true ? [] : [caution]) + ["\(remedy): meshnode runs \(other)"]).map {
             printable($0)
         }
+    }
+
+    /// A command follows it. No other code ever attaches to a run of a deployed version.
+    private var remedyForChangedCode: String {
+        guard self.deploy != nil else { return "it continues when code that fits attaches; otherwise" }
+        let fact = "the run stays on its deployed version, so "
+        return fact + (self.undoing == true ? "end it" : "deploy code that fits, and then retry it")
     }
 }

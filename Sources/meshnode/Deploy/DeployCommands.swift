@@ -90,6 +90,10 @@ struct RollbackCommand: DataDirectoryCommand {
         var client = try ProjectClient(of: self.project, for: self)
         let change: ProjectSwitch = try await client.post("rollback", ["version": self.target].compactMapValues(\.self))
         client.say("Rolling \(self.project) back to version \(change.version)")
+        if let names = change.reverted, !names.isEmpty {
+            client.say("  These variables return to what that version had: \(names.joined(separator: ", ")).")
+            client.say("  Later deploys keep them that way, unless you give --env-file.")
+        }
         try await client.complete(change)
     }
 }

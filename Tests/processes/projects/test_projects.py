@@ -77,6 +77,34 @@ class Projects(ProjectCase):
         stored = [file for file in self.node.data.rglob("*") if file.is_file() and "env" not in file.parts]
         self.assertEqual([file for file in stored if b"opal-7731-quartz" in file.read_bytes()], [])
 
+    def test_a_rollback_names_the_variables_that_it_changes(self):
+        flags = "--env-file", self.project / ".env"
+        self.deploy({"shop.py": shop("a"), ".env": "SIZE=7\nPASSWORD=opal-7731\nGONE=1", **ONE_REPLICA}, *flags)
+        self.deploy({".env": "SIZE=7\nPASSWORD=jade-2210\nADDED=1"}, *flags)
+        self.deploy({"shop.py": shop("b")})
+        self.assertNotIn("variables", self.succeed(self.node.command("rollback", "shop")).stderr)
+        said = self.succeed(self.node.command("rollback", "shop")).stderr
+        self.assertIn("return to what that version had: ADDED, GONE, PASSWORD.", said)
+        self.assertNotRegex(said, "opal|jade")
+
+    def test_the_advice_for_a_stalled_run_of_a_deployed_version_resolves_it(self):
+        def stalled():
+            return self.get(f"/v1/runs/{retry}")["stalled"]
+
+        self.deploy({"shop.py": shop("a"), **ONE_REPLICA})
+        run = self.waiting_order("sofa")
+        wait_until("it waits", lambda: len(self.get(f"/v1/runs/{run}")["steps"]) == 2)
+        self.succeed(self.node.command("runs", "cancel", run))
+        self.wait_run(run, "canceled")
+        self.deploy({"shop.py": shop("b")})
+        retry = self.succeed(self.node.command("runs", "retry", run)).stdout.strip()
+        wait_until("the retry stalls at the renamed step", stalled)
+        shown = " ".join(self.node.command("runs", "show", retry).stdout.split())
+        self.assertIn(f"deploy code that fits, and then retry it: meshnode runs retry {retry}", shown)
+        self.deploy({"shop.py": shop("a")})
+        last = self.succeed(self.node.command("runs", "retry", retry)).stdout.strip()
+        self.assertEqual((self.finish(last)["output"], self.charges.read_text()), (["a", "a"], "wait sofa\n"))
+
     def test_only_the_current_version_runs_background_tasks(self):
         def wait_notes(*notes):
             wait_until(f"it has noted {notes}", lambda: sorted(self.charges.read_text().split()) == sorted(notes))

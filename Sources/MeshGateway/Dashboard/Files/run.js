@@ -52,20 +52,23 @@ function pager({ number, count }, turn) {
       button("Later", number + 1 < count ? number + 1 : "last", number === count), button("Last", "last", number === count)));
 }
 
-function stallNotice({ id, stalled, undoing }) {
+function stallNotice({ id, stalled, undoing, deploy }) {
   if (stalled.unsettled) {
     return notice("bad", `Stalled at ${stalled.step}`, [
       `${format.sentence(stalled.reason)}.`, h("br"),
       "Choose Retry to say whether it shall execute or has happened. ", h("code", `meshnode runs retry ${id} --dry-run`), " lists the same steps.",
     ]);
   }
+  const remedy = deploy
+    ? `The run stays on its deployed version. ${undoing ? "" : "Deploy code that fits. "}`
+    : "It continues when code that fits attaches. ";
   return notice("bad", stalled.step ? `Stalled at ${stalled.step}` : "Stalled", [
     format.sentence(stalled.reason), h("br"),
     [["Line", stalled.location], ["Recorded", stalled.recorded], ["Now", stalled.asked]]
       .map(([name, text]) => text && [h("strong", `${name}: `), h("code", text), h("br")]),
-    stalled.hint ? `${format.sentence(stalled.hint)}. ` : "It continues when code that fits attaches. ",
+    stalled.hint ? `${format.sentence(stalled.hint)}. ` : remedy,
     undoing ? "Cancel it again to end it without undoing its steps." : [
-      stalled.hint ? "Then" : "Otherwise", " retry it, here or with ", h("code", `meshnode runs retry ${id}`),
+      stalled.hint || deploy ? "Then" : "Otherwise", " retry it, here or with ", h("code", `meshnode runs retry ${id}`),
       ". Add ", h("code", "--accept-changes"), " to keep the recorded results of steps whose arguments have changed.",
       " A retry may execute completed steps again; the button and ", h("code", "--dry-run"), " list them first.",
     ],
