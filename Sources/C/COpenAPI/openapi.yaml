@@ -3720,6 +3720,10 @@ components:
           type: array
           description: The failed steps that the retry only replays, unless they are settled.
           items: {type: object, required: [step, name, error], properties: {step: {type: string}, name: {type: string}, error: {type: string}}}
+        failed_once:
+          type: array
+          description: The `once` steps that have failed with a known outcome. They execute again, unless they are settled.
+          items: {type: object, required: [step, name, error], properties: {step: {type: string}, name: {type: string}, error: {type: string}}}
         complete: {type: boolean, description: 'False if there are too many steps, or if a child cannot be read.'}
     BulkResult:
       type: object
@@ -3758,6 +3762,7 @@ components:
         needs_code: {type: boolean, description: The archive must be stored before the switch.}
         variables: {type: array, items: {type: string}, description: The names of a deploy's variables.}
         secrets: {type: array, items: {type: string}, description: The names of those that are redacted.}
+        reverted: {type: array, items: {type: string}, description: 'The names of the variables that a rollback changes, adds or removes.'}
     Versions:
       type: object
       required: [versions]

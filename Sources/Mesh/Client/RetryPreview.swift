@@ -65,6 +65,8 @@ public struct RetryPreview: Sendable {
     public let interrupted: [String]
     /// The failures that a retry only replays, unless they get ``Settlement/execute``.
     public let replayedFailures: [Failure]
+    /// The `once` steps that have failed with a known outcome. They execute again unless they get a result.
+    public let failedOnce: [Failure]
     /// False if the lists lack steps, such as those of an expired child.
     public let isComplete: Bool
 
@@ -78,6 +80,7 @@ public struct RetryPreview: Sendable {
         self.unsettled = try list("unsettled")
         self.interrupted = try list("interrupted")
         self.replayedFailures = try list("replayed_failures")
+        self.failedOnce = try list("failed_once")
         self.isComplete = preview["complete"] == true
     }
 }

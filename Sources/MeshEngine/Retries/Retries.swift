@@ -161,7 +161,7 @@ package struct Retries: CallerService {
         if let next = run.record.lineage?.next {
             throw MeshError(
                 .conflict, "run \(run.id) was already retried as \(next)",
-                hint: "retry that run" + (mayFork ? "; \(fork)" : ""))
+                hint: "retry that run, unless it has completed" + (mayFork ? "; \(fork)" : ""))
         }
         guard run.status != .completed else { throw MeshError(.conflict, "run \(run.id) has completed", hint: fork) }
         guard let open = run.record.open else { return }

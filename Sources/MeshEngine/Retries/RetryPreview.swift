@@ -42,11 +42,13 @@ package struct RetryPreview: Codable, Sendable {
     package private(set) var repeatsIfChanged: [String] = []
     /// The steps that the new run does not keep, and whose network writes stay in effect. Nil if there are none.
     package private(set) var stayingWrites: [String]?
-    /// The next three are nil only in the answer of an older node.
+    /// The next four are nil only in the answer of an older node.
     package private(set) var unsettled: [Unsettled]? = []
     /// The `once` steps that were stopped, and that get `outcome_unknown` unless they are settled.
     package private(set) var interrupted: [String]? = []
     package private(set) var replayedFailures: [Failure]? = []
+    /// The `once` steps that execute again, because their errors count as a known outcome.
+    package private(set) var failedOnce: [Failure]? = []
     /// False if there are too many steps, or if a child has expired, has continued or may not be read.
     package private(set) var isComplete = true
     /// The completed steps that the retry does not keep, however many they are.
@@ -77,6 +79,7 @@ package struct RetryPreview: Codable, Sendable {
             return try await self.addByPosition(run, request, below: prefix, in: service)
         }
         let plan = try RetryPlan(run, request)
+        let showsErrors = Self.showsValues(of: run, to: service)
         try await self.addDoubts(of: run, below: prefix, in: service)
         for step in plan.forgotten { try await self.add(step, .all, below: prefix, in: service) }
         for row in plan.table where row.path == nil && row.outcome != .retired {
@@ -97,11 +100,15 @@ package struct RetryPreview: Codable, Sendable {
                 if own != nil { self.noteUnknown(step, of: run, below: prefix, in: service) }
             case _ where row.has(.keepsEnd): break
             case _ where step.calledRun != nil:
-                let met = (self.unsettled, self.interrupted, self.replayedFailures)
+                let met = (self.unsettled, self.interrupted, self.replayedFailures, self.failedOnce)
                 try await self.add(resuming: step, request.forChild(in: row.slot), below: prefix, in: service)
                 // Only a child of this very run has a key that a settlement can name.
-                if own == nil { (self.unsettled, self.interrupted, self.replayedFailures) = met }
-            default: if row.has(.effect) { self.list(prefix + row.start.key, .all) }
+                if own == nil { (self.unsettled, self.interrupted, self.replayedFailures, self.failedOnce) = met }
+            default:
+                if row.has(.effect) { self.list(prefix + row.start.key, .all) }
+                if row.has(.once), own != nil, self.failedOnce?.count ?? 0 < Self.keysMax, let error = step.end?.error {
+                    self.failedOnce?.append(Failure(step, error, below: prefix, showsMessage: showsErrors))
+                }
             }
         }
         // A fork starts the children that it does not keep from their beginning.
@@ -122,7 +129,6 @@ package struct RetryPreview: Codable, Sendable {
             self.unsettled? += inner.unsettled ?? []
             self.replayedFailures? += inner.replayedFailures ?? []
         }
-        let showsErrors = Self.showsValues(of: run, to: service)
         for step in plan.standing where step.start.mayTakeEffect && step.start.call == nil && !plan.isFork {
             guard let error = step.end?.error, self.replayedFailures?.count ?? 0 < Self.keysMax else { continue }
             // Although the code has caught its error, a person must not execute it again without looking.
@@ -130,10 +136,7 @@ package struct RetryPreview: Codable, Sendable {
                 self.noteUnknown(step, of: run, below: prefix, in: service)
                 continue
             }
-            self.replayedFailures?.append(
-                Failure(
-                    step: prefix + step.start.firstKey, name: step.start.title,
-                    error: showsErrors ? error.message.clipped(to: AgentLimits.noteLengthMax) : error.code))
+            self.replayedFailures?.append(Failure(step, error, below: prefix, showsMessage: showsErrors))
         }
     }
 
@@ -273,7 +276,16 @@ package struct RetryPreview: Codable, Sendable {
         case repeatsIfChanged = "repeats_if_changed"
         case stayingWrites = "staying_writes"
         case replayedFailures = "replayed_failures"
+        case failedOnce = "failed_once"
         case isComplete = "complete"
+    }
+}
+
+extension RetryPreview.Failure {
+    fileprivate init(_ step: RunHistory.Step, _ error: AgentError, below prefix: String, showsMessage: Bool) {
+        self.init(
+            step: prefix + step.start.firstKey, name: step.start.title,
+            error: showsMessage ? error.message.clipped(to: AgentLimits.noteLengthMax) : error.code)
     }
 }
 

@@ -80,6 +80,18 @@ extension RetryPreview {
         return lines.map { printable($0) }
     }
 
+    /// Only a person can tell whether a step has raised its error before or after its effect.
+    func failedOnceLines(for run: String) -> [String] {
+        let lines = (self.failedOnce ?? []).flatMap { failure in
+            [
+                "step \(failure.step) is marked 'once', but has failed and would execute again: \(failure.error)",
+                "  if it took effect before that error: meshnode runs retry \(run) "
+                    + Self.options(settling: failure.step).result,
+            ]
+        }
+        return lines.map { printable($0) }
+    }
+
     static func options(settling step: String) -> (execute: String, result: String) {
         (self.option("--execute", step), self.option("--result", step + "=JSON"))
     }

@@ -90,7 +90,8 @@ struct RunsRetryCommand: DataDirectoryCommand {
             guard !self.selection.dryRun else {
                 let preview = try await node.previewRetry(of: id, from: self.from, acceptsChanges: self.acceptChanges)
                 let text = preview.value.text(of: self.from == nil ? "the retry" : "the fork", atMost: .max)
-                let lines = [text] + preview.value.settlingLines(for: id, atMost: .max)
+                let lines =
+                    [text] + preview.value.failedOnceLines(for: id) + preview.value.settlingLines(for: id, atMost: .max)
                 return try self.output.show(preview.bytes) { printLine(lines.joined(separator: "\n")) }
             }
             let earlier = try await node.decoded(RunView.self, NodeAPI.path(ofRun: id)).value
@@ -134,7 +135,7 @@ struct RunsRetryCommand: DataDirectoryCommand {
         if children > 0 { notes.append("resumes \(counted(children, "child", "children")) if the code asks for it") }
         let settlements = (try? self.settlements()) ?? [:]
         if case let keys = others.filter({ settlements[$0]?["result"] == nil }), !keys.isEmpty {
-            let exception = self.from == nil ? ", unless it is a 'once' step that has happened or is in doubt" : ""
+            let exception = self.from == nil ? ", unless it is a 'once' step that has completed or is in doubt" : ""
             notes.append("executes again if the code asks for it\(exception): " + StepKey.list(keys))
         }
         for step in old.steps where !keys.contains(step.key) {

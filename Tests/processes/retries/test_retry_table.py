@@ -40,6 +40,10 @@ async def pay_and_time_out(tag: str, order: str) -> str:
         raise TimeoutError("the bank has not answered")
     return order
 
+async def pay_and_misread(tag: str, order: str) -> str:
+    await pay(tag, order)
+    return {}["receipt"] if order == "D" else order
+
 receipts, orders_by_key = {}, {}
 async def pay_with_key(ctx: Context, tag: str, order: str) -> str:
     if ctx.idempotency_key not in receipts:
@@ -63,6 +67,8 @@ async def bill_one(ctx: Context, tag: str, form: str, order: str) -> str:
         return await ctx.step("pay", pay, tag, order, time.time(), once=True)
     if form == "late":
         return await ctx.step("pay", pay_and_time_out, tag, order, once=True)
+    if form == "misread":
+        return await ctx.step("pay", pay_and_misread, tag, order, once=True)
     if form == "uuid":
         return await ctx.step("pay", pay, tag, order, str(await ctx.uuid()), once=True)
     return await ctx.step(f"pay {order}" if form == "named" else "pay", pay, tag, order, once=True)
@@ -424,6 +430,19 @@ class RetryTable(EngineCase):
         self.assertEqual((failure["step"], failure["name"], self.paid("counted")), ("check#1", "check", "ACD"))
         self.assertIn("the check of B is down", failure["error"])
         self.check_completes(self.retry(run, settle={"check#1": EXECUTE}), "counted")
+
+    def test_the_preview_names_a_once_step_that_has_raised_after_its_payment(self):
+        for agent, key in ("bill", "pay#3"), ("delegate", "bill#0/pay#3"):
+            with self.subTest(agent):
+                self.open(tag := f"misread-{agent}")
+                run = self.failed_bill(tag, "misread", agent)
+                [failure] = self.preview(run)["failed_once"]
+                self.assertEqual((failure["step"], failure["name"], self.paid(tag)), (key, "pay", "ABCD"))
+                said = self.node.command("runs", "retry", run, "--dry-run").stdout
+                self.assertRegex(said, f"step {key} is marked 'once', but .* would execute again: .*receipt")
+                self.assertIn(f"runs retry {run} --result '{key}=JSON'", said)
+                self.check_completes(self.retry(run, settle={key: {"result": "D"}}), tag)
+        self.assertEqual(self.preview(self.failed_bill("unpaid", "named"))["failed_once"], [])
 
     def test_a_parent_settles_the_payment_that_has_timed_out_in_its_child(self):
         run = self.start("transfer_all", "timeout")

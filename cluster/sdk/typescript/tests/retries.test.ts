@@ -235,7 +235,7 @@ test("a client previews and settles a retry", async () => {
   });
   try {
     const run = new Client({ url, token: "test" }).run("first");
-    const empty = { staying_writes: [], unsettled: [], interrupted: [], replayed_failures: [] };
+    const empty = { staying_writes: [], unsettled: [], interrupted: [], replayed_failures: [], failed_once: [] };
     assert.deepEqual(await run.previewRetry(), { ...old, ...empty });
     assert.deepEqual((await run.previewRetry({ from: "pay#0", acceptChanges: true })).interrupted, ["b#0"]);
     const settle = { "pay#1": { execute: true }, "pay#2": { result: null } } as const;

@@ -29,7 +29,7 @@ class UnsettledStep(BaseModel):
 
 
 class ReplayedFailure(BaseModel):
-    """A failed step that a retry only replays, unless `execute` names it."""
+    """A failed step in the preview of a retry."""
 
     step: str
     name: str | None = None
@@ -53,6 +53,9 @@ class RetryPreview(BaseModel):
     interrupted: list[str] = Field(default_factory=list)
     """The `once` steps that would raise `OutcomeUnknown` unless they are settled."""
     replayed_failures: list[ReplayedFailure] = Field(default_factory=list)
+    """The failures that a retry only replays, unless `execute` names them."""
+    failed_once: list[ReplayedFailure] = Field(default_factory=list)
+    """The `once` steps that have failed with a known outcome. They execute again, unless `results` names them."""
 
 
 def settlements(execute: Iterable[str], results: Mapping[str, Any] | None) -> dict[str, Any]:

@@ -157,7 +157,8 @@ export class Run<Output = unknown, Chunk = unknown> {
     const request = { path: withQuery(`${this.#path}/retry`, query) };
     const preview = await this.#transport.json<Partial<RetryPreview>>(request, deadline);
     // A node may omit an empty list, and one of 0.5.0 lacks the last three.
-    return { staying_writes: [], unsettled: [], interrupted: [], replayed_failures: [], ...preview } as RetryPreview;
+    const empty = { staying_writes: [], unsettled: [], interrupted: [], replayed_failures: [], failed_once: [] };
+    return { ...empty, ...preview } as RetryPreview;
   }
 
   /** A new run that keeps the steps before the one that failed or stalled, or before `from`. */

@@ -133,6 +133,8 @@ export interface RetryPreview {
   interrupted: string[];
   /** The failures that a retry only replays, unless it settles them with `execute`. */
   replayed_failures: { step: string; name: string; error: string }[];
+  /** The `once` steps that have failed with a known outcome. They execute again, unless they get a `result`. */
+  failed_once: { step: string; name: string; error: string }[];
 }
 
 /** An event of a run or of one of its children. Pass `id` as `after` to continue from it. */
