@@ -10,8 +10,9 @@ final class Committer {
         case groups([GroupJob], done: @Sendable ([GroupAnswer]) -> Void)
         case recover(done: @Sendable (Result<[RecoveredGroup], StorageError>) -> Void)
         /// The states have just been flushed, so the entries that they were made from can go. The others move to the
-        /// tables, which then have everything up to the record that `done` is told.
-        case dropLogs(done: @Sendable (UInt64) -> Void)
+        /// tables, which then have everything up to the record that `done` is told. If `fits` refuses their size in
+        /// bytes, they stay where they are, and `done` gets nil.
+        case dropLogs(fits: @Sendable (Int) -> Bool, done: @Sendable (UInt64?) -> Void)
         /// Table files have everything up to this record.
         case shrinkJournal(through: UInt64, done: @Sendable () -> Void)
         case copy(String, done: @Sendable (Result<Void, StorageError>) -> Void)
@@ -114,11 +115,7 @@ final class Committer {
             case .recover(let done):
                 self.commit()
                 done(attempt { () throws(StorageError) in try self.recover() })
-            case .dropLogs(let done):
-                self.commit()
-                self.writer.flushed(0)
-                self.writer.showAll()
-                done(self.journal.last)
+            case .dropLogs(let fits, let done): done(self.dropLogs(ifRestFits: fits))
             case .shrinkJournal(let record, let done):
                 self.commit()
                 self.writer.record()
@@ -139,6 +136,16 @@ final class Committer {
             }
         }
         self.commit()
+    }
+
+    private func dropLogs(ifRestFits fits: (Int) -> Bool) -> UInt64? {
+        self.commit()
+        self.writer.flushed(0)
+        self.writer.record()
+        self.writer.show()
+        guard fits(self.writer.recentBytes) else { return nil }
+        self.writer.showAll()
+        return self.journal.last
     }
 
     private func add(_ jobs: [GroupJob], _ done: @escaping @Sendable ([GroupAnswer]) -> Void) {

@@ -27,6 +27,8 @@ final class CompactionGuard: Sendable {
     private let merge = Atomic(0)
     /// Whether the owner of the storage asks for surveys. A daemon begins that only after its recovery.
     let isAttended = Atomic(false)
+    /// Paused compactions stay paused until then. A node that cannot finish its recovery cannot delete anything either.
+    let isRecovered = Atomic(false)
     let isClosed = Atomic(false)
 
     /// - Parameter isPaused: whether the database was opened with its compactions paused.
@@ -59,13 +61,22 @@ final class CompactionGuard: Sendable {
                 survey.mergeBytes = Family.ofGroups.map(database.largestMergeBytes).max() ?? 0
                 self.merge.store(survey.mergeBytes, ordering: .relaxed)
             }
-            let mustPause = FreeSpace.bytes(at: database.path) < self.thresholds.pause(forMergeOf: survey.mergeBytes)
+            let mustPause =
+                survey.isPaused && !self.isRecovered.load(ordering: .relaxed)
+                || FreeSpace.bytes(at: database.path) < self.thresholds.pause(forMergeOf: survey.mergeBytes)
             if mustPause != survey.isPaused, database.pauseCompactions(mustPause) { survey.isPaused = mustPause }
         }
     }
 
+    /// Whether the disk has room for a flush of all tables and of so many further bytes.
+    ///
+    /// A flush may go below the floor, because it lets the journal shrink.
+    func canFlush(_ database: Database, adding bytes: Int, into freeBytes: Int) -> Bool {
+        min(freeBytes, FreeSpace.bytes(at: database.path)) > self.thresholds.flush + database.memtableBytes + bytes
+    }
+
     /// What a compaction must leave free, for the journal and the next flush.
-    func floorBytes(of database: Database) -> Int { self.thresholds.compaction + database.memtableBytes }
+    private func floorBytes(of database: Database) -> Int { self.thresholds.compaction + database.memtableBytes }
 
     /// Rewrites a table range by range. Returns false if a range did not fit; the others stay done.
     ///
@@ -90,6 +101,7 @@ final class CompactionGuard: Sendable {
 
     /// Interrupts a compaction before it fills the disk, and then returns false.
     private func fits(in database: Database, _ compact: () -> Void) -> Bool {
+        guard FreeSpace.bytes(at: database.path) > self.floorBytes(of: database) else { return false }
         let progress = Progress()
         let watch = Worker<Void>(name: "storage-watch") { _ in
             while !progress.isOver.load(ordering: .relaxed) {

@@ -10,6 +10,8 @@ public struct DiskThresholds: Equatable, Sendable {
     public let progress: Int
     /// Our own compactions are interrupted at this plus the size of the write buffers.
     public let compaction: Int
+    /// The journal is still emptied into the tables if that leaves so much.
+    public let flush: Int
 
     public init(reserve: Int) {
         self.warning = reserve * 2
@@ -17,6 +19,7 @@ public struct DiskThresholds: Equatable, Sendable {
         self.reserve = reserve
         self.progress = reserve / 2
         self.compaction = max(4 << 20, reserve / 16)
+        self.flush = self.compaction / 4
     }
 
     /// The reserve is a twentieth of the disk, within bounds, and never takes most of a small one.

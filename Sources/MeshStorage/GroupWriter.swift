@@ -60,6 +60,9 @@ struct GroupWriter: ~Copyable {
     /// The last record of which tables have everything, as soon as `show` has been called.
     var lastInTables: UInt64 { self.recent.oldest - 1 }
 
+    /// At most so much of the logs is in no table yet.
+    var recentBytes: Int { self.recent.byteCount }
+
     // MARK: What was found on the disk
 
     mutating func begin(_ group: GroupID, damaged error: StorageError) { self.damaged[group] = error }

@@ -61,6 +61,9 @@ struct RecentRecords {
         }
     }
 
+    /// The size of the records that still have an entry.
+    var byteCount: Int { self.records.reduce(0) { $0 + $1.changes.count } }
+
     func changes(of record: UInt64) -> [UInt8] { self.records[Int(record - self.oldest)].changes }
 
     /// Whether the journal has got `bytes` or more with the oldest record and since.

@@ -25,8 +25,8 @@ final class Reclaimer: Sendable {
     /// A request passes these in order, with a visit to the writing thread between them.
     private enum Stage: Sendable {
         case judge(Request)
-        /// The tables in memory have everything up to this record of the journal.
-        case flush(through: UInt64, Request)
+        /// The tables in memory have everything up to this record of the journal. It is nil if the logs did not fit.
+        case flush(through: UInt64?, writtenBytes: Int, Request)
         case compact(Request)
     }
 
@@ -36,6 +36,8 @@ final class Reclaimer: Sendable {
         var deadBytes: DeadSpace
         /// How much the journal had written at the last flush.
         var flushedAt = 0
+        /// Each try writes a small file, so a low disk waits after the logs did not fit.
+        var lowFlushDue = ContinuousClock.now
         /// When a low disk is compacted whatever the estimate says, which misses overwritten values.
         var sweepDue = ContinuousClock.now
         /// The last compaction did not fit, so the next waits for `sweepDue`.
@@ -54,15 +56,9 @@ final class Reclaimer: Sendable {
     private let writer: Worker<Committer.Job>
     private let activity: WriteActivity
     private let compactions: CompactionGuard
-    private let recentBytesMax: Int
 
-    /// - Parameter recentBytesMax: of the log entries that are in no table yet.
-    init(
-        _ database: Database, writer: Worker<Committer.Job>, activity: WriteActivity, compactions: CompactionGuard,
-        recentBytesMax: Int
-    ) {
+    init(_ database: Database, writer: Worker<Committer.Job>, activity: WriteActivity, compactions: CompactionGuard) {
         self.compactions = compactions
-        self.recentBytesMax = recentBytesMax
         self.writer = writer
         self.activity = activity
         let worker = Worker<Stage>(
@@ -89,16 +85,25 @@ final class Reclaimer: Sendable {
             let isFlushDue =
                 request.occasion == .flush
                 || [.quiet, .low].contains(request.occasion) && written - ledger.flushedAt >= Self.flushBytesMin
-            let needed =
-                self.compactions.floorBytes(of: database) + min(written - ledger.flushedAt, self.recentBytesMax)
-            guard !self.dueTables(request, database, &ledger).isEmpty || isFlushDue, request.freeBytes > needed else {
+            let fits: @Sendable (Int) -> Bool = { [compactions = self.compactions] in
+                compactions.canFlush(database, adding: $0, into: request.freeBytes)
+            }
+            let isPaused = request.occasion == .low && .now < ledger.lowFlushDue
+            guard !self.dueTables(request, database, &ledger).isEmpty || isFlushDue, !isPaused, fits(0) else {
                 return request.done(false)
             }
             self.compactions.adjust(database)
-            ledger.flushedAt = written
             demand { () throws(StorageError) in try database.flush([.groupState]) }
-            self.write(.dropLogs { self.submit(.flush(through: $0, request), of: request) }, for: request)
-        case .flush(let record, let request):
+            let job = Committer.Job.dropLogs(fits: fits) {
+                self.submit(.flush(through: $0, writtenBytes: written, request), of: request)
+            }
+            self.write(job, for: request)
+        case .flush(let record, let written, let request):
+            guard let record else {
+                ledger.lowFlushDue = .now + Self.sweepPause.least
+                return request.done(false)
+            }
+            ledger.flushedAt = written
             demand { () throws(StorageError) in try database.flush() }
             self.write(.shrinkJournal(through: record) { self.submit(.compact(request), of: request) }, for: request)
         case .compact(let request):

@@ -59,9 +59,7 @@ public final class RocksStorage: Storage {
         compactions.adjust(database)
         self.compactions = compactions
         self.surveyor = Worker(name: "storage-survey") { _ in compactions.follow(database) }
-        self.reclaimer = Reclaimer(
-            database, writer: self.writer, activity: activity, compactions: compactions,
-            recentBytesMax: limits.recentBytes)
+        self.reclaimer = Reclaimer(database, writer: self.writer, activity: activity, compactions: compactions)
         self.surveyor.submit(())
     }
 
@@ -158,7 +156,11 @@ extension RocksStorage: GroupStorage {
     public var isAwaited: Bool { self.writer.waiting > 0 }
 
     public func recover(done: @escaping @Sendable (Result<[RecoveredGroup], StorageError>) -> Void) {
-        if !self.writer.submit(.recover(done: done)) { done(.failure(Self.closed)) }
+        let job = Committer.Job.recover { [compactions] result in
+            compactions.isRecovered.store(true, ordering: .relaxed)
+            done(result)
+        }
+        if !self.writer.submit(job) { done(.failure(Self.closed)) }
     }
 
     public func lend(_ body: () -> Void) {

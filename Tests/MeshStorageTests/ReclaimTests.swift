@@ -94,6 +94,28 @@ import Testing
         }
     }
 
+    @Test("empties the journal with little room, unless entries that are still needed would not fit")
+    func littleRoom() async throws {
+        try await withDirectory { directory in
+            let path = directory + "/db"
+            let storage = try RocksStorage(directory: path, node: thisNode)
+            defer { storage.close() }
+            _ = try await storage.recover()
+            await storage.perform(Self.group, .create(.fresh(Self.group)))
+            let payload = [UInt8](repeating: 7, count: 1 << 20)
+            for index in 1...20 as ClosedRange<LogIndex> {
+                await storage.perform(Self.group, write(index, [entry(index, payload)]))
+            }
+            #expect(await self.reclaim(storage, freeBytes: 12 << 20) == false)
+            #expect(await storage.load(Self.group, 20...20) == [entry(20, payload)])
+
+            await storage.perform(Self.group, apply(19, []), .dropLog(through: 19))
+            #expect(await self.reclaim(storage, freeBytes: 12 << 20))
+            #expect(try self.mebibytes(in: path) == 1)
+            #expect(await storage.load(Self.group, 20...20) == [entry(20, payload)])
+        }
+    }
+
     @Test("does not rewrite the tables for a small gain")
     func little() async throws {
         try await withDirectory { directory in

@@ -250,6 +250,8 @@ class SmallDisks(MeshCase):
             return not clients.put(str(clients.count), MIB) and b"member alpha is full" in refusal()
 
         beta.wait_until("the mesh refuses data", is_full, PATIENCE, poll=0.5)
+        # Faster writes leave less. The journal then has the only space that the node can gain.
+        disk.fill(until=8 * MIB)
         clients.delete_share(0.9, kills=0)
         alpha.wait_until("the space is back", lambda: disk.free > 60 * MIB, PATIENCE)
         beta.wait_until("the mesh takes data again", lambda: clients.put("last", MIB))
