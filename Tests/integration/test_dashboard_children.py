@@ -140,6 +140,8 @@ class Children(BrowserCase):
         (self.mesh.folder / "fixed").touch()
         page = self.visit(f"runs/{failed}")
         self.button("Retry").click()
+        failure = page.get_by_role("dialog").get_by_role("group")
+        expect(failure).to_contain_text(re.compile("pay#0.*marked once.*the bank is closed.*Execute it again"))
         self.button("Retry run").click()
         self.button("Settle").click()
         dialog = page.get_by_role("dialog")

@@ -41,7 +41,9 @@ extension NodeAPI {
 
 extension RetryPreview {
     /// The steps that a person must or may settle in a retry of this run, each with its command.
-    func settlingLines(for run: String, atMost limit: Int = 5) -> [String] {
+    ///
+    /// - Parameter withFailedOnce: only a person can tell whether such a step has failed before or after its effect.
+    func settlingLines(for run: String, atMost limit: Int = 5, withFailedOnce: Bool = false) -> [String] {
         func labeled(_ label: String, _ value: JSONValue?) -> String { value.map { ", \(label) \($0.json)" } ?? "" }
         func commands(_ step: String) -> [String] {
             let (execute, result) = Self.options(settling: step)
@@ -72,23 +74,18 @@ extension RetryPreview {
                 "  to execute it again: meshnode runs retry \(run) \(Self.option("--execute", failure.step))",
             ])
         }
+        for failure in self.failedOnce ?? [] where withFailedOnce {
+            let option = Self.options(settling: failure.step).result
+            entries.append([
+                "step \(failure.step) is marked 'once', but has failed and would execute again: \(failure.error)",
+                "  if it took effect before that error: meshnode runs retry \(run) \(option)",
+            ])
+        }
         var lines = entries.prefix(limit).flatMap(\.self)
         if entries.count > limit {
             lines.append("'meshnode runs retry \(run) --dry-run' lists \(counted(entries.count - limit, "more step"))")
         }
         if entries.count > 1 { lines.append("a run is retried once, so give the options of all steps in one command") }
-        return lines.map { printable($0) }
-    }
-
-    /// Only a person can tell whether a step has raised its error before or after its effect.
-    func failedOnceLines(for run: String) -> [String] {
-        let lines = (self.failedOnce ?? []).flatMap { failure in
-            [
-                "step \(failure.step) is marked 'once', but has failed and would execute again: \(failure.error)",
-                "  if it took effect before that error: meshnode runs retry \(run) "
-                    + Self.options(settling: failure.step).result,
-            ]
-        }
         return lines.map { printable($0) }
     }
 

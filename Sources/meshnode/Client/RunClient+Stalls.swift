@@ -84,7 +84,7 @@ extension RunView {
     /// A command follows it. No other code ever attaches to a run of a deployed version.
     private var remedyForChangedCode: String {
         guard self.deploy != nil else { return "it continues when code that fits attaches; otherwise" }
-        let fact = "the run stays on its deployed version, so "
-        return fact + (self.undoing == true ? "end it" : "deploy code that fits, and then retry it")
+        let retry = "if the change was a mistake, deploy code that fits, and then retry it"
+        return "the run stays on its deployed version; " + (self.undoing == true ? "end it" : retry)
     }
 }

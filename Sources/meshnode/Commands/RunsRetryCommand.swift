@@ -91,7 +91,7 @@ struct RunsRetryCommand: DataDirectoryCommand {
                 let preview = try await node.previewRetry(of: id, from: self.from, acceptsChanges: self.acceptChanges)
                 let text = preview.value.text(of: self.from == nil ? "the retry" : "the fork", atMost: .max)
                 let lines =
-                    [text] + preview.value.failedOnceLines(for: id) + preview.value.settlingLines(for: id, atMost: .max)
+                    [text] + preview.value.settlingLines(for: id, atMost: .max, withFailedOnce: self.from == nil)
                 return try self.output.show(preview.bytes) { printLine(lines.joined(separator: "\n")) }
             }
             let earlier = try await node.decoded(RunView.self, NodeAPI.path(ofRun: id)).value

@@ -51,11 +51,11 @@ export const repeatedStepsOfMatching = (path, accepts) => following([accepts], a
 const shownValue = (title, data) => data != null && h("p.small", `${title}: `, h("code", format.text(data, 0)));
 
 /** The controls with which a person settles one step. A failure that is only replayed takes no result. */
-function decision({ step, name, input, reason, candidates = [], isFailure }) {
+function decision({ step, name, input, reason, candidates = [], isFailure, executes }) {
   const result = h("textarea", { hidden: true, "aria-label": `Result of ${step} as JSON`, placeholder: '"receipt 7"', spellcheck: "false", oninput: check });
   const choice = h("select", { "aria-label": `Decision on ${step}`, onchange: check },
-    h("option", { value: "" }, isFailure ? "Keep the failure" : "Leave it unsettled"),
-    h("option", { value: "execute" }, "Execute it"),
+    h("option", { value: "" }, executes ? "Execute it again" : isFailure ? "Keep the failure" : "Leave it unsettled"),
+    !executes && h("option", { value: "execute" }, "Execute it"),
     !isFailure && h("option", { value: "result" }, "It has happened with this result (JSON)"));
   function check() {
     result.hidden = choice.value !== "result";
@@ -80,11 +80,12 @@ export function settlements() {
   const option = h("label.option", matches, "Match by input: a step with another input is another effect, also in later retries");
   const element = h("div.stack.settlements", { hidden: true }, h("h3", "Steps to settle"),
     h("p.muted.small", "Look in the other system whether each step has happened. Only an admin or a worker of the agent may settle a step."), list, option);
-  function show({ unsettled = [], interrupted = [], replayed_failures: failures = [] }) {
+  function show({ unsettled = [], interrupted = [], replayed_failures: failures = [], failed_once: failedOnce = [] }) {
     const steps = [
       ...unsettled,
       ...interrupted.map((step) => ({ step, reason: "it was interrupted, and gets outcome_unknown unless you settle it" })),
       ...failures.map(({ step, name, error }) => ({ step, name, reason: `the retry only replays its failure: ${error}`, isFailure: true })),
+      ...failedOnce.map(({ step, name, error }) => ({ step, name, reason: `it is marked once, but has failed: ${error}`, executes: true })),
     ];
     keyed(list, [...Map.groupBy(steps, ({ step }) => step).values()].map(([first]) => first), ({ step }) => step, decision);
     element.hidden = !steps.length;

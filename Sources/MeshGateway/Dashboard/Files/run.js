@@ -60,7 +60,7 @@ function stallNotice({ id, stalled, undoing, deploy }) {
     ]);
   }
   const remedy = deploy
-    ? `The run stays on its deployed version. ${undoing ? "" : "Deploy code that fits. "}`
+    ? `The run stays on its deployed version. ${undoing ? "" : "If the change was a mistake, deploy code that fits. "}`
     : "It continues when code that fits attaches. ";
   return notice("bad", stalled.step ? `Stalled at ${stalled.step}` : "Stalled", [
     format.sentence(stalled.reason), h("br"),
