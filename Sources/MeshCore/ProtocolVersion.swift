@@ -6,7 +6,7 @@
 /// voter is bound, and could not read who does; 5 forgot idempotency keys at other times, took deadlines between partitions for times
 /// of its own clock, and could not read how full a mailbox is.
 ///
-/// Versions 7 to 12 have the layouts of 6, and add the `MeshVersion` of the same name. A node speaks an older version until
+/// Versions 7 to 13 have the layouts of 6, and add the `MeshVersion` of the same name. A node speaks an older version until
 /// its mesh uses what a newer one adds.
 public enum ProtocolVersion {
     public static let extensions: UInt8 = 7
@@ -15,6 +15,7 @@ public enum ProtocolVersion {
     public static let fourthRunFormat: UInt8 = 10
     public static let fifthRunFormat: UInt8 = 11
     public static let sixthRunFormat: UInt8 = 12
-    public static let current = Self.sixthRunFormat
+    public static let reliableActors: UInt8 = 13
+    public static let current = Self.reliableActors
     public static let spoken: ClosedRange<UInt8> = 6...current
 }

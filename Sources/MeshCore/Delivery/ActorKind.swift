@@ -18,6 +18,9 @@ public struct ActorKind: Hashable, Sendable {
     public var idleAfter: Duration?
     /// Nil for programs, which share the node's limit on processes.
     public var pool: ActivationPool?
+    /// The node's own code sends its messages and handles their loss, so it gets neither dead letters for unheard
+    /// errors nor long replies under keys.
+    public var isSystem = false
 
     public static let noTurnLimit = Duration.seconds(366 * 86_400)
 
@@ -57,11 +60,14 @@ public protocol ActorKinds: Sendable {
     func kind(of path: ActorPath) throws(MeshError) -> ActorKind
     /// Whether the log may hold commands that need `MeshVersion.extensions`.
     var usesExtensions: Bool { get }
+    /// Whether the log may hold commands that need `MeshVersion.reliableActors`.
+    var usesReliableActors: Bool { get }
     /// No timer fires meanwhile.
     var isPaused: Bool { get }
 }
 
 extension ActorKinds {
     public var usesExtensions: Bool { false }
+    public var usesReliableActors: Bool { false }
     public var isPaused: Bool { false }
 }

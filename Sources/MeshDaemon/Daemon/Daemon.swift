@@ -394,7 +394,7 @@ package struct Daemon: Sendable {
         let formats: KeyValuePairs<UInt16, DataDirectory.Format> = [
             MeshVersion.partitionKeys: .partitionKeys, MeshVersion.thirdRunFormat: .thirdRunFormat,
             MeshVersion.fourthRunFormat: .fourthRunFormat, MeshVersion.fifthRunFormat: .fifthRunFormat,
-            MeshVersion.sixthRunFormat: .sixthRunFormat,
+            MeshVersion.sixthRunFormat: .sixthRunFormat, MeshVersion.reliableActors: .reliableActors,
         ]
         for (version, format) in formats {
             while self.runtime.meshVersion < version { try await Task.sleep(for: .milliseconds(100)) }

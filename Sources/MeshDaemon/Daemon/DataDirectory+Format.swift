@@ -11,9 +11,10 @@ extension DataDirectory {
         case fourthRunFormat
         case fifthRunFormat
         case sixthRunFormat
+        case reliableActors
     }
 
-    private static let format = Format.sixthRunFormat.rawValue
+    private static let format = Format.reliableActors.rawValue
 
     /// Holds the format and the version of the program that first wrote it, as in `1 0.1.0`.
     private var formatFile: String { self.path + "/format" }

@@ -73,7 +73,7 @@ extension DataDirectory {
             defer { storage.close() }
             try await backup.install(on: identity.id, in: storage, paused: paused, showing: &scan)
         }
-        try self.record(.sixthRunFormat)
+        try self.record(.reliableActors)
         _ = try self.raiseBootEpoch(mayBegin: true)
         try self.remember(members: MembersFile.encode([]))
         try self.retire(kept.all, besides: [])

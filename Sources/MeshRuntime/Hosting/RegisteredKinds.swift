@@ -10,6 +10,7 @@ struct RegisteredKinds: ActorKinds {
     let installed: InstalledExtensions
 
     var usesExtensions: Bool { self.installed.gate.isOpen }
+    var usesReliableActors: Bool { self.installed.gate.version >= MeshVersion.reliableActors }
     var isPaused: Bool { self.definitions.isPaused }
 
     /// In a paused mesh nobody answers for a hosted actor, so its mailbox waits as if it had no definition.
@@ -26,7 +27,10 @@ struct RegisteredKinds: ActorKinds {
     private func definedKind(of path: ActorPath) throws(MeshError) -> ActorKind {
         switch try self.target(of: path) {
         case .builtIn: return ActorKind(isInline: true)
-        case .installed(let kind): return ActorKind(kind)
+        case .installed(let installed):
+            var kind = ActorKind(installed)
+            kind.isSystem = true
+            return kind
         case .defined(let applied, let definition):
             var kind =
                 switch definition.handler {

@@ -8,7 +8,14 @@ struct TestKinds: ActorKinds {
     var retry = RetryPolicy.standard
     var revision: UInt64 = 0
     var usesExtensions = false
+    var usesReliableActors = true
     let changes = KindChanges()
+
+    private static var system: ActorKind {
+        var kind = ActorKind(isInline: true)
+        kind.isSystem = true
+        return kind
+    }
 
     func kind(of path: ActorPath) throws(MeshError) -> ActorKind {
         let name = path.segments.first.map(String.init) ?? ""
@@ -21,6 +28,7 @@ struct TestKinds: ActorKinds {
             ActorKind(
                 isInline: false, mailboxLimit: self.mailboxLimit, retry: self.retry, isPlaced: true, isMobile: true,
                 revision: self.revision + self.changes.revision)
+        case "system": Self.system
         default: throw MeshError(.notFound, "nobody is at \(path)")
         }
     }

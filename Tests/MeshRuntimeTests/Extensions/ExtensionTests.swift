@@ -153,9 +153,9 @@ import Testing
             let refusal = await code { _ = try await first.runtime.apply([try agentDefinition("a")]) }
             #expect(refusal?.code == .unavailable && refusal?.message.hasSuffix("node2") == true)
             #expect(await code { try await first.runtime.delete(definition: "agent/a") }?.code == .unavailable)
-            #expect(first.runtime.protocols == 6...12)
+            #expect(first.runtime.protocols == 6...13)
             mesh.setVersion(MeshVersion.extensions, of: old)
-            try await eventually("both know") { [first, second].allSatisfy { $0.runtime.protocols == 7...12 } }
+            try await eventually("both know") { [first, second].allSatisfy { $0.runtime.protocols == 7...13 } }
             #expect(first.runtime.meshVersion < MeshVersion.partitionKeys)
             mesh.setVersion(MeshVersion.partitionKeys, of: old)
             try await eventually("both use keys of partitions") {
@@ -165,7 +165,7 @@ import Testing
             await second.stop()
             await first.stop()
             let again = try await TestNode(2, in: mesh, directory: directory)
-            #expect(again.runtime.protocols == 8...12 && again.runtime.definition(named: "agent/a") != nil)
+            #expect(again.runtime.protocols == 8...13 && again.runtime.definition(named: "agent/a") != nil)
             await again.stop()
         }
     }

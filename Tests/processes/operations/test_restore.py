@@ -57,7 +57,7 @@ for line in sys.stdin:
 class Pipes(NodeCase):
     def setUp(self):
         self.mesh.wait_replicas()
-        wait_until("the mesh has its version", lambda: (self.node.data / "format").read_text().split()[0] == "6")
+        wait_until("the mesh has its version", lambda: (self.node.data / "format").read_text().split()[0] == "7")
 
     def backup(self, *flags, **options):
         return binary(self.mesh, "backup", "--data", self.node.data, "-", *flags, **options)

@@ -52,7 +52,7 @@ public typealias WallMilliseconds = UInt64
 
 public enum MeshVersion {
     /// The highest version of log entries that this program understands.
-    public static let entries = Self.sixthRunFormat
+    public static let entries = Self.reliableActors
     /// Adds named definitions, prefixed definition keys, and the frames of services.
     public static let extensions: UInt16 = 2
     /// Adds keys that belong to a partition, and that any turn in it may write.
@@ -65,9 +65,13 @@ public enum MeshVersion {
     public static let fifthRunFormat: UInt16 = 6
     /// Adds what a retry recognizes steps by, and the entries of its table. An older member could not read such a journal.
     public static let sixthRunFormat: UInt16 = 7
+    /// Adds dead letters for unheard errors, counts of errors, and long replies under keys. An older member could not
+    /// apply such entries.
+    public static let reliableActors: UInt16 = 8
 
     /// The highest version of log entries that a node with these protocol versions understands.
     public static func supported(by protocols: ClosedRange<UInt8>) -> UInt16 {
+        if protocols.upperBound >= ProtocolVersion.reliableActors { return Self.reliableActors }
         if protocols.upperBound >= ProtocolVersion.sixthRunFormat { return Self.sixthRunFormat }
         if protocols.upperBound >= ProtocolVersion.fifthRunFormat { return Self.fifthRunFormat }
         if protocols.upperBound >= ProtocolVersion.fourthRunFormat { return Self.fourthRunFormat }
