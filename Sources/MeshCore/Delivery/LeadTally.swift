@@ -29,5 +29,5 @@ public enum LeadNote: Hashable, Sendable {
     case retried(ActorPath, MessageID, attempts: Int, reason: String)
     case deadLetter(ActorPath, MessageID, reason: String)
     /// The handler answered with an error, and no sender waits for the answer.
-    case unheardError(ActorPath, MessageID, reason: String)
+    case unheardError(ActorPath, MessageID, reason: String, isDeadLetter: Bool)
 }

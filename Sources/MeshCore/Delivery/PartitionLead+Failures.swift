@@ -16,6 +16,11 @@ extension PartitionLead {
         error.accepted = .yes
         let attempt = self.attempts(of: source, at: path, over: state) + 1
         switch slot.kind.retry.decide(failure, attempt: attempt, series: slot.failures, random: &self.random) {
+        case .answer where source.envelope.kind != .ask && !slot.kind.isSystem:
+            // The handler works, so the actor neither pauses nor backs off.
+            slot.failures = 0
+            let disposition: Failure.Disposition = self.kinds.usesReliableActors ? .unheardError : .deadLetter
+            self.fail(source, at: path, error, disposition, pause: .zero, at: context.now)
         case .answer:
             self.noteIfUnheard(error, about: source, at: path, into: &effects)
             self.commit(
@@ -37,7 +42,7 @@ extension PartitionLead {
         _ error: MeshError, about source: TurnSource, at path: ActorPath, into effects: inout Effects
     ) {
         guard source.envelope.kind != .ask else { return }
-        effects.put(.noted(.unheardError(path, source.envelope.message.id, reason: error.message)))
+        effects.put(.noted(.unheardError(path, source.envelope.message.id, reason: error.message, isDeadLetter: false)))
     }
 
     private func attempts(of source: TurnSource, at path: ActorPath, over state: PartitionState) -> Int {
@@ -53,7 +58,7 @@ extension PartitionLead {
             path: path, activation: self.slots[path]?.activation?.id, error: error, disposition: disposition,
             pause: pause)
         // From now on, and until the log knows of it, no later message of the same sender runs before this one.
-        if self.limits.flaw != .failureOvertaken { self.pause(path, until: now + pause) }
+        if self.limits.flaw != .failureOvertaken, disposition != .unheardError { self.pause(path, until: now + pause) }
         switch source {
         case .waiting(let message):
             self.slots[path]?.failing += 1
@@ -147,7 +152,11 @@ extension PartitionLead {
             self.tally.deadLetters += 1
             self.tally.deadLettersDropped += UInt64(dropped.count)
             self.tally.ended(.failed(failure.error))
-            effects.put(.noted(.deadLetter(failure.path, id, reason: failure.error.message)))
+            let (path, reason) = (failure.path, failure.error.message)
+            let note: LeadNote =
+                failure.disposition == .unheardError
+                ? .unheardError(path, id, reason: reason, isDeadLetter: true) : .deadLetter(path, id, reason: reason)
+            effects.put(.noted(note))
         case .expired: self.tally.expired += 1
         case .notQueued, .staleToken, .tooManyRetries: break
         }

@@ -1,7 +1,7 @@
 /// What becomes of a message whose turn failed: the first rule that matches the failure decides, and behind the rules of
 /// a definition stand those of `standard`.
 ///
-/// An error that a handler answers, and that no rule names, is no failure: it is the answer.
+/// A handler's error that no rule names is not retried. It is the answer, or a dead letter if no sender waits.
 public struct RetryPolicy: Hashable, Sendable {
     public struct Rule: Hashable, Sendable {
         /// That it matches; none are all.

@@ -12,10 +12,12 @@ public struct DeadLetterRecord: Hashable, Sendable {
     public var wallClock: UInt64
     /// The size of the encoded envelope.
     public var byteCount: UInt64
+    /// The handler answered with an error that no retry rule matched, and no sender waited for it.
+    public var isUnheardError: Bool
 
     public init(
         path: ActorPath, id: MessageID, sender: String, reason: String, failures: UInt16, wallClock: UInt64,
-        byteCount: UInt64
+        byteCount: UInt64, isUnheardError: Bool = false
     ) {
         self.path = path
         self.id = id
@@ -24,6 +26,7 @@ public struct DeadLetterRecord: Hashable, Sendable {
         self.failures = failures
         self.wallClock = wallClock
         self.byteCount = byteCount
+        self.isUnheardError = isUnheardError
     }
 
     public func encoded() -> [UInt8] {
@@ -35,6 +38,7 @@ public struct DeadLetterRecord: Hashable, Sendable {
         writer.write(self.failures)
         writer.write(self.wallClock)
         writer.write(self.byteCount)
+        if self.isUnheardError { writer.write(1 as UInt8) }
         return writer.bytes
     }
 
@@ -47,37 +51,59 @@ public struct DeadLetterRecord: Hashable, Sendable {
         self.failures = try reader.read()
         self.wallClock = try reader.read()
         self.byteCount = try reader.read()
+        self.isUnheardError = reader.remaining > 0
+        if self.isUnheardError, try reader.read(UInt8.self) != 1 { throw WireError(.invalidValue, at: bytes.count - 1) }
         try reader.end()
     }
 }
 
-/// Which dead letters there are: the youngest, up to a number and a size.
+/// The index of a partition's dead letters. It keeps the newest, up to a number and a size.
+///
+/// Unheard errors have a quota of their own. A handler can make them as fast as it gets messages, and would otherwise
+/// evict the messages that have used all their attempts.
 struct DeadLetterTable: Sendable {
     struct Entry: Sendable {
         var number: UInt64
         var path: ActorPath
         var byteCount: UInt64
+        var isUnheardError: Bool
+    }
+
+    private struct Usage: Sendable {
+        var count = 0
+        var byteCount: UInt64 = 0
     }
 
     /// By number.
     private var entries: Deque<Entry> = []
-    private(set) var byteCount: UInt64 = 0
+    private var unheardErrors = Usage()
+    private var others = Usage()
 
     var count: Int { self.entries.count }
+    var byteCount: UInt64 { self.unheardErrors.byteCount + self.others.byteCount }
 
-    mutating func append(_ entry: Entry) {
+    private subscript(ofUnheardErrors isUnheardError: Bool) -> Usage {
+        get { isUnheardError ? self.unheardErrors : self.others }
+        set { if isUnheardError { self.unheardErrors = newValue } else { self.others = newValue } }
+    }
+
+    mutating func append(_ record: DeadLetterRecord, as number: UInt64) {
+        let entry = Entry(
+            number: number, path: record.path, byteCount: record.byteCount, isUnheardError: record.isUnheardError)
         precondition(
             self.entries.last.map { $0.number < entry.number } ?? true, "dead letter \(entry.number) is not new")
         self.entries.append(entry)
-        self.byteCount += entry.byteCount
+        self[ofUnheardErrors: entry.isUnheardError].count += 1
+        self[ofUnheardErrors: entry.isUnheardError].byteCount += entry.byteCount
     }
 
-    /// The oldest, if they are more than may be kept.
-    mutating func popOverflow(countMax: Int, bytesMax: UInt64) -> UInt64? {
-        guard self.entries.count > 1, self.entries.count > countMax || self.byteCount > bytesMax,
-            let oldest = self.entries.popFirst()
+    /// Removes the oldest letter of a quota that is exceeded, and returns its number.
+    mutating func popOverflow(ofUnheardErrors isUnheardError: Bool, countMax: Int, bytesMax: UInt64) -> UInt64? {
+        let usage = self[ofUnheardErrors: isUnheardError]
+        guard usage.count > 1, usage.count > countMax || usage.byteCount > bytesMax,
+            let oldest = self.entries.first(where: { $0.isUnheardError == isUnheardError })
         else { return nil }
-        self.byteCount -= oldest.byteCount
+        _ = self.remove(oldest.number)
         return oldest.number
     }
 
@@ -95,8 +121,9 @@ struct DeadLetterTable: Sendable {
     /// False if there is none.
     mutating func remove(_ number: UInt64) -> Bool {
         guard let place = self.place(of: number) else { return false }
-        self.byteCount -= self.entries[place].byteCount
-        self.entries.remove(at: place)
+        let entry = self.entries.remove(at: place)
+        self[ofUnheardErrors: entry.isUnheardError].count -= 1
+        self[ofUnheardErrors: entry.isUnheardError].byteCount -= entry.byteCount
         return true
     }
 

@@ -102,6 +102,9 @@ public struct Failure: Hashable, Sendable {
         /// It stays where it is, and nobody tries it for so many milliseconds.
         case retry(after: UInt64)
         case deadLetter
+        /// The handler answered with an error, and no sender waits for it. The message becomes a dead letter under a
+        /// quota of its own. It needs `MeshVersion.reliableActors`.
+        case unheardError
         /// Its deadline has passed. If it was never tried, its idempotency key is free again: of one that was, nobody knows what it
         /// has done outside of the mesh.
         case expired(wasTried: Bool)

@@ -10,6 +10,7 @@ public struct PartitionRules: Sendable {
     public var sessionsMax = 4_096
     /// The maximum size of a reply that is kept as the outcome for an idempotency key.
     public var keptReplyBytesMax = 4_096
+    /// Unheard errors have these two limits to themselves, and so do all other dead letters.
     public var deadLettersMax = 1_000
     public var deadLetterBytesMax: UInt64 = 16 << 20
     /// Gaps in one lane of a mailbox: how far out of order a reentrant actor may consume.

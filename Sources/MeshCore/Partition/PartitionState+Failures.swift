@@ -21,7 +21,7 @@ extension PartitionState {
         case .retry(let wait):
             guard self.postpone(consumption.offset, of: path, by: wait) else { return .tooManyRetries }
             return .retrying(attempts: Int(failures) + 1)
-        case .deadLetter:
+        case .deadLetter, .unheardError:
             // The last try is among them: of a host that did not live to tell, its grant says so.
             let last = UInt16(max(1, trial?.grants ?? 0))
             let outcome = self.bury(
@@ -71,15 +71,16 @@ extension PartitionState {
         let number = self.totals.nextDeadLetter
         let record = DeadLetterRecord(
             path: failure.path, id: envelope.message.id, sender: envelope.message.sender, reason: failure.reason,
-            failures: failures, wallClock: wallClock, byteCount: UInt64(body.count))
+            failures: failures, wallClock: wallClock, byteCount: UInt64(body.count),
+            isUnheardError: failure.disposition == .unheardError)
         self.totals.nextDeadLetter += 1
-        self.deadLetters.append(
-            DeadLetterTable.Entry(number: number, path: failure.path, byteCount: record.byteCount))
+        self.deadLetters.append(record, as: number)
         self.buffer.put(PartitionKeys.deadLetter(number), record.encoded(), isNew: true)
         self.buffer.put(PartitionKeys.deadLetterBody(number), body, isNew: true)
         var dropped: [UInt64] = []
         while let oldest = self.deadLetters.popOverflow(
-            countMax: self.rules.deadLettersMax, bytesMax: self.rules.deadLetterBytesMax)
+            ofUnheardErrors: record.isUnheardError, countMax: self.rules.deadLettersMax,
+            bytesMax: self.rules.deadLetterBytesMax)
         {
             self.deleteDeadLetter(oldest)
             dropped.append(oldest)

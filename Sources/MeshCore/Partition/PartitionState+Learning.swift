@@ -71,8 +71,7 @@ extension PartitionState {
         case (.deadLetter, let value?):
             let record = try DeadLetterRecord(decoding: value)
             let number = try key.afterKind { reader throws(WireError) in try reader.read(UInt64.self) }
-            self.deadLetters.append(
-                DeadLetterTable.Entry(number: number, path: record.path, byteCount: record.byteCount))
+            self.deadLetters.append(record, as: number)
         default:
             if let value { try Self.check(value, kind) }
             self.buffer.learn(key, value)
@@ -153,7 +152,7 @@ private struct Needs {
             self.add(failure.consumption)
             switch failure.disposition {
             case .retry, .expired(wasTried: true): break
-            case .deadLetter: self.add(PartitionKeys.message(failure.path, failure.consumption.offset))
+            case .deadLetter, .unheardError: self.add(PartitionKeys.message(failure.path, failure.consumption.offset))
             case .expired(wasTried: false):
                 if let key = failure.consumption.key { self.freed.append(PartitionKeys.idempotencyKey(key)) }
             }

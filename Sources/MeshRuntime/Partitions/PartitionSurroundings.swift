@@ -235,11 +235,12 @@ final class PartitionSurroundings: Sendable {
             self.logger.warning(
                 "a turn failed; its message is tried again",
                 metadata: ["path": "\(path)", "message": "\(id)", "attempt": "\(attempts)", "reason": "\(reason)"])
-        case .unheardError(let path, let id, let reason):
+        case .unheardError(let path, let id, let reason, let isDeadLetter):
             let now = self.clock().now
             guard self.parts.withLock({ $0.errorLog.allows(at: now) }) else { return }
+            let fate = isDeadLetter ? "; its message is a dead letter now" : ""
             self.logger.warning(
-                "an actor answered with an error, and no sender waits for it",
+                "an actor answered with an error, and no sender waits for it\(fate)",
                 metadata: ["path": "\(path)", "message": "\(id)", "reason": "\(reason)"])
         case .deadLetter(let path, let id, let reason):
             self.logger.error(

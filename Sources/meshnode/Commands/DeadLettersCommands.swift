@@ -10,7 +10,8 @@ struct DeadLettersCommand: AsyncParsableCommand {
         discussion: """
             A message becomes a dead letter when it has used all attempts of its actor's retry policy, or when three \
             activations were lost before processing it. A caller that waits for the reply gets an error. Each \
-            partition keeps its newest 1000 dead letters.
+            partition keeps its newest 1000 dead letters. A message that nobody waits for also becomes a dead letter \
+            if its handler answers with an error that no retry rule matches. Each partition keeps another 1000 of those.
             """,
         subcommands: [
             DeadLettersListCommand.self, DeadLettersShowCommand.self, DeadLettersReplayCommand.self,

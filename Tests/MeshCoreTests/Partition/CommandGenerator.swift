@@ -184,7 +184,7 @@ struct CommandGenerator {
         let disposition: Failure.Disposition =
             switch self.number(0...2) {
             case 0: .retry(after: 5)
-            case 1: .deadLetter
+            case 1: self.chance(50) ? .deadLetter : .unheardError
             default: .expired(wasTried: self.chance(30))
             }
         return Failure(

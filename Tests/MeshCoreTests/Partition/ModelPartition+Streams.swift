@@ -30,10 +30,12 @@ extension ModelPartition {
             self.remove(failure.consumption, of: path)
             if !wasTried { self.free(failure.consumption) }
             return .expired
-        case .deadLetter:
+        case .deadLetter, .unheardError:
             let last = max(1, self.actors[path]?.grants[failure.consumption.offset] ?? 0)
             let outcome = self.bury(
-                DeadLetter(number: 0, path: path, envelope: waiting.envelope, failures: failures + last))
+                DeadLetter(
+                    number: 0, path: path, envelope: waiting.envelope, failures: failures + last,
+                    isUnheardError: failure.disposition == .unheardError))
             self.remove(failure.consumption, of: path)
             return outcome
         }
@@ -51,12 +53,12 @@ extension ModelPartition {
         self.deadLetters.append(letter)
         self.deadLetters[self.deadLetters.count - 1].number = self.deadLettersEver
         var dropped: [UInt64] = []
-        while self.deadLetters.count > 1,
-            self.deadLetters.count > self.rules.deadLettersMax
-                || self.deadLetters.reduce(0, { $0 + UInt64($1.envelope.encoded().count) })
-                    > self.rules.deadLetterBytesMax
+        while case let alike = self.deadLetters.filter({ $0.isUnheardError == letter.isUnheardError }), alike.count > 1,
+            alike.count > self.rules.deadLettersMax
+                || alike.reduce(0, { $0 + UInt64($1.envelope.encoded().count) }) > self.rules.deadLetterBytesMax
         {
-            dropped.append(self.deadLetters.removeFirst().number)
+            dropped.append(alike[0].number)
+            self.deadLetters.removeAll { $0.number == alike[0].number }
         }
         return .deadLetter(self.deadLettersEver, dropped: dropped)
     }

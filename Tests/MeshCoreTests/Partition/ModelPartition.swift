@@ -27,6 +27,7 @@ struct ModelPartition {
         var path: ActorPath
         var envelope: Envelope
         var failures: Int
+        var isUnheardError: Bool
     }
 
     var rules: PartitionRules

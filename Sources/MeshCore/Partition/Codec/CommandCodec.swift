@@ -169,6 +169,7 @@ extension WireWriter {
             self.write(milliseconds)
         case .deadLetter: self.write(2 as UInt8)
         case .expired(let wasTried): self.write((wasTried ? 3 : 4) as UInt8)
+        case .unheardError: self.write(5 as UInt8)
         }
         self.write(failure.outbox)
     }
@@ -260,6 +261,7 @@ extension WireReader {
         case 2: disposition = .deadLetter
         case 3: disposition = .expired(wasTried: true)
         case 4: disposition = .expired(wasTried: false)
+        case 5: disposition = .unheardError
         default: throw WireError(.unknownKind, at: start)
         }
         return Failure(

@@ -1,0 +1,95 @@
+import MeshCore
+import Testing
+
+@Suite("Errors that no retry rule matches") struct LeadErrorTests {
+    private static let error = TurnReport.End.failed(
+        FailureType("no_funds"), MeshError(.handlerFailed, "no_funds: too low", accepted: .yes))
+
+    /// A group whose actors fail on every message but those with the body 2.
+    private func group(_ kinds: TestKinds = TestKinds()) -> LeadGroup {
+        let group = LeadGroup.ready(kinds: kinds)
+        group.handler = { order, _ in order.envelope.message.body == [2] ? .finished(TurnResult()) : Self.error }
+        return group
+    }
+
+    private func runAll(_ group: LeadGroup) {
+        group.settle()
+        while let run = group.hosted.first {
+            group.finish(run)
+            group.settle()
+        }
+    }
+
+    private func letters(of group: LeadGroup) throws -> [DeadLetterRecord] {
+        try group.nodes[0].replica.disk.range(PartitionKeys.deadLetters).map { try DeadLetterRecord(decoding: $0.value) }
+    }
+
+    @Test("a sent message is kept, and the next one runs without a pause", arguments: ["/inline/a", "/hosted/a"])
+    func sent(to actor: String) throws {
+        let group = self.group()
+        group.send(1, to: actor)
+        group.send(2, to: actor)
+        self.runAll(group)
+        #expect(group.ran == [1, 2])
+        let letters = try self.letters(of: group)
+        #expect(letters.map(\.id) == [id(1)] && letters.map(\.isUnheardError) == [true])
+        #expect(letters.first?.reason == "no_funds: too low" && letters.first?.failures == 1)
+        #expect(group.record(of: actor)?.isBusy != true)
+    }
+
+    @Test("a timer's tick, a reply and a failure are kept too", arguments: [Envelope.Kind.timer, .reply, .failure])
+    func others(kind: Envelope.Kind) throws {
+        let group = self.group()
+        group.inject([.enqueue(Enqueue(Letter(path("/hosted/a"), Envelope(Message(id: id(1), body: []), kind: kind))))])
+        self.runAll(group)
+        #expect(try self.letters(of: group).map(\.id) == [id(1)])
+    }
+
+    @Test("the actor that sent the message hears of it, and its own error ends the exchange") func sender() throws {
+        let group = self.group()
+        let envelope = Envelope(Message(id: id(1), body: [1]), replyTo: path("/hosted/sender"))
+        group.inject([.enqueue(Enqueue(Letter(path("/hosted/a"), envelope)))])
+        self.runAll(group)
+        #expect(group.runs.map(\.order.envelope.kind) == [.tell, .failure])
+        #expect(try self.letters(of: group).map(\.path) == [path("/hosted/a"), path("/hosted/sender")])
+    }
+
+    @Test("a caller gets the error, and nothing is kept") func called() throws {
+        let group = self.group()
+        group.call(1, to: "/hosted/a")
+        self.runAll(group)
+        #expect(group.error(to: 1)?.message == "no_funds: too low")
+        #expect(try self.letters(of: group).isEmpty)
+    }
+
+    @Test("the node's own actors get no dead letter") func system() throws {
+        let group = self.group()
+        group.send(1, to: "/system/a")
+        self.runAll(group)
+        #expect(try group.ran == [1] && self.letters(of: group).isEmpty)
+    }
+
+    @Test("beside an older member, the message is an ordinary dead letter") func olderMember() throws {
+        let group = self.group(TestKinds(usesReliableActors: false))
+        group.send(1, to: "/hosted/a")
+        group.send(2, to: "/hosted/a")
+        self.runAll(group)
+        #expect(try group.ran == [1, 2] && self.letters(of: group).map(\.isUnheardError) == [false])
+    }
+
+    @Test("a flood of them evicts no other dead letter, and does not slow the retry of a crash") func flood() throws {
+        let crash = TurnReport.End.failed(.crashed, MeshError(.handlerFailed, "it died"))
+        let backoff = Backoff(.exponential(thousandths: 2000), first: .milliseconds(10), max: .seconds(30))
+        let group = self.group(TestKinds(retry: RetryPolicy([.init([.crashed], attemptsMax: 2, backoff: backoff)])))
+        let last = UInt64(PartitionRules().deadLettersMax) + 10
+        group.handler = { order, _ in [1, last].contains(order.envelope.message.id.low) ? crash : Self.error }
+        for number in 1...last {
+            group.send(number, to: "/inline/a")
+            group.settle()
+            if number == 1 || number == last { group.pass(.milliseconds(50)) }
+        }
+        let letters = try self.letters(of: group)
+        #expect(letters.filter { !$0.isUnheardError }.map(\.id) == [id(1), id(last)])
+        #expect(letters.filter(\.isUnheardError).map(\.id) == (10..<last).map(id))
+    }
+}
