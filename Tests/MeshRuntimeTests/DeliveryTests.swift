@@ -101,7 +101,7 @@ private final class Seen: Sendable {
         }
     }
 
-    @Test("an error is the reply of its key too; a long reply is not kept, and says so") func keptOutcomes()
+    @Test("an error is the reply of its key too, and so is a long reply") func keptOutcomes()
         async throws
     {
         try await withNode { node in
@@ -112,11 +112,10 @@ private final class Seen: Sendable {
             let count = PartitionRules().keptReplyBytesMax + 1
             let long = OutgoingMessage(
                 path: path("/meshnode/echo/a"), body: Array(repeating: 1, count: count), idempotencyKey: "k")
+            try await eventually("the mesh has its version") { node.runtime.meshVersion == MeshVersion.entries }
             let whole = try await node.runtime.call(long)
             #expect(whole.body.count == count)
-            let again = await code { _ = try await node.runtime.call(long) }
-            #expect(again?.code == .tooLarge)
-            #expect(again?.accepted == .yes)
+            #expect(try await node.runtime.call(long).body == whole.body)
         }
     }
 

@@ -53,6 +53,8 @@ struct PendingTurn: Sendable {
     var activation: ActivationID
     var source: TurnSource
     var outcome: Outcome
+    /// The outcome as the log gets it; nil if nobody can ask for it again.
+    var recorded: Outcome?
     /// Its fence is known when it is proposed.
     var turn: Turn
 
@@ -64,6 +66,7 @@ struct PendingTurn: Sendable {
         for event in self.turn.events { bytes += event.count + 8 }
         if case .arrival(let arrival) = self.source { bytes += arrival.byteCount + 128 }
         if case .reply(let reply) = self.outcome { bytes += min(reply.count, keptReplyBytesMax) }
+        if case .reply(let reply)? = self.recorded { bytes += max(reply.count - keptReplyBytesMax, 0) }
         return bytes
     }
 }
@@ -89,7 +92,7 @@ final class PendingFailure: Sendable {
     }
 }
 
-/// A longer reply is not kept for those who ask again.
+/// A longer reply goes into the log only under an idempotency key.
 let keptReplyBytesMax = 4_096
 
 extension Outcome {

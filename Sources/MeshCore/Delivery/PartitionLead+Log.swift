@@ -157,11 +157,7 @@ extension PartitionLead {
         var proposed = pending
         proposed.turn = turn
         guard case .arrival(let arrival) = pending.source else { return (.turn(proposed), .turn(turn)) }
-        let outcome = arrival.letter.envelope.recorded(pending.outcome)
-        return (
-            .turn(proposed),
-            .enqueueAndTurn(arrival.enqueue, outcome: outcome, turn)
-        )
+        return (.turn(proposed), .enqueueAndTurn(arrival.enqueue, outcome: pending.recorded, turn))
     }
 
     func activation(of turn: PendingTurn) -> Activation? {

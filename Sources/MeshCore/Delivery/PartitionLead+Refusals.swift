@@ -58,7 +58,8 @@ extension PartitionLead {
         }
         let number = self.number()
         self.readings[number] = .keys(self.refused)
-        effects.read(number, self.refused.map { .key(PartitionKeys.idempotencyKey($0.key)) })
+        let keys = self.refused.map(\.key)
+        effects.read(number, (keys.map(PartitionKeys.idempotencyKey) + keys.map(PartitionKeys.longReply)).map { .key($0) })
         self.refused = []
     }
 
@@ -67,8 +68,9 @@ extension PartitionLead {
         into effects: inout Effects
     ) {
         self.isLookingUp = false
-        for (request, entries) in zip(refused, answers) {
-            let record = entries.first.flatMap { try? IdempotencyRecord(decoding: $0.value) }
+        for (request, (entries, longReply)) in zip(refused, zip(answers, answers.dropFirst(refused.count))) {
+            var record = entries.first.flatMap { try? IdempotencyRecord(decoding: $0.value) }
+            if let reply = longReply.first { record?.outcome = .reply(reply.value) }
             if let known = record?.verdict(on: request.body, over: state) {
                 self.answer(request.id, at: request.path, known, over: state, into: &effects)
             } else {

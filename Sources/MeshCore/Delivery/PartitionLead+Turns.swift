@@ -85,10 +85,7 @@ extension PartitionLead {
         if result.events.count > Turn.eventsMax { return complaint("told \(result.events.count) events") }
         // The reply to an actor is one of its messages.
         let reply = source.envelope.replyTo == nil ? 0 : result.reply.count
-        let bytes =
-            reply + result.changes.reduce(0) { $0 + ($1.value?.count ?? 0) }
-            + result.letters.reduce(0) { $0 + $1.envelope.message.byteCount }
-            + result.timers.reduce(0) { $0 + $1.bodyByteCount } + result.events.reduce(0) { $0 + $1.count }
+        let bytes = reply + result.bodyByteCount
         if bytes > self.limits.turnBytesMax { return complaint("changed and sent \(bytes) bytes") }
         let names = result.nameByteCount(at: path)
         return names > self.limits.turnNameBytesMax ? complaint("named keys and paths of \(names) bytes") : nil
@@ -142,8 +139,9 @@ extension PartitionLead {
         activation.keys = result.keys
         self.slots[path]?.phase = .live(activation)
         self.slots[path]?.unapplied += 1
+        let recorded = self.keepsWhole(result, of: source, at: path, slot) ? outcome : envelope.recorded(outcome)
         var consumed: [Consumption] = []
-        if case .waiting(let message) = source { consumed = [message.consumption(envelope.recorded(outcome))] }
+        if case .waiting(let message) = source { consumed = [message.consumption(recorded)] }
         var letters = result.letters.map { letter in
             var envelope = letter.envelope
             envelope.message.sender = path.description
@@ -155,7 +153,7 @@ extension PartitionLead {
         if self.limits.flaw == .answeredBeforeCommit { self.finish(envelope.message.id, outcome, into: &effects) }
         self.gather(
             PendingTurn(
-                activation: activation.id, source: source, outcome: outcome,
+                activation: activation.id, source: source, outcome: outcome, recorded: recorded,
                 turn: Turn(
                     path: path, fence: .thisEntry, number: activation.turns, basis: .version(version),
                     consumed: consumed, changes: result.changes,
@@ -163,6 +161,21 @@ extension PartitionLead {
                     timers: result.timers, events: result.events)),
             isDeferrable: result.isDeferrable && letters.isEmpty, at: context.now)
     }
+
+    /// Whether a long reply goes into the log, so that a repeated request gets it. It must fit into its turn's entry.
+    private func keepsWhole(_ result: TurnResult, of source: TurnSource, at path: ActorPath, _ slot: LeadSlot) -> Bool {
+        let envelope = source.envelope
+        guard result.reply.count > keptReplyBytesMax, envelope.message.idempotency != nil, !slot.kind.isSystem,
+            self.kinds.usesReliableActors
+        else { return false }
+        var bytes = result.reply.count + result.bodyByteCount + result.nameByteCount(at: path)
+        if envelope.replyTo != nil { bytes += result.reply.count }
+        if case .arrival(let arrival) = source { bytes += arrival.byteCount }
+        return bytes <= LogEntry.payloadBytesMax - Self.entryOverheadMax
+    }
+
+    /// Room for the headers of an entry, of a turn and of its message.
+    private static let entryOverheadMax = 16 << 10
 
     /// To an actor that asked, the answer is a message like any other; one that told hears only that its message had no turn.
     mutating func reply(
@@ -312,6 +325,13 @@ extension Envelope {
 }
 
 extension TurnResult {
+    /// The size of the values, messages, timers and events, without the reply.
+    fileprivate var bodyByteCount: Int {
+        self.changes.reduce(0) { $0 + ($1.value?.count ?? 0) }
+            + self.letters.reduce(0) { $0 + $1.envelope.message.byteCount }
+            + self.timers.reduce(0) { $0 + $1.bodyByteCount } + self.events.reduce(0) { $0 + $1.count }
+    }
+
     /// What an entry of the log has of it beside the bodies.
     fileprivate func nameByteCount(at path: ActorPath) -> Int {
         let letter = 128 + 2 * path.description.utf8.count

@@ -21,6 +21,10 @@ public enum PartitionKeys {
         case idempotencyKey = 0x6b  // k
         /// Idempotency keys in the order in which they are forgotten, a page for each entry that brought some.
         case keyPage = 0x78  // x
+        /// A reply that is too long for the record of its idempotency key.
+        case longReply = 0x72  // r
+        /// The keys and sizes of long replies, oldest first.
+        case longReplyIndex = 0x52  // R
         case session = 0x53  // S
         case outbox = 0x6f  // o
         /// The numbers of the outbox to one partition.
@@ -82,6 +86,10 @@ public enum PartitionKeys {
     public static func idempotencyKey(_ key: Fingerprint) -> [UInt8] { self.key(.idempotencyKey) { $0.write(key) } }
 
     public static func keyPage(_ number: UInt64) -> [UInt8] { self.key(.keyPage) { $0.write(number) } }
+
+    public static func longReply(_ key: Fingerprint) -> [UInt8] { self.key(.longReply) { $0.write(key) } }
+
+    static func longReplyIndex(_ number: UInt64) -> [UInt8] { self.key(.longReplyIndex) { $0.write(number) } }
 
     public static func session(_ session: SessionID) -> [UInt8] { self.key(.session) { $0.write(session) } }
 

@@ -8,8 +8,10 @@ public struct PartitionRules: Sendable {
     /// Log time, in milliseconds, for which a session is remembered at least after its last use.
     public var sessionRetention: UInt64 = 3_600_000
     public var sessionsMax = 4_096
-    /// The maximum size of a reply that is kept as the outcome for an idempotency key.
+    /// The maximum size of a reply in the record of an idempotency key.
     public var keptReplyBytesMax = 4_096
+    /// The total size of the longer replies. The oldest give way to new ones.
+    public var longReplyBytesMax: UInt64 = 16 << 20
     /// Unheard errors have these two limits to themselves, and so do all other dead letters.
     public var deadLettersMax = 1_000
     public var deadLetterBytesMax: UInt64 = 16 << 20

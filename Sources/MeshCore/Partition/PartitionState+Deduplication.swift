@@ -46,6 +46,9 @@ extension PartitionState {
     private func known(_ key: Fingerprint, _ enqueue: Enqueue) -> EnqueueOutcome? {
         guard let record = self.idempotencyRecord(key) else { return nil }
         guard record.body == self.body(of: enqueue) else { return .conflict(with: record.id) }
+        if self.longReplies.contains(key), let reply = self.buffer[PartitionKeys.longReply(key)] {
+            return .duplicate(of: record.id, .finished(.reply(reply)))
+        }
         return .duplicate(of: record.id, record.outcome.map { .finished($0) } ?? .waiting)
     }
 
@@ -61,21 +64,40 @@ extension PartitionState {
         // A message may wait longer than its key is remembered.
         guard var record = self.idempotencyRecord(key), record.id == id else { return }
         record.outcome = outcome
+        self.forgetLongReply(of: key)
         if case .reply(let body) = outcome, body.count > self.rules.keptReplyBytesMax {
+            self.keepLongReply(body, under: key)
             record.outcome = .failed(
                 MeshError(
                     .tooLarge,
-                    "the message with this idempotency key was processed; its reply of \(body.count) bytes is over "
-                        + "the \(self.rules.keptReplyBytesMax) that are kept",
+                    "the message with this idempotency key was processed; its reply of \(body.count) bytes "
+                        + "has given way to newer replies",
                     accepted: .yes))
         }
         self.buffer.put(PartitionKeys.idempotencyKey(key), record.encoded())
+    }
+
+    private mutating func keepLongReply(_ reply: [UInt8], under key: Fingerprint) {
+        let (entry, number) = (LongReplyTable.Entry(key: key, byteCount: UInt32(reply.count)), self.longReplies.nextNumber)
+        self.longReplies.append(entry, as: number)
+        self.buffer.put(PartitionKeys.longReplyIndex(number), entry.encoded())
+        self.buffer.put(PartitionKeys.longReply(key), reply)
+        while self.longReplies.byteCount > self.rules.longReplyBytesMax, let oldest = self.longReplies.oldestKey {
+            self.forgetLongReply(of: oldest)
+        }
+    }
+
+    private mutating func forgetLongReply(of key: Fingerprint) {
+        guard let number = self.longReplies.remove(key) else { return }
+        self.buffer.delete(PartitionKeys.longReplyIndex(number))
+        self.buffer.delete(PartitionKeys.longReply(key))
     }
 
     /// Its message was never tried, so the next one with this key is no repeat.
     mutating func free(_ key: Fingerprint, of id: MessageID, entry: inout AppliedEntry) {
         guard let record = self.idempotencyRecord(key), record.id == id else { return }
         self.buffer.delete(PartitionKeys.idempotencyKey(key))
+        self.forgetLongReply(of: key)
         self.totals.idempotencyKeys -= 1
         if record.page == self.totals.nextKeyPage { return entry.newKeys.removeAll { $0 == key } }
         var page = self.page(record.page)
@@ -101,7 +123,10 @@ extension PartitionState {
             let page = self.page(self.totals.firstKeyPage)
             self.firstPageExpires = page.expires
             guard page.expires <= end else { break }
-            for key in page.keys { self.buffer.delete(PartitionKeys.idempotencyKey(key)) }
+            for key in page.keys {
+                self.buffer.delete(PartitionKeys.idempotencyKey(key))
+                self.forgetLongReply(of: key)
+            }
             self.buffer.delete(PartitionKeys.keyPage(self.totals.firstKeyPage))
             self.totals.idempotencyKeys -= UInt64(page.keys.count)
             self.totals.firstKeyPage += 1

@@ -2,9 +2,8 @@
 extension PartitionState {
     /// All but the values under these keys is on the disk only.
     public static var resident: [[UInt8]] {
-        [PartitionKeys.Kind.totals, .busyActor, .session, .outboxStream, .inboxStream, .deadLetter].map {
-            [$0.rawValue]
-        }
+        [PartitionKeys.Kind.totals, .busyActor, .session, .outboxStream, .inboxStream, .deadLetter, .longReplyIndex]
+            .map { [$0.rawValue] }
     }
 
     public mutating func missing(for entries: [LogEntry]) -> [[UInt8]] {
@@ -27,6 +26,7 @@ extension PartitionState {
                 needs.add(PartitionKeys.keyPage(record.page))
             }
         }
+        for key in needs.claimed where self.longReplies.contains(key) { needs.add(PartitionKeys.longReply(key)) }
         return needs.paths.filter { !self.actors.contains($0) }.map { PartitionKeys.actor($0, isBusy: false) }
             + needs.keys.filter { !self.buffer.knows($0) }
     }
@@ -72,6 +72,9 @@ extension PartitionState {
             let record = try DeadLetterRecord(decoding: value)
             let number = try key.afterKind { reader throws(WireError) in try reader.read(UInt64.self) }
             self.deadLetters.append(record, as: number)
+        case (.longReplyIndex, let value?):
+            let number = try key.afterKind { reader throws(WireError) in try reader.read(UInt64.self) }
+            self.longReplies.append(try LongReplyTable.Entry(decoding: value), as: number)
         default:
             if let value { try Self.check(value, kind) }
             self.buffer.learn(key, value)
@@ -86,6 +89,7 @@ extension PartitionState {
         case .timer: _ = try TimerRecord(decoding: value)
         case .idempotencyKey: _ = try IdempotencyRecord(decoding: value)
         case .keyPage: _ = try IdempotencyPage(decoding: value)
+        case .longReply: break
         // Nothing else is asked for.
         default: throw WireError(.unknownKind, at: 0)
         }
@@ -112,6 +116,8 @@ private struct Needs {
     private(set) var keys: [[UInt8]] = []
     /// Those of idempotency keys that are free before their time.
     private(set) var freed: [[UInt8]] = []
+    /// The idempotency keys of new messages.
+    private(set) var claimed: [Fingerprint] = []
     /// Only past a few: most entries are about one actor, and a set has its price.
     private var seenPaths: Set<ActorPath> = []
     private var seenKeys: Set<ByteKey> = []
@@ -171,7 +177,9 @@ private struct Needs {
 
     private mutating func add(_ enqueue: Enqueue) {
         self.add(enqueue.letter)
-        if let key = enqueue.letter.envelope.message.idempotency { self.add(PartitionKeys.idempotencyKey(key)) }
+        guard let key = enqueue.letter.envelope.message.idempotency else { return }
+        self.add(PartitionKeys.idempotencyKey(key))
+        self.claimed.append(key)
     }
 
     private mutating func add(_ letter: Letter) {

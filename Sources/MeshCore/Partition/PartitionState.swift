@@ -15,6 +15,7 @@ public struct PartitionState: ReplicatedState {
     var outboxes: [Partition: OutboxStream] = [:]
     var inboxes: [Partition: InboxStream] = [:]
     var deadLetters = DeadLetterTable()
+    var longReplies = LongReplyTable()
     var recent: RecentOutcomes
     var buffer = WriteBuffer()
     /// When the first page of idempotency keys is due to be forgotten; nil if that was not read yet.

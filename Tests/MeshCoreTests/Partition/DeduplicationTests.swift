@@ -79,11 +79,18 @@ import Testing
                 == .enqueue(.duplicate(of: id(1), .finished(.reply([6])))), "the reply is kept on the disk")
     }
 
-    @Test("a reply that is too large to keep is said to be") func largeReply() throws {
+    @Test("a long reply is kept whole until newer ones have used up the budget") func largeReply() throws {
         var partition = TestPartition()
-        let turn = turn(.granted(grant(expects: nil)), 1, base: 0)
-        let reply = Outcome.reply(.init(repeating: 1, count: 4_097))
-        _ = try partition.apply(.enqueueAndTurn(keyed(1, key: 1), outcome: reply, turn))
+        let reply = Outcome.reply(.init(repeating: 1, count: 1 << 20))
+        let first = turn(.granted(grant(expects: nil)), 1, base: 0)
+        _ = try partition.apply(.enqueueAndTurn(keyed(1, key: 1), outcome: reply, first))
+        let token = try #require(try partition.replica.actor(first.path)?.token)
+        for number in 2...17 as ClosedRange<UInt64> {
+            let again = try partition.apply(.enqueue(keyed(100, key: 1)))
+            #expect(again == .enqueue(.duplicate(of: id(1), .finished(reply))))
+            let next = turn(.token(token), number, base: number - 1)
+            _ = try partition.apply(.enqueueAndTurn(keyed(number, key: number), outcome: reply, next))
+        }
         guard
             case .enqueue(.duplicate(_, .finished(.failed(let error)))) = try partition.apply(
                 .enqueue(keyed(2, key: 1)))

@@ -44,6 +44,7 @@ extension ModelPartition {
     private mutating func free(_ consumption: Consumption) {
         guard let key = consumption.key, self.keys[key]?.id == consumption.id else { return }
         self.keys[key] = nil
+        self.longReplies.removeAll { $0.key == key }
         self.newKeys.removeAll { $0 == key }
         for page in self.pages.indices { self.pages[page].keys.removeAll { $0 == key } }
     }

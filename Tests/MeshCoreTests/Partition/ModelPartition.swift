@@ -49,6 +49,8 @@ struct ModelPartition {
     var sessions: [SessionID: (lastUsed: UInt64, highest: UInt64)] = [:]
     var keys: [Fingerprint: IdempotencyRecord] = [:]
     var pages: [(expires: UInt64, keys: [Fingerprint])] = []
+    /// Oldest first.
+    var longReplies: [(key: Fingerprint, reply: [UInt8])] = []
     var pagesForgotten: UInt64 = 0
     var newKeys: [Fingerprint] = []
     var deadLetters: [DeadLetter] = []
@@ -82,6 +84,7 @@ struct ModelPartition {
             let early = isCrowded ? self.rules.keyRetention - self.rules.keyRetentionMin : 0
             guard let first = self.pages.first, first.expires <= self.logTime + early else { break }
             for key in first.keys { self.keys[key] = nil }
+            self.longReplies.removeAll { first.keys.contains($0.key) }
             self.pages.removeFirst()
             self.pagesForgotten += 1
         }
@@ -190,6 +193,9 @@ struct ModelPartition {
     private func known(_ enqueue: Enqueue) -> EnqueueOutcome? {
         guard let record = enqueue.letter.envelope.message.idempotency.flatMap({ self.keys[$0] }) else { return nil }
         if record.body != enqueue.bodyFingerprint { return .conflict(with: record.id) }
+        if let long = self.longReplies.first(where: { $0.key == enqueue.letter.envelope.message.idempotency }) {
+            return .duplicate(of: record.id, .finished(.reply(long.reply)))
+        }
         return .duplicate(of: record.id, record.outcome.map { .finished($0) } ?? .waiting)
     }
 
@@ -238,12 +244,17 @@ struct ModelPartition {
             let outcome = consumption.outcome
         else { return }
         record.outcome = outcome
+        self.longReplies.removeAll { $0.key == key }
         if case .reply(let body) = outcome, body.count > self.rules.keptReplyBytesMax {
+            self.longReplies.append((key, body))
+            while self.longReplies.reduce(0, { $0 + $1.reply.count }) > self.rules.longReplyBytesMax {
+                self.longReplies.removeFirst()
+            }
             record.outcome = .failed(
                 MeshError(
                     .tooLarge,
-                    "the message with this idempotency key was processed; its reply of \(body.count) bytes is over "
-                        + "the \(self.rules.keptReplyBytesMax) that are kept",
+                    "the message with this idempotency key was processed; its reply of \(body.count) bytes "
+                        + "has given way to newer replies",
                     accepted: .yes))
         }
         self.keys[key] = record

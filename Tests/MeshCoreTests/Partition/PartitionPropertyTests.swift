@@ -11,7 +11,8 @@ import Testing
         rules.keysMax = 5
         rules.sessionRetention = 120
         rules.sessionsMax = 3
-        rules.keptReplyBytesMax = 8
+        rules.keptReplyBytesMax = 4
+        rules.longReplyBytesMax = 14
         rules.deadLettersMax = 4
         rules.deadLetterBytesMax = 200
         rules.gapsMax = 2
@@ -202,6 +203,12 @@ extension ModelPartition {
         for (key, record) in self.keys {
             let bytes = try #require(replica.disk[PartitionKeys.idempotencyKey(key)], "\(place)")
             try #require(try IdempotencyRecord(decoding: bytes) == record, "\(place)")
+        }
+        for kind in [PartitionKeys.Kind.longReply, .longReplyIndex] {
+            try #require(replica.disk.range([kind.rawValue]).count == self.longReplies.count, "\(place)")
+        }
+        for (key, reply) in self.longReplies {
+            try #require(replica.disk[PartitionKeys.longReply(key)] == reply, "\(place)")
         }
         try #require(replica.state.sessionCount == self.sessions.count, "\(place)")
         for (id, session) in self.sessions { try #require(replica.state.session(id) == session.highest, "\(place)") }
