@@ -5,9 +5,21 @@ public protocol ActorHandler: Sendable {
     /// Runs one turn and returns what it answers. That, and what `state` holds afterwards, is committed together with the
     /// consumption of the message; a turn that throws changes nothing.
     func handle(_ envelope: Envelope, path: ActorPath, state: inout ActorState) async throws(TurnFailure) -> TurnAnswer
+    /// Runs one turn of a handler that derives idempotency keys from `messageTry`. The default ignores it.
+    func handle(
+        _ envelope: Envelope, as messageTry: MessageTry?, path: ActorPath, state: inout ActorState
+    ) async throws(TurnFailure) -> TurnAnswer
     /// Returns when the handler can take no more messages, at once if it cannot already, or when the task is cancelled: a
     /// program can end while nobody has a message for it.
     func untilGone() async
+}
+
+extension ActorHandler {
+    public func handle(
+        _ envelope: Envelope, as messageTry: MessageTry?, path: ActorPath, state: inout ActorState
+    ) async throws(TurnFailure) -> TurnAnswer {
+        try await self.handle(envelope, path: path, state: &state)
+    }
 }
 
 /// Makes handlers out of definitions.

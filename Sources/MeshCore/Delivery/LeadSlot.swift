@@ -74,6 +74,7 @@ struct Activation: Sendable {
     /// A turn that the host was ordered to run.
     struct Running: Sendable {
         var source: TurnSource
+        var messageTry: MessageTry?
         /// The host loses the activation if it says nothing until then.
         var until: Instant
         /// When it is asked, if it is on another node: orders and reports get lost between two nodes.

@@ -148,7 +148,16 @@ extension PartitionLead {
             guard self.hasHost else { return self.hostless.add(path, class: 0) }
             guard self.mayAct(slot, in: context) else { return self.awaitRound(path) }
         }
-        self.run(source, at: path, activation, in: context, into: &effects)
+        let messageTry = self.messageTry(of: source, slot.kind, at: path, over: state)
+        self.run(source, as: messageTry, at: path, activation, in: context, into: &effects)
+    }
+
+    /// Only a handler that can act outside of the mesh needs it.
+    private func messageTry(
+        of source: TurnSource, _ kind: ActorKind, at path: ActorPath, over state: PartitionState
+    ) -> MessageTry? {
+        guard !kind.isInline, case .waiting(let message) = source, self.kinds.usesReliableActors else { return nil }
+        return MessageTry(offset: message.offset, errors: state.actor(path)?.trial(of: message.offset)?.errors ?? 0)
     }
 
     private func source(of slot: LeadSlot, _ next: MailboxOffset?, _ record: ActorRecord?) -> TurnSource? {
@@ -180,8 +189,8 @@ extension PartitionLead {
     }
 
     private mutating func run(
-        _ source: TurnSource, at path: ActorPath, _ before: Activation, in context: LeadContext,
-        into effects: inout Effects
+        _ source: TurnSource, as messageTry: MessageTry?, at path: ActorPath, _ before: Activation,
+        in context: LeadContext, into effects: inout Effects
     ) {
         guard let slot = self.slots[path] else { return }
         let kind = before.kind
@@ -189,7 +198,7 @@ extension PartitionLead {
         activation.orders += 1
         let isNear = activation.host.node == self.host.node
         activation.running = Activation.Running(
-            source: source, until: context.now + self.waitLimit(with: activation),
+            source: source, messageTry: messageTry, until: context.now + self.waitLimit(with: activation),
             askAt: isNear ? .distantFuture : context.now + self.limits.hostCheckInterval)
         switch source {
         case .waiting(let message):
@@ -224,7 +233,7 @@ extension PartitionLead {
         return TurnOrder(
             activation: activation.id, path: path, number: activation.orders, envelope: source.envelope,
             version: activation.version, isEphemeral: source.isEphemeral, isCommitted: isCommitted,
-            state: activation.state, limit: activation.kind.turnLimit)
+            state: activation.state, limit: activation.kind.turnLimit, messageTry: activation.running?.messageTry)
     }
 
     // MARK: Arrivals that do not run at once

@@ -28,7 +28,8 @@ extension PartitionLead {
                 into: &effects)
         case .retry(let pause):
             let wait = UInt64(clamping: pause.nanoseconds / 1_000_000)
-            self.fail(source, at: path, error, .retry(after: wait), pause: pause, at: context.now)
+            let isError = !failure.endsActivation && self.kinds.usesReliableActors
+            self.fail(source, at: path, error, .retry(after: wait, isError: isError), pause: pause, at: context.now)
         case .deadLetter(let pause):
             let told = MeshError(
                 .handlerFailed, error.message,

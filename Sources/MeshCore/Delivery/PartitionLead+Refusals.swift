@@ -59,7 +59,8 @@ extension PartitionLead {
         let number = self.number()
         self.readings[number] = .keys(self.refused)
         let keys = self.refused.map(\.key)
-        effects.read(number, (keys.map(PartitionKeys.idempotencyKey) + keys.map(PartitionKeys.longReply)).map { .key($0) })
+        effects.read(
+            number, (keys.map(PartitionKeys.idempotencyKey) + keys.map(PartitionKeys.longReply)).map { .key($0) })
         self.refused = []
     }
 

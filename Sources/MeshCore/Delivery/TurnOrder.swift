@@ -43,10 +43,13 @@ public struct TurnOrder: Hashable, Sendable {
     public var state: [StorageEntry]?
     /// A host that is silent for longer loses the activation; it says `renewed` if the turn takes longer.
     public var limit: Duration
+    /// Nil unless the message is committed and the mesh uses `MeshVersion.reliableActors`.
+    public var messageTry: MessageTry?
 
     public init(
         activation: ActivationID, path: ActorPath, number: UInt64, envelope: Envelope, version: UInt64,
-        isEphemeral: Bool, isCommitted: Bool, state: [StorageEntry]?, limit: Duration
+        isEphemeral: Bool, isCommitted: Bool, state: [StorageEntry]?, limit: Duration,
+        messageTry: MessageTry? = nil
     ) {
         self.activation = activation
         self.path = path
@@ -57,6 +60,7 @@ public struct TurnOrder: Hashable, Sendable {
         self.isCommitted = isCommitted
         self.state = state
         self.limit = limit
+        self.messageTry = messageTry
     }
 }
 

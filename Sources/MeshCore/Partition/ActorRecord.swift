@@ -16,6 +16,8 @@ public struct ActorRecord: Hashable, Sendable {
         /// Grants for it since a turn of the actor was applied.
         public var grants: UInt8 = 0
         public var failures: UInt16 = 0
+        /// The failures in which the handler answered with an error.
+        public var errors: UInt16 = 0
         /// Log time before which it is not tried again.
         public var retryAt: UInt64 = 0
     }
@@ -130,10 +132,13 @@ public struct TurnWindow: Hashable, Sendable {
 // Version, number of turns, timers, holder, lanes, trials.
 extension ActorRecord {
     private static let formatVersion: UInt8 = 1
+    /// Adds `Trial.errors`. It is written only if there are any, which needs `MeshVersion.reliableActors`.
+    private static let formatVersionWithErrors: UInt8 = 2
 
     public func encoded() -> [UInt8] {
         var writer = WireWriter(capacity: 128)
-        writer.write(Self.formatVersion)
+        let hasErrors = self.trials.contains { $0.errors > 0 }
+        writer.write(hasErrors ? Self.formatVersionWithErrors : Self.formatVersion)
         writer.write(self.version)
         writer.write(self.timerCount)
         writer.write((self.holder == nil ? 0 : 1) as UInt8)
@@ -145,6 +150,7 @@ extension ActorRecord {
             writer.write(trial.offset.rawValue)
             writer.write(trial.grants)
             writer.write(trial.failures)
+            if hasErrors { writer.write(trial.errors) }
             writer.write(trial.retryAt)
         }
         return writer.bytes
@@ -152,7 +158,9 @@ extension ActorRecord {
 
     public init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes.raw)
-        guard try reader.read(UInt8.self) == Self.formatVersion else { throw WireError(.unsupportedVersion, at: 0) }
+        let format = try reader.read(UInt8.self)
+        let hasErrors = format == Self.formatVersionWithErrors
+        guard hasErrors || format == Self.formatVersion else { throw WireError(.unsupportedVersion, at: 0) }
         self.version = try reader.read()
         self.timerCount = try reader.read()
         self.holder = try reader.flag() ? try reader.holder() : nil
@@ -166,12 +174,13 @@ extension ActorRecord {
             let start = reader.offset
             let trial = Trial(
                 offset: try reader.mailboxOffset(), grants: try reader.read(), failures: try reader.read(),
-                retryAt: try reader.read())
+                errors: hasErrors ? try reader.read() : 0, retryAt: try reader.read())
             guard self.trials.last.map({ $0.offset < trial.offset }) ?? true, self.contains(trial.offset) else {
                 throw WireError(.invalidValue, at: start)
             }
             self.trials.append(trial)
         }
+        guard hasErrors == self.trials.contains(where: { $0.errors > 0 }) else { throw WireError(.invalidValue, at: 0) }
         try reader.end()
     }
 }

@@ -100,7 +100,8 @@ public struct Release: Hashable, Sendable {
 public struct Failure: Hashable, Sendable {
     public enum Disposition: Hashable, Sendable {
         /// It stays where it is, and nobody tries it for so many milliseconds.
-        case retry(after: UInt64)
+        /// With `isError`, the handler has answered with an error. That needs `MeshVersion.reliableActors`.
+        case retry(after: UInt64, isError: Bool = false)
         case deadLetter
         /// The handler answered with an error, and no sender waits for it. The message becomes a dead letter under a
         /// quota of its own. It needs `MeshVersion.reliableActors`.

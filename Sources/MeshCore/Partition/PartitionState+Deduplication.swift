@@ -78,7 +78,9 @@ extension PartitionState {
     }
 
     private mutating func keepLongReply(_ reply: [UInt8], under key: Fingerprint) {
-        let (entry, number) = (LongReplyTable.Entry(key: key, byteCount: UInt32(reply.count)), self.longReplies.nextNumber)
+        let (entry, number) = (
+            LongReplyTable.Entry(key: key, byteCount: UInt32(reply.count)), self.longReplies.nextNumber
+        )
         self.longReplies.append(entry, as: number)
         self.buffer.put(PartitionKeys.longReplyIndex(number), entry.encoded())
         self.buffer.put(PartitionKeys.longReply(key), reply)

@@ -18,8 +18,10 @@ extension PartitionState {
         let trial = actor.trial(of: consumption.offset)
         let failures = trial?.failures ?? 0
         switch failure.disposition {
-        case .retry(let wait):
-            guard self.postpone(consumption.offset, of: path, by: wait) else { return .tooManyRetries }
+        case .retry(let wait, let isError):
+            guard self.postpone(consumption.offset, of: path, by: wait, isError: isError) else {
+                return .tooManyRetries
+            }
             return .retrying(attempts: Int(failures) + 1)
         case .deadLetter, .unheardError:
             // The last try is among them: of a host that did not live to tell, its grant says so.
@@ -36,12 +38,15 @@ extension PartitionState {
     }
 
     /// Its host lived to tell, so it has not killed it.
-    private mutating func postpone(_ offset: MailboxOffset, of path: ActorPath, by milliseconds: UInt64) -> Bool {
+    private mutating func postpone(_ offset: MailboxOffset, of path: ActorPath, by milliseconds: UInt64, isError: Bool)
+        -> Bool
+    {
         let (time, overflow) = self.totals.logTime.addingReportingOverflow(milliseconds)
         return self.actors.change(path) { actor in
             actor.tried(offset, limit: self.rules.trialsMax) { trial in
                 trial.grants = 0
                 trial.failures = trial.failures == .max ? .max : trial.failures + 1
+                if isError, trial.errors < .max { trial.errors += 1 }
                 trial.retryAt = overflow ? .max : time
             }
         }

@@ -76,6 +76,8 @@ package enum MeshFeature: String {
     case changedGuidance
     case otherOwners = "runs for another owner"
     case markedVariables = "lists of secret and plain variables"
+    // Need protocol 13.
+    case derivedKeys
 
     /// The `MeshVersion` from which every member understands the feature.
     fileprivate var version: UInt16 {
@@ -98,6 +100,7 @@ package enum MeshFeature: String {
         case .stepTables, .overlays, .packageSources, .forgeChannels, .webhookTemplates, .ignoredFiles, .reranking,
             .expectedFiles, .contentClassifiers, .sessionRules, .changedGuidance, .otherOwners, .markedVariables:
             MeshVersion.sixthRunFormat
+        case .derivedKeys: MeshVersion.reliableActors
         }
     }
 }

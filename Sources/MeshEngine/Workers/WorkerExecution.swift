@@ -184,6 +184,7 @@ package final class WorkerExecution: Sendable {
         }
         start.conversation = SessionRun(self.attempt).isUpgraded ? true : nil
         start.diagnostics = self.channel.hasDiagnostics ? true : nil
+        start.derivesKeys = self.attempt.actors.mesh.supports(.derivedKeys) ? true : nil
         start.ephemeral = self.isEphemeral
         start.files = self.attempt.frameFiles
         self.state.withLock { [undo = start.undo] in $0.undo = undo }

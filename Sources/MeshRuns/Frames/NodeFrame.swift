@@ -45,6 +45,14 @@ package enum NodeFrame: Sendable {
         package var conversation: Bool?
         /// Only with an exact `order`.
         package var grant: StepGrant?
+        /// The mesh keeps long replies under their keys, so the worker may derive keys for a step's requests.
+        package var derivesKeys: Bool?
+
+        private enum CodingKeys: String, CodingKey {
+            case agent, run, attempt, input, context, ephemeral, session, owner, parent, traceparent, labels, user
+            case files, workspace, changed, undo, earlier, retries, order, diagnostics, conversation, grant
+            case derivesKeys = "derives_keys"
+        }
 
         package init(_ agent: String, run: String, input: JSONValue, context: [String: JSONValue]) {
             self.agent = agent

@@ -81,7 +81,8 @@ extension HostedTurns {
         defer { self.metrics.turn.recordNanoseconds((self.clock().now - start).nanoseconds) }
         var changed = state
         do throws(TurnFailure) {
-            let answer = try await handler.handle(order.envelope, path: order.path, state: &changed)
+            let answer = try await handler.handle(
+                order.envelope, as: order.messageTry, path: order.path, state: &changed)
             let changes = changed.takeChanges()
             var random = SystemRandomNumberGenerator()
             let result = answer.result(

@@ -111,10 +111,17 @@ private final class WorkerActivation: ActorHandler {
 
     func handle(_ envelope: Envelope, path: ActorPath, state: inout ActorState) async throws(TurnFailure) -> TurnAnswer
     {
+        try await self.handle(envelope, as: nil, path: path, state: &state)
+    }
+
+    func handle(
+        _ envelope: Envelope, as messageTry: MessageTry?, path: ActorPath, state: inout ActorState
+    ) async throws(TurnFailure) -> TurnAnswer {
         var values = state.keys(prefix: "").reduce(into: [String: [UInt8]]()) { $0[$1] = state[$1] }
         let (isOver, known) = self.state.withLock { ($0.isOver, $0.known) }
         var turn =
             Array(#"{"type":"turn","message":"#.utf8) + ExecLine.request(envelope, path: path, state: nil).dropLast()
+        if let messageTry { turn += #","try":"\#(messageTry)""#.utf8 }
         if known != values {
             let members = values.filter { isJSON($0.value) }.map {
                 JSON.encode($0.key) + [UInt8(ascii: ":")] + $0.value

@@ -14,6 +14,7 @@ public enum ExecLine {
         var inReplyTo: String?
         var reference: String?
         var traceparent: String?
+        var messageTry: String?
         /// Body as text, where it is no JSON but UTF-8.
         var body: String?
         /// Body that is neither.
@@ -23,6 +24,7 @@ public enum ExecLine {
             case v, id, kind, path, sender, timer, traceparent, body
             case inReplyTo = "in_reply_to"
             case reference = "ref"
+            case messageTry = "try"
             case base64 = "body_base64"
         }
 
@@ -54,8 +56,11 @@ public enum ExecLine {
 
     /// `{"v":1,"id":…,"kind":…,"path":…,"sender":…,"state":…,"body":…}` and a line break. A body that is JSON stands there as it
     /// was sent, and so does what the actor remembers, if it does.
-    public static func request(_ envelope: Envelope, path: ActorPath, state: [UInt8]?) -> [UInt8] {
+    public static func request(
+        _ envelope: Envelope, as messageTry: MessageTry? = nil, path: ActorPath, state: [UInt8]?
+    ) -> [UInt8] {
         var head = Head(envelope, to: path)
+        head.messageTry = messageTry?.description
         let body = envelope.message.body
         let isJSONBody = isJSON(body)
         if !isJSONBody {

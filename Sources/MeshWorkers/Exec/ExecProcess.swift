@@ -27,8 +27,13 @@ struct ExecProcess: ActorHandler, Sendable {
         self.timeout = timeout
     }
 
+    func handle(_ envelope: Envelope, path: ActorPath, state: inout ActorState) async throws(TurnFailure) -> TurnAnswer
+    {
+        try await self.handle(envelope, as: nil, path: path, state: &state)
+    }
+
     func handle(
-        _ envelope: Envelope, path: ActorPath, state: inout ActorState
+        _ envelope: Envelope, as messageTry: MessageTry?, path: ActorPath, state: inout ActorState
     ) async throws(TurnFailure) -> TurnAnswer {
         let id = envelope.message.id.description
         // Cancelled when this scope ends.
@@ -37,7 +42,7 @@ struct ExecProcess: ActorHandler, Sendable {
             try self.answers.requireEmpty()
             if let reason = self.answers.reason { throw .gone(reason) }
             let before = state[Self.stateKey]
-            try await self.write(ExecLine.request(envelope, path: path, state: before))
+            try await self.write(ExecLine.request(envelope, as: messageTry, path: path, state: before))
             let answer = try ExecLine.answer(in: try await self.answers.next(), to: id, warn: self.log.warn)
             self.log.forget()
             if let after = answer.state, after != before {

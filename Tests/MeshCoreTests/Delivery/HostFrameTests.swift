@@ -5,11 +5,12 @@ import Testing
     private static let id = ActivationID(term: 3, number: 4)
     private static let partition = Partition(index: 200)
 
-    private static func order(state: [StorageEntry]? = nil) -> TurnOrder {
+    private static func order(state: [StorageEntry]? = nil, messageTry: MessageTry? = nil) -> TurnOrder {
         TurnOrder(
             activation: Self.id, path: path("/a/b"), number: 2,
             envelope: Envelope(Message(id: MessageID(high: 1, low: 2), sender: "me", body: [1, 2]), kind: .ask),
-            version: 7, isEphemeral: false, isCommitted: true, state: state, limit: .seconds(40))
+            version: 7, isEphemeral: false, isCommitted: true, state: state, limit: .seconds(40), messageTry: messageTry
+        )
     }
 
     private static let result = TurnResult(
@@ -25,6 +26,7 @@ import Testing
             .place(PlacementQuery(id: Self.id, path: path("/a"), holder: host)),
             .state(Self.id, path("/a"), [StorageEntry(key: [1], value: [2, 3]), StorageEntry(key: [4], value: [])]),
             .run(Self.order(), keys: nil), .run(Self.order(), keys: 2), .check(Self.id, path("/a"), order: 9),
+            .run(Self.order(messageTry: MessageTry(offset: MailboxOffset(.low, 5), errors: 2)), keys: nil),
             .release(Self.id, path("/a")), .starting(Self.id, path("/a")),
             .placed(Self.id, path("/a"), .at(host, because: "n1 is dead")),
             .placed(Self.id, path("/a"), .nowhere(missing: "room")),

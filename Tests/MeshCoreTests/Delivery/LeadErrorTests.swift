@@ -21,7 +21,9 @@ import Testing
     }
 
     private func letters(of group: LeadGroup) throws -> [DeadLetterRecord] {
-        try group.nodes[0].replica.disk.range(PartitionKeys.deadLetters).map { try DeadLetterRecord(decoding: $0.value) }
+        try group.nodes[0].replica.disk.range(PartitionKeys.deadLetters).map {
+            try DeadLetterRecord(decoding: $0.value)
+        }
     }
 
     @Test("a sent message is kept, and the next one runs without a pause", arguments: ["/inline/a", "/hosted/a"])

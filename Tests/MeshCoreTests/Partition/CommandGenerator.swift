@@ -183,7 +183,7 @@ struct CommandGenerator {
         let consumption = waiting.map { self.consumption($0) } ?? self.gone(model, path)
         let disposition: Failure.Disposition =
             switch self.number(0...2) {
-            case 0: .retry(after: 5)
+            case 0: .retry(after: 5, isError: self.chance(50))
             case 1: self.chance(50) ? .deadLetter : .unheardError
             default: .expired(wasTried: self.chance(30))
             }

@@ -164,8 +164,8 @@ extension WireWriter {
         self.write(failure.consumption)
         self.write(text: failure.reason)
         switch failure.disposition {
-        case .retry(let milliseconds):
-            self.write(1 as UInt8)
+        case .retry(let milliseconds, let isError):
+            self.write((isError ? 6 : 1) as UInt8)
             self.write(milliseconds)
         case .deadLetter: self.write(2 as UInt8)
         case .expired(let wasTried): self.write((wasTried ? 3 : 4) as UInt8)
@@ -262,6 +262,7 @@ extension WireReader {
         case 3: disposition = .expired(wasTried: true)
         case 4: disposition = .expired(wasTried: false)
         case 5: disposition = .unheardError
+        case 6: disposition = .retry(after: try self.read(), isError: true)
         default: throw WireError(.unknownKind, at: start)
         }
         return Failure(
