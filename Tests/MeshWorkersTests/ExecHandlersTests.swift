@@ -130,7 +130,7 @@ struct ExecHandlersTests {
     func rules() async throws {
         let answer = "m = json.loads(sys.stdin.readline()); "
         let cases = [
-            ("print(json.dumps({'id': m['id'], 'reply': float('nan')}))", "not a JSON object: '{"),
+            ("print(json.dumps({'id': 'x', 'reply': float('nan')}))", "not a JSON object: '{"),
             ("print(json.dumps({'id': 'x', 'reply': 1}))", "a different message"),
             ("print('x' * 4000000)", "more than"),
         ]
@@ -145,11 +145,26 @@ struct ExecHandlersTests {
     }
 
     @Test(
+        "an answer that is not JSON or is too long fails its turn, and is no crash",
+        arguments: [
+            ("'reply': float('nan')", "not a valid JSON"), ("'state': float('inf')", "not a valid JSON"),
+            ("'reply': 'x' * 4000000", "more than"),
+        ])
+    func invalid(member: String, expected: String) async throws {
+        let program = self.python("for line in sys.stdin: print(json.dumps({'id': json.loads(line)['id'], \(member)}))")
+        let result = try #require(try await self.converse(program, ["1"]).first)
+        let error = #expect(throws: TurnFailure.self) { try result.get() }
+        #expect(error?.invalidResult?.contains(expected) == true, "\(result)")
+    }
+
+    @Test(
         "output that is no answer is passed over",
         arguments: [
             "print('got here')", "print()", "print(m)", "print(line, end='')", "print('got', line, end='')",
             "print(json.dumps({'id': m['id'], 'msg': 'working'}))",
             "print(json.dumps({'level': 'warn', 'error': 'x'}))",
+            "print(json.dumps({'id': m['id'], 'state': 1, 'body': 2})[:-2])",
+            "print(json.dumps({**m, 'state': float('nan')}).replace(' ', ''))",
         ])
     func stray(act: String) async throws {
         let program = self.python(

@@ -3,6 +3,13 @@ import MeshCore
 import MeshWorkers
 import Testing
 
+extension TurnFailure {
+    /// The message, if the node has refused an answer.
+    var invalidResult: String? {
+        if case .refused(let error, as: .invalidResult?) = self { error.message } else { nil }
+    }
+}
+
 @Suite("Lines of the exec protocol")
 struct ExecLineTests {
     let id = MessageID(high: 1, low: 2)
@@ -110,11 +117,7 @@ struct ExecLineTests {
         ])
     func mistakes(_ members: String, _ told: String) {
         let error = #expect(throws: TurnFailure.self) { try self.answer(members) }
-        guard case .crashed(let reason, as: _) = error else {
-            Issue.record("\(String(describing: error))")
-            return
-        }
-        #expect(reason.contains(told), "\(reason)")
+        #expect(error?.invalidResult?.contains(told) == true, "\(String(describing: error))")
     }
 
     @Test("reply is optional, and null members count as absent, except for the state")
@@ -136,10 +139,7 @@ struct ExecLineTests {
             let error = #expect(throws: TurnFailure.self) {
                 try ExecLine.answer(in: Array(line.utf8), to: self.id.description)
             }
-            guard case .crashed = error else {
-                Issue.record("\(String(describing: error))")
-                return
-            }
+            #expect(error?.invalidResult?.contains("cannot change or send") == true)
         }
     }
 
@@ -153,7 +153,8 @@ struct ExecLineTests {
         #expect(answer.state.map { String(decoding: $0, as: UTF8.self) } == "{\"n\": 2.0}")
         let large = "\"" + String(repeating: "x", count: 1 << 20) + "\""
         let tooLarge = Array("{\"id\":\"\(self.id)\",\"reply\":1,\"state\":\(large)}".utf8)
-        #expect(throws: TurnFailure.self) { try ExecLine.answer(in: tooLarge, to: self.id.description) }
+        let error = #expect(throws: TurnFailure.self) { try ExecLine.answer(in: tooLarge, to: self.id.description) }
+        #expect(error?.invalidResult?.contains("its state has 1048578 bytes") == true)
     }
 
     @Test("a program's error reaches the caller with code and message")
@@ -185,13 +186,48 @@ struct ExecLineTests {
     }
 
     @Test(
-        "an answer that breaks the rules is not guessed at",
+        "a handler's code counts as one of the node's own failures only for a rule that names it",
+        arguments: [FailureType.timeout, .crashed, .hostLost, .invalidResult])
+    func ownCodes(code: FailureType) throws {
+        func failure(under rules: [[FailureType]]) throws -> (type: FailureType, attempts: Int?) {
+            let backoff = RetryPolicy.standard.rules[0].backoff
+            let retry = RetryPolicy(rules.map { RetryPolicy.Rule($0, attemptsMax: 2, backoff: backoff) })
+            let line = Array(#"{"id":"\#(self.id)","error":{"code":"\#(code)","message":"b"}}"#.utf8)
+            let error = #expect(throws: TurnFailure.self) {
+                try ExecLine.answer(in: line, to: self.id.description, retry: retry)
+            }
+            guard case .refused(let refusal, as: let type?)? = error else { throw try #require(error) }
+            #expect(refusal.message == "\(code): b")
+            return (type, retry.rule(for: type)?.attemptsMax)
+        }
+        #expect(try !failure(under: []).type.isNameable)
+        #expect(try failure(under: []).attempts == nil)
+        #expect(try failure(under: [[FailureType("busy")]]).attempts == nil)
+        #expect(try failure(under: [[code]]).attempts == 2)
+        #expect(try failure(under: [[]]).attempts == 2)
+    }
+
+    @Test(
+        "an invalid answer that names its message fails the turn, and is no crash",
         arguments: [
-            "", "[]", "nonsense", "{\"reply\":1}", "{\"id\":\"other\",\"reply\":1}",
-            "{\"id\":\"ID\",\"reply\":1,\"error\":{\"code\":\"a\",\"message\":\"b\"}}",
-            "{\"id\":\"ID\",\"error\":\"no\"}",
-            "{\"id\":\"ID\",\"error\":{\"code\":\"a\",\"message\":\"b\"},\"state\":1}",
-            "{\"id\":\"ID\",\"reply\":}",
+            #"{"id":"ID","reply":1,"error":{"code":"a","message":"b"}}"#, #"{"id":"ID","error":"no"}"#,
+            #"{"id":"ID","error":{"code":"a","message":"b"},"state":1}"#, #"{"id":"ID","error":{"code":7}}"#,
+            #"{"id":"ID","error":{"code":"a","message":"\ud800"}}"#, #"{"id":"ID","reply":}"#,
+            #"{"id":"ID","reply":1,"reply":2}"#, #"{"id":"ID","reply":"a"b"}"#,
+            #" { "state" : [NaN, {"id": "}\",:"}], "id" : "ID" } "#,
+            #"{"id":"ID","reply":\#(String(repeating: "[", count: 600) + String(repeating: "]", count: 600))}"#,
+        ])
+    func invalid(text: String) {
+        let line = Array(text.replacing("ID", with: self.id.description).utf8)
+        let error = #expect(throws: TurnFailure.self) { try ExecLine.answer(in: line, to: self.id.description) }
+        #expect(error?.invalidResult != nil, "\(String(describing: error))")
+    }
+
+    @Test(
+        "a line that does not name the message is a crash",
+        arguments: [
+            "", "[]", "nonsense", "{", "{:,:}", #"{"\"#, #"{"reply":1}"#, #"{"id":"other","reply":1}"#,
+            #"{"id":"other","reply":NaN}"#, #"{"reply":{"id":"ID","n":NaN}}"#,
         ])
     func broken(text: String) {
         let line = Array(text.replacing("ID", with: self.id.description).utf8)

@@ -156,7 +156,8 @@ extension Residences {
 extension Residences.TurnEnd {
     var isLast: Bool {
         switch self {
-        case .report(.failed(let failure, _)): [.crashed, .timeout, .hostLost].contains(failure)
+        // After an invalid result, the handler believes that a turn has committed which has not.
+        case .report(.failed(let failure, _)): [.crashed, .timeout, .hostLost, .invalidResult].contains(failure)
         case .report(.brokenOff): true
         case .report: false
         case .gone: true

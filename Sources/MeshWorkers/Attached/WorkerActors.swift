@@ -67,16 +67,11 @@ struct WorkerActors: ActorHandlers {
 }
 
 private final class WorkerActivation: ActorHandler {
-    private struct Ending: Decodable {
-        var type: String
-        var error: Failure?
-    }
-
     private struct Failure: Decodable { var message: String }
 
     private struct State {
-        /// The state that the worker has; nil before the first turn.
-        var known: [String: [UInt8]]?
+        /// The state that the worker has, by the bytes of its keys; nil if that is not known.
+        var known: [[UInt8]: [UInt8]]?
         var isOver = false
         var crash: String? = "its worker disconnected"
     }
@@ -95,11 +90,11 @@ private final class WorkerActivation: ActorHandler {
 
     func read() async {
         while let frame = try? await self.channel.incoming.receive(countMax: 1).first {
-            let ending = try? JSON.decode(Ending.self, from: frame)
-            switch ending?.type {
+            let members = LooseJSON.members(of: frame)
+            switch members["type"].flatMap({ try? JSON.decode(String.self, from: frame[$0]) }) {
             case "answer": try? await self.answers.send(frame)
             case "drain": self.end()
-            case "stopped": self.state.withLock { $0.crash = ending?.error.map { String($0.message.prefix(4_096)) } }
+            case "stopped": self.state.withLock { $0.crash = members["error"].flatMap { Self.crash(frame[$0]) } }
             default: await self.channel.reject(because: "an actor takes only the frames 'answer' and 'stopped'")
             }
         }
@@ -117,14 +112,15 @@ private final class WorkerActivation: ActorHandler {
     func handle(
         _ envelope: Envelope, as messageTry: MessageTry?, path: ActorPath, state: inout ActorState
     ) async throws(TurnFailure) -> TurnAnswer {
-        var values = state.keys(prefix: "").reduce(into: [String: [UInt8]]()) { $0[$1] = state[$1] }
+        var values = state.keys(prefix: "").reduce(into: [[UInt8]: [UInt8]]()) { $0[Array($1.utf8)] = state[$1] }
         let (isOver, known) = self.state.withLock { ($0.isOver, $0.known) }
         var turn =
             Array(#"{"type":"turn","message":"#.utf8) + ExecLine.request(envelope, path: path, state: nil).dropLast()
         if let messageTry { turn += #","try":"\#(messageTry)""#.utf8 }
         if known != values {
-            let members = values.filter { isJSON($0.value) }.map {
-                JSON.encode($0.key) + [UInt8(ascii: ":")] + $0.value
+            let members = state.keys(prefix: "").compactMap { key -> [UInt8]? in
+                guard let value = state[key], isJSON(value) else { return nil }
+                return JSON.encode(key) + [UInt8(ascii: ":")] + value
             }
             turn += #","state":{"#.utf8
             turn += members.joined(separator: [UInt8(ascii: ",")]).map { $0 == 0x0A ? 0x20 : $0 } + [UInt8(ascii: "}")]
@@ -136,26 +132,29 @@ private final class WorkerActivation: ActorHandler {
         guard let frame = try? await self.answers.receive(countMax: 1).first else {
             throw self.state.withLock { $0.crash }.map { .crashed($0) } ?? .gone("its worker has stopped it")
         }
-        guard let members = jsonMembers(of: frame), let line = members["answer"],
-            let changes = Self.changes(members, frame)
-        else {
-            await self.channel.reject(because: "'answer' needs 'answer', an object in 'set' and a list in 'delete'")
-            throw .crashed("its worker sent an invalid answer")
+        let answer: WorkerAnswer
+        do throws(TurnFailure) {
+            answer = try WorkerAnswer(frame, to: envelope.message.id)
+            try self.checkRights(of: answer, at: path)
+        } catch {
+            if case .refused(_, as: .invalidResult?) = error { self.state.withLock { $0.known = nil } }
+            throw error
         }
-        let answer = try ExecLine.answer(in: Array(frame[line]), to: envelope.message.id.description)
-        if members["restricted"] != nil, let sending = answer.turn.sendings.first(where: \.path.isReserved) {
-            self.state.withLock { $0.known = nil }
-            throw .refused(
-                MeshError(.handlerFailed, "only an admin's worker may send to \(sending.path)", accepted: .yes))
-        }
-        if let sending = answer.turn.sendings.first(where: { !self.reaches($0.path) }) {
-            self.state.withLock { $0.known = nil }
-            throw .refused(
-                MeshError(.handlerFailed, "the namespace of \(path) has no actor at \(sending.path)", accepted: .yes))
-        }
-        for (key, value) in changes { (state[key], values[key]) = (value, value) }
+        for (key, value) in answer.changes { (state[key], values[Array(key.utf8)]) = (value, value) }
         self.state.withLock { $0.known = values }
         return answer.turn
+    }
+
+    private func checkRights(of answer: WorkerAnswer, at path: ActorPath) throws(TurnFailure) {
+        func refusal(_ message: String) -> TurnFailure {
+            .refused(MeshError(.handlerFailed, message, accepted: .yes), as: .invalidResult)
+        }
+        if answer.isRestricted, let sending = answer.turn.sendings.first(where: \.path.isReserved) {
+            throw refusal("only an admin's worker may send to \(sending.path)")
+        }
+        if let sending = answer.turn.sendings.first(where: { !self.reaches($0.path) }) {
+            throw refusal("the namespace of \(path) has no actor at \(sending.path)")
+        }
     }
 
     private func end() {
@@ -163,15 +162,10 @@ private final class WorkerActivation: ActorHandler {
         self.ended.finish()
     }
 
-    /// The values are kept as the worker wrote them.
-    private static func changes(_ members: [String: Range<Int>], _ frame: [UInt8]) -> [(String, [UInt8]?)]? {
-        let set = members["set"].map { Array(frame[$0]) } ?? Array("{}".utf8)
-        guard let entries = jsonMembers(of: set),
-            let deleted = try? members["delete"].map({ try JSON.decode([String].self, from: frame[$0]) }) ?? []
-        else { return nil }
-        return deleted.map { ($0, nil) }
-            + entries.map { key, range in
-                ((try? JSON.decode(String.self, from: "\"\(key)\"".utf8)) ?? key, Array(set[range]))
-            }
+    /// The message in the `error` of a `stopped` frame; nil if that is `null`.
+    private static func crash(_ error: ArraySlice<UInt8>) -> String? {
+        guard error.first != UInt8(ascii: "n") else { return nil }
+        let message = try? JSON.decode(Failure.self, from: error).message
+        return String((message ?? ExecLine.quoted(Array(error))).prefix(4_096))
     }
 }

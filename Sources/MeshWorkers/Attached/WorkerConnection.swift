@@ -201,7 +201,8 @@ final class WorkerConnection: Sendable {
         while case let messages = try await self.socket.receive(), !messages.isEmpty {
             for line in messages.flatMap({ $0.split(separator: 0x0A) }) {
                 let frame = Array(line)
-                guard let members = jsonMembers(of: frame), let range = members["type"] else {
+                guard let members = jsonMembers(of: frame) ?? self.members(ofBroken: frame), let range = members["type"]
+                else {
                     let start = String(decoding: frame.prefix(64), as: UTF8.self)
                     throw Self.violation("a frame is not a JSON object with a 'type': \(start)")
                 }
@@ -218,6 +219,15 @@ final class WorkerConnection: Sendable {
                 wasGreeted = true
             }
         }
+    }
+
+    /// An actor's frame that is not valid JSON fails only its own turn. Nil for any other frame.
+    private func members(ofBroken frame: [UInt8]) -> [String: Range<Int>]? {
+        let members = LooseJSON.members(of: frame)
+        guard let type = members["type"], ["answer", "stopped"].contains(Self.word(frame[type])),
+            let id = members["id"].flatMap({ Int(Self.word(frame[$0])) })
+        else { return nil }
+        return self.state.withLock { $0.slots[id]?.target.isActor ?? true } ? members : nil
     }
 
     private func route(_ frame: [UInt8], type: String, id: Int?) async throws {

@@ -90,6 +90,7 @@ final class AnswerQueue: Sendable {
             return (state.lines.popFirst(), state.reason, state.failure)
         }
         if let line { return line }
+        if let reason, failure == .invalidResult { throw .answerIsTooLarge(reason) }
         throw .crashed(reason ?? "its activation was stopped", as: failure)
     }
 

@@ -31,7 +31,7 @@ public struct ExecHandlers: ActorHandlers {
             _ = try await Self.spawn(exec, guardian: self.guardian) { execution in
                 permit.release()
                 await Secrets.within(DeployedPrograms.release(of: exec)) {
-                    await self.converse(with: execution, exec: exec, path: path, turns)
+                    await self.converse(with: execution, exec: exec, retry: definition.retry, path: path, turns)
                 }
             }
         } catch let error as SubprocessError {
@@ -42,7 +42,7 @@ public struct ExecHandlers: ActorHandlers {
     }
 
     private func converse(
-        with execution: ExecProcess.Running, exec: ActorDefinition.Exec, path: ActorPath,
+        with execution: ExecProcess.Running, exec: ActorDefinition.Exec, retry: RetryPolicy?, path: ActorPath,
         _ turns: (any ActorHandler) async -> Void
     ) async {
         var logger = self.logger
@@ -50,7 +50,7 @@ public struct ExecHandlers: ActorHandlers {
         logger[metadataKey: "pid"] = "\(execution.processIdentifier.value)"
         logger.debug("started a program", metadata: ["command": "\(exec.command.joined(separator: " "))"])
         let log = ProgramLog(logger)
-        let process = ExecProcess(execution, timeout: exec.timeout, log: log, node: self.node)
+        let process = ExecProcess(execution, timeout: exec.timeout, retry: retry, log: log, node: self.node)
         await withTaskGroup { group in
             group.addTask { await process.readAnswers() }
             group.addTask { await log.relay(execution.standardError) }

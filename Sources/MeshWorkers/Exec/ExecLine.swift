@@ -93,7 +93,7 @@ public enum ExecLine {
     static func isAnswer(_ line: [UInt8]) -> Bool {
         guard let members = jsonMembers(of: line) else {
             func has(_ text: String) -> Bool { line.firstRange(of: Array(text.utf8)) != nil }
-            return has(#""id""#) && has(#""reply""#) && !has(#""v":1"#)
+            return has(#""id""#) && has(#""reply""#) && !has(#""v":1"#) || self.isBrokenAnswer(line)
         }
         if members["reply"] != nil { return true }
         // A message id has 32 digits and its quotes.
@@ -101,6 +101,14 @@ public enum ExecLine {
         if members["error"] != nil { return true }
         if members["v"] != nil, members["kind"] != nil { return false }
         return members.count == 1 || members.keys.contains { $0 != "id" && self.meant(by: $0) != nil }
+    }
+
+    /// Whether a line that is not JSON is a whole answer all the same, such as one with `NaN` in its state.
+    private static func isBrokenAnswer(_ line: [UInt8]) -> Bool {
+        guard trimmed(line[...]).last == UInt8(ascii: "}") else { return false }
+        let members = LooseJSON.members(of: line)
+        return members["id"]?.count == 34 && members["kind"] == nil
+            && self.knownMembers.contains { $0 != "id" && members[$0] != nil }
     }
 
     private static func meant(by member: String) -> String? {
@@ -114,13 +122,19 @@ public enum ExecLine {
 
     /// The bytes of `reply` and `state` in `{"id":…,"reply":…,"state":…,"send":[…],"timers":[…]}`, as the program wrote them, and
     /// what it wants to be sent and to be woken for. `warn` hears of unknown members.
+    ///
+    /// Only a line that does not name this message is a crash. Any other mistake fails the turn as `invalid_result`.
     public static func answer(
-        in line: [UInt8], to id: String, warn: (String) -> Void = { _ in }
+        in line: [UInt8], to id: String, retry: RetryPolicy? = nil, warn: (String) -> Void = { _ in }
     ) throws(TurnFailure) -> Answer {
+        func isForThisMessage(_ members: [String: Range<Int>]) -> Bool {
+            members["id"].map { trimmed(line[$0]).elementsEqual("\"\(id)\"".utf8) } == true
+        }
         guard let all = jsonMembers(of: line) else {
+            if isForThisMessage(LooseJSON.members(of: line)) { throw .answerIsNotJSON }
             throw .crashed("it wrote a line that is not a JSON object: \(self.quoted(line))")
         }
-        guard let written = all["id"], trimmed(line[written]) == Array("\"\(id)\"".utf8)[...] else {
+        guard isForThisMessage(all) else {
             throw .crashed("it answered a different message than the one it was given: \(self.quoted(line))")
         }
         for name in all.keys.filter({ !self.knownMembers.contains($0) }).sorted() {
@@ -133,15 +147,11 @@ public enum ExecLine {
         case (let reply, nil):
             let state = all["state"].map { Array(trimmed(line[$0])) }
             if let state, state.count > StateChange.valueBytesMax {
-                throw .crashed("its state has \(state.count) bytes; the limit is \(StateChange.valueBytesMax)")
+                throw .answerIsTooLarge("its state has \(state.count) bytes; the limit is \(StateChange.valueBytesMax)")
             }
             var turn = TurnAnswer(reply.map { Array(trimmed(line[$0])) } ?? Array("null".utf8))
             guard turn.reply.count <= Message.bodyBytesMax else {
-                throw .refused(
-                    MeshError(
-                        .handlerFailed, "its reply has \(turn.reply.count) bytes; the limit is \(Message.bodyBytesMax)",
-                        accepted: .yes),
-                    as: .invalidResult)
+                throw .answerIsTooLarge("its reply has \(turn.reply.count) bytes; the limit is \(Message.bodyBytesMax)")
             }
             do throws(JSONFields.Mistake) {
                 turn.sendings = try elements(members["send"], of: line, "send", max: sendingsMax) {
@@ -150,22 +160,23 @@ public enum ExecLine {
                 turn.timers = try elements(members["timers"], of: line, "timers", max: Turn.timersMax) {
                     text, name throws(JSONFields.Mistake) in try TurnAnswer.Timer(text, of: name)
                 }
-            } catch { throw .crashed("\(error)") }
+            } catch { throw .invalidAnswer("\(error)") }
             return Answer(turn: turn, state: state)
         case (nil, let failure?):
             guard members["state"] == nil, members["send"] == nil, members["timers"] == nil else {
-                throw .crashed("its answer has an error and other fields: a failed turn cannot change or send anything")
+                throw .invalidAnswer(
+                    "it has an error and other fields, but a failed turn cannot change or send anything")
             }
-            guard let failure = try? JSONDecoder().decode(Failure.self, from: Data(line[failure])) else {
-                throw .crashed("its error is not {\"code\":…,\"message\":…}")
+            guard let failure = try? JSON.decode(Failure.self, from: line[failure]) else {
+                throw .invalidAnswer("its error is not {\"code\":…,\"message\":…} with two Unicode strings")
             }
             throw .refused(
                 MeshError(
                     .handlerFailed,
                     "\(clipped(failure.code, toBytes: 128)): \(clipped(failure.message, toBytes: 4_096))",
                     accepted: .yes),
-                as: FailureType(failure.code))
-        default: throw .crashed("its answer has both a reply and an error")
+                as: FailureType(handlerCode: failure.code, retry: retry))
+        default: throw .invalidAnswer("it has both a reply and an error")
         }
     }
 

@@ -16,11 +16,13 @@ struct ExecProcess: ActorHandler, Sendable {
 
     private let execution: Running
     private let timeout: Duration
+    private let retry: RetryPolicy?
     private let log: ProgramLog
     private let node: String?
     private let answers = AnswerQueue()
 
-    init(_ execution: Running, timeout: Duration, log: ProgramLog, node: String?) {
+    init(_ execution: Running, timeout: Duration, retry: RetryPolicy?, log: ProgramLog, node: String?) {
+        self.retry = retry
         self.log = log
         self.node = node
         self.execution = execution
@@ -43,7 +45,8 @@ struct ExecProcess: ActorHandler, Sendable {
             if let reason = self.answers.reason { throw .gone(reason) }
             let before = state[Self.stateKey]
             try await self.write(ExecLine.request(envelope, as: messageTry, path: path, state: before))
-            let answer = try ExecLine.answer(in: try await self.answers.next(), to: id, warn: self.log.warn)
+            let answer = try ExecLine.answer(
+                in: try await self.answers.next(), to: id, retry: self.retry, warn: self.log.warn)
             self.log.forget()
             if let after = answer.state, after != before {
                 state[Self.stateKey] = after == Array("null".utf8) ? nil : after
@@ -52,7 +55,7 @@ struct ExecProcess: ActorHandler, Sendable {
             turn.reply = Secrets.redactor.redact(turn.reply)
             return turn
         } catch {
-            // Only one that says no can be trusted with the next message.
+            // The program has answered. If the answer was invalid, the host ends the activation.
             if case .refused(var refusal, let failure) = error {
                 refusal.message = Secrets.redactor.redact(refusal.message)
                 refusal.hint = Secrets.redactor.redact(refusal.hint)
@@ -78,7 +81,10 @@ struct ExecProcess: ActorHandler, Sendable {
             for try await buffer in self.execution.standardOutput {
                 for line in lines.add(buffer.bytes) {
                     guard !line.isCut else {
-                        return self.answers.end(because: "it wrote a line of more than \(Self.lineBytesMax) bytes")
+                        let isObject = line.bytes.first { $0 > 0x20 } == UInt8(ascii: "{")
+                        return self.answers.end(
+                            because: "it wrote a line of more than \(Self.lineBytesMax) bytes",
+                            as: isObject ? .invalidResult : .crashed)
                     }
                     guard ExecLine.isAnswer(line.bytes) else {
                         if !line.bytes.isEmpty { self.log.stray(line.bytes) }
