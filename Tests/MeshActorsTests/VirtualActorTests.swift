@@ -20,6 +20,9 @@ private struct ShoppingCart: VirtualActor {
         case "hurry": try context.setTimer("poll", every: .zero)
         case "nameless": try context.setTimer("", after: .zero)
         case "astray": try context.send(1, toPath: "/stock//tea")
+        case "two lines": try context.setTimer("a\nb", after: .zero)
+        case "tab": try context.send(1, toPath: "/stock/a\tb")
+        case "huge": context.state.append(String(repeating: "x", count: 9 << 20))
         default: break
         }
         return context.state
@@ -86,7 +89,9 @@ private struct Stock: VirtualActor {
             try await cart.tell("lost")
             try await eventually { try await cart.ask("?").last == "failed" }
             #expect(system.deadLetters.recent.map(\.recipient) == ["/nowhere"])
-            for item in ["hurry", "nameless", "astray"] { await expect(.invalidArgument) { try await cart.ask(item) } }
+            for item in ["hurry", "nameless", "astray", "two lines", "tab"] {
+                await expect(.invalidArgument) { try await cart.ask(item) }
+            }
         }
     }
 
@@ -141,6 +146,7 @@ private struct Stock: VirtualActor {
             try await turn(#""kind":"ask","body":"boom""#)
                 == #"{"answer":{"error":{"code":"handler_error","message":"Boom()"},"id":"m"},"id":7,"type":"answer"}"#)
         #expect(try await turn(#""kind":"ask","body":5"#).contains("invalid_input"))
+        #expect(try await turn(#""kind":"ask","body":"huge""#).contains("too_large"))
         #expect(try await turn(#""kind":"timer","timer":"t""#).contains(#"{"state":["tea","remind","t for a b"]}"#))
         #expect(try await turn(#""kind":"tell","body":"clear""#).contains(#""delete":["state"]"#))
         #expect(try await turn(#""kind":"ask","body":"?""#, #","state":{"state":1}"#).contains("invalid_state"))

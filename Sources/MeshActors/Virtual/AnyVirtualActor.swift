@@ -31,6 +31,9 @@ public struct AnyVirtualActor: Sendable {
 
     /// One active path, with the worker's copy of its state. The state is stored under the key `state`.
     public struct Activation: Sendable {
+        /// Far above what a node commits, and below what would end the worker's connection.
+        private static let answerBytesMax = 16 << 20
+
         fileprivate let actor: any VirtualActor
         fileprivate let path: String
         fileprivate let keys: [String]
@@ -66,6 +69,12 @@ public struct AnyVirtualActor: Sendable {
                 }
                 answer.record(context.effects, state: context.state)
                 let encoded = try encoder.encode(answer)
+                guard encoded.count <= Self.answerBytesMax else {
+                    code = "too_large"
+                    throw ActorError(
+                        .invalidArgument, path: self.path,
+                        "the turn's answer has \(encoded.count) bytes; reply less, or change less in one turn")
+                }
                 if let change = context.effects.stateChange {
                     self.state = change == .deleted ? nil : .success(context.state)
                 }

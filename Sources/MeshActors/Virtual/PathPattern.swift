@@ -58,7 +58,7 @@ struct PathPattern: Sendable {
     /// Throws if a mesh would refuse the path.
     static func check(path: String) throws(ActorError) {
         let keys = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(self.decode)
-        guard path.first == "/", keys.count <= 8, !keys.contains(nil) else {
+        guard path.first == "/", keys.count <= 8, !keys.contains(nil), path.utf8.allSatisfy({ $0 >= 0x20 }) else {
             throw ActorError(
                 .invalidArgument, path: path, "a path begins with '/', and has up to 8 percent-encoded segments")
         }

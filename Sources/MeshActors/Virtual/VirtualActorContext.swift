@@ -63,8 +63,10 @@ public struct VirtualActorContext<Actor: VirtualActor>: Sendable {
     public mutating func cancelTimer(_ name: String) { try? self.set(name, .canceled) }
 
     private mutating func set(_ name: String, _ timer: Effects.Timer) throws(ActorError) {
-        guard (1...128).contains(name.utf8.count) else {
-            throw ActorError(.invalidArgument, path: self.path, "the name of a timer must have 1 to 128 bytes")
+        guard (1...128).contains(name.utf8.count), name.utf8.allSatisfy({ $0 >= 0x20 }) else {
+            throw ActorError(
+                .invalidArgument, path: self.path,
+                "the name of a timer must have 1 to 128 bytes, and no control characters")
         }
         self.effects.timers[name] = timer
     }
