@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import socket
 import sys
 import time
 from collections import deque
 from collections.abc import AsyncIterator
+from decimal import Decimal
 from typing import Any
 
 import aiohttp
@@ -21,6 +23,7 @@ from ._http import NETWORK_ERRORS
 Frame = dict[str, Any]
 _BATCH_BYTES = 256 << 10
 _BACKLOG_BYTES = 1 << 20
+_INT_DIGITS_MAX = 4300
 
 
 def clock() -> int:
@@ -85,7 +88,7 @@ class Connection:
             elif message.type is aiohttp.WSMsgType.TEXT:
                 for line in message.data.split("\n"):
                     if line:
-                        yield _json.decode(line)
+                        yield _decode(line)
 
     async def stays_silent(self, since: int, seconds: int) -> bool:
         """Whether `messages` stays at `since`. Time in which a handler blocks the loop counts as one second at most."""
@@ -121,6 +124,17 @@ class Connection:
             pass  # The reader sees the broken connection too.
         finally:
             self._is_flushed.set()
+
+
+def _decode(line: str) -> Any:
+    """An actor's message or state may be JSON that pydantic refuses, which must not end the connection.
+
+    That is JSON with more than 200 levels, half of a surrogate pair, or a number too long for `int`.
+    """
+    try:
+        return _json.decode(line)
+    except ValueError:
+        return json.loads(line, parse_int=lambda text: int(text) if len(text) <= _INT_DIGITS_MAX else Decimal(text))
 
 
 def _detect_dead_peer(connection: Any) -> None:

@@ -92,7 +92,7 @@ class Activation:
             changes = context.state.changes()
             self._answer(reply, changes)
         except Exception as error:
-            answer = {"id": envelope["id"], "error": _exceptions.describe(error)}
+            answer = {"id": envelope["id"], "error": _described(error)}
             self._connection.send({"type": "answer", "id": self._id, "answer": answer})
             context.state.settle(self._staged[0], is_committed=False)
             context.is_stopping = False
@@ -184,6 +184,19 @@ class Activation:
         return await _threads.invoke(getattr(self._instance, name), *arguments[:arity])
 
     def _ended(self, _: object) -> None:
-        error = {} if self._crash is None else {"error": _exceptions.describe(self._crash)}
+        error = {} if self._crash is None else {"error": _described(self._crash)}
         self._connection.send({"type": "stopped", "id": self._id, **error})
         self._on_end(self._id)
+
+
+def _described(error: BaseException) -> dict[str, Any]:
+    """The protocol's `error`, without details or a hint that a frame cannot carry."""
+    if not isinstance(error, MeshError):
+        return _exceptions.describe(error)
+    try:
+        described = _exceptions.describe(error)
+        _json.encode_lossy({"answer": {"error": described}}, "the error", InvalidOutput)
+    except Exception as cause:
+        log.warning("the details of a %s were not sent: %s", type(error).__name__, cause)
+        return _exceptions.describe(MeshError(error.code, getattr(error, "message", "")))
+    return described

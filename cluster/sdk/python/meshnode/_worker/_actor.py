@@ -16,6 +16,7 @@ from .._notices import log
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
 from ._foreign_hooks import check_actor
+from ._turn_limits import check_key, check_message, check_timer
 
 Directive = Literal["resume", "restart", "stop"]
 Middleware = Callable[["ActorContext", Any, Callable[[Any], Awaitable[Any]]], Awaitable[Any]]
@@ -74,7 +75,9 @@ class State(MutableMapping[str, Any]):
     def __setitem__(self, key: str, value: Any) -> None:
         if not isinstance(key, str):
             raise TypeError(f"a key of the state is a string, not {type(key).__name__}")
-        self._current.setdefault(key, b"null")
+        if key not in self._current:
+            check_key(key)
+            self._current[key] = b"null"
         self._open[key] = value
         self._touched.add(key)
 
@@ -166,8 +169,10 @@ class ActorContext:
         priority: Literal["high", "normal", "low"] | None = None,
     ) -> None:
         """Sends a message, exactly once. With `ask`, the answer arrives later at `on_reply` or `on_failure`."""
-        fields = {"ask": ask or None, "ref": ref, "after_ms": _ms(after), "expires_ms": _ms(expires)}
-        self.outbox.append(_given(to=to, body=_copy(body, f"the message to {to}"), priority=priority, **fields))
+        fields = {"ask": bool(ask) or None, "ref": ref, "after_ms": _ms(after), "expires_ms": _ms(expires)}
+        message = _given(to=to, body=_copy(body, f"the message to {to}"), priority=priority, **fields)
+        check_message(message, len(self.outbox) + 1)
+        self.outbox.append(message)
 
     def set_timer(
         self,
@@ -183,11 +188,15 @@ class ActorContext:
         when = _given(after_ms=_ms(after), at_ms=at and round(at.timestamp() * 1000), every_ms=_ms(every), cron=cron)
         if len(when) != 1:
             raise ValueError(f"the timer '{name}' needs exactly one of after, at, every and cron")
-        self.cancel_timer(name)
-        self.timers[-1] = _given(name=name, body=_copy(body, f"the body of the timer '{name}'"), **when)
+        self._change_timer(name, **_given(body=_copy(body, f"the body of the timer '{name}'"), **when))
 
     def cancel_timer(self, name: str) -> None:
-        self.timers = [*(timer for timer in self.timers if timer["name"] != name), {"name": name, "cancel": True}]
+        self._change_timer(name, cancel=True)
+
+    def _change_timer(self, name: str, **fields: Any) -> None:
+        timers = [*(timer for timer in self.timers if timer["name"] != name), {"name": name, **fields}]
+        check_timer(timers[-1], len(timers))
+        self.timers = timers
 
     def stop(self) -> None:
         """Ends the activation after this turn. The state stays, and the next message starts a new one."""

@@ -1,0 +1,69 @@
+"""Checks a timer's cron expression by the rules of the node's parser."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+_NICKNAMES = ("@annually", "@daily", "@hourly", "@midnight", "@monthly", "@weekly", "@yearly")
+_MONTH_DAYS = (31, 29, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31)
+_PART = re.compile(r"(?:\*|(\w+)(?:-(\w+))?)(?:/(\d+))?", re.ASCII)
+
+
+class _Field(NamedTuple):
+    label: str
+    low: int
+    high: int
+    names: str = ""
+
+    def values(self, text: str) -> set[int]:
+        return {value for part in text.split(",") for value in self._range(part)}
+
+    def _range(self, part: str) -> range:
+        if (match := _PART.fullmatch(part)) is None:
+            raise ValueError(f"the {self.label} {part!r} is not a value, a range or *, with an optional /step")
+        first, last, step = match.groups()
+        low = self._value(first) if first else self.low
+        high = self._value(last) if last else low if first and not step else self.high
+        longest = self.high - self.low + 1
+        if self is _WEEKDAY:  # Sunday is both 0 and 7.
+            high, longest = high or 7, 7
+        if low > high:
+            raise ValueError(f"the {self.label} {part!r} ends before it begins; write two ranges, with a comma between")
+        if not 1 <= int(step or 1) <= longest:
+            raise ValueError(f"the step of the {self.label} {part!r} is not 1 to {longest}")
+        return range(low, high + 1, int(step or 1))
+
+    def _value(self, text: str) -> int:
+        if text.lower() in (names := self.names.split()):
+            return self.low + names.index(text.lower())
+        if text.isdigit() and self.low <= int(text) <= self.high:
+            return int(text)
+        others = f", or {self.names}" if names else ""
+        raise ValueError(f"the {self.label} {text!r} is not {self.low} to {self.high}{others}")
+
+
+_WEEKDAY = _Field("day of the week", 0, 7, "sun mon tue wed thu fri sat")
+_FIELDS = (
+    _Field("second", 0, 59),
+    _Field("minute", 0, 59),
+    _Field("hour", 0, 23),
+    _Field("day of the month", 1, 31),
+    _Field("month", 1, 12, "jan feb mar apr may jun jul aug sep oct nov dec"),
+    _WEEKDAY,
+)
+
+
+def check_cron(text: str) -> None:
+    """Raises a `ValueError` that names the wrong field."""
+    if text.startswith("@"):
+        if not (text.isascii() and text.lower() in _NICKNAMES):
+            raise ValueError(f"{text!r} is not one of {', '.join(_NICKNAMES)}")
+        return
+    parts = [part for part in text.split(" ") if part]
+    if len(parts) not in (5, 6):
+        raise ValueError(f"it needs five fields, or six with seconds, as in '30 4 * * MON-FRI', and has {len(parts)}")
+    *_, days, months, _ = (field.values(part) for field, part in zip(_FIELDS[-len(parts) :], parts, strict=True))
+    is_either_day = not parts[-3].startswith("*") and not parts[-1].startswith("*")
+    if not is_either_day and min(days) > max(_MONTH_DAYS[month - 1] for month in months):
+        raise ValueError(f"{text!r} never occurs, since none of its months has such a day")
