@@ -23,6 +23,8 @@ class MeshError(Exception):
     """A subclass may set its own."""
     _ending = ""
     """Follows the message if the error fails a run."""
+    _accepted: str | None = None
+    """What a node's final response says about the request: `yes`, `no` or `unknown`."""
 
     def __init__(
         self,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import os
 import time
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
@@ -11,7 +12,8 @@ from typing import Any, Literal
 from urllib.parse import quote
 
 from .. import _tracing
-from .._errors import InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
+from .._derived_keys import key_for
+from .._errors import Conflict, InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
 from .._network._address import find_nodes
 from .._network._http import GaveUp, Response, Transport, segment
 from .._values import _json
@@ -30,6 +32,7 @@ from ._sessions import Sessions
 
 Delivery = Literal["durable", "ephemeral"]
 _CONTRACT_SECONDS = 10
+_CONSUMED_KEYS_MAX = 100
 
 
 class Client(Schedules, Sessions, Documents):
@@ -84,14 +87,15 @@ class Client(Schedules, Sessions, Documents):
         """
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy, base)
         path, body = await self._prepare(name, "call", payload, options, files)
-        headers = self._run_headers(name, session, delivery, idempotency_key)
-        try:
-            response = await self._transport.request(
-                "POST", path, body, headers=headers, timeout=timeout, repeatable=delivery == "durable"
-            )
-        except MeshError as error:
-            _attribute(error, agent_name(name), headers)
-            raise
+        with key_for(idempotency_key, path, body, durable=delivery == "durable") as key:
+            headers = self._run_headers(name, session, delivery, key)
+            try:
+                response = await self._transport.request(
+                    "POST", path, body, headers=headers, timeout=timeout, repeatable=delivery == "durable"
+                )
+            except MeshError as error:
+                _attribute(error, agent_name(name), headers)
+                raise
         if delivery == "durable":
             self._note_key_prefix(name, response)
         return outcome(response.json(), output_type(name) if returns is None else returns)
@@ -128,30 +132,34 @@ class Client(Schedules, Sessions, Documents):
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy, base)
         path, body = await self._prepare(name, "stream", payload, options, files)
         root: list[str] = []
-        headers = self._run_headers(name, session, delivery, idempotency_key)
-        events = self._transport.events(
-            path,
-            body,
-            headers=headers,
-            timeout=timeout,
-            repeatable=delivery == "durable",
-            resume_at=lambda: f"/v1/runs/{root[0]}/events",
-        )
         contract = await self._checked_contract(agent_name(name), "stream")
         or_output = contract.kind == "Function" and not contract.streaming
-        chunks = chunks_of(self._transport, events, root, timeout, or_output, on_reset, on_question)
-        try:
-            async with contextlib.aclosing(chunks):
-                async for chunk in chunks:
-                    yield chunk
-        except MeshError as error:
-            error.request_id = root[0] if root else ""
-            _attribute(error, agent_name(name), headers)
-            if isinstance(error, GaveUp) and root:
-                with contextlib.suppress(MeshError, asyncio.TimeoutError):
-                    for question in (await wait_for(self.get_run(root[0]).questions(), 1))[:1]:
-                        error.hint = f"run {root[0]} waits for an answer to {question.prompt!r:.200}; see `on_question`"
-            raise
+        with key_for(idempotency_key, path, body, durable=delivery == "durable") as key:
+            headers = self._run_headers(name, session, delivery, key)
+            events = self._transport.events(
+                path,
+                body,
+                headers=headers,
+                timeout=timeout,
+                repeatable=delivery == "durable",
+                resume_at=lambda: f"/v1/runs/{root[0]}/events",
+            )
+            chunks = chunks_of(self._transport, events, root, timeout, or_output, on_reset, on_question)
+            try:
+                async with contextlib.aclosing(chunks):
+                    async for chunk in chunks:
+                        yield chunk
+            except MeshError as error:
+                error.request_id = root[0] if root else ""
+                if root:
+                    error._accepted = "yes"  # The run has started, even if the node has refused a later request.
+                _attribute(error, agent_name(name), headers)
+                if isinstance(error, GaveUp) and root:
+                    with contextlib.suppress(MeshError, asyncio.TimeoutError):
+                        for question in (await wait_for(self.get_run(root[0]).questions(), 1))[:1]:
+                            prompt = f"{question.prompt!r:.200}"
+                            error.hint = f"run {root[0]} waits for an answer to {prompt}; see `on_question`"
+                raise
 
     async def start(
         self,
@@ -183,12 +191,13 @@ class Client(Schedules, Sessions, Documents):
         posting = {"webhook": webhook, "webhook_secret": webhook_secret}
         options |= {field: value for field, value in posting.items() if value is not None}
         path, body = await self._prepare(name, "send", payload, options, files)
-        headers = {**self._run_headers(name, session, "durable", idempotency_key), "Prefer": "respond-async"}
-        try:
-            response = await self._transport.request("POST", path, body, headers=headers, timeout=timeout)
-        except MeshError as error:
-            _attribute(error, agent_name(name), headers, goes_on=False)
-            raise
+        with key_for(idempotency_key, path, body) as key:
+            headers = {**self._run_headers(name, session, "durable", key), "Prefer": "respond-async"}
+            try:
+                response = await self._transport.request("POST", path, body, headers=headers, timeout=timeout)
+            except MeshError as error:
+                _attribute(error, agent_name(name), headers, goes_on=False)
+                raise
         self._note_key_prefix(name, response)
         return Run(self._transport, response.json()["id"], output_type(name))
 
@@ -254,8 +263,7 @@ class Client(Schedules, Sessions, Documents):
         returns: Any = None,
     ) -> Any:
         """Sends a message to an actor, and returns its reply: `count = await mesh.ask("/carts/ann", "tea")`."""
-        headers = {**_headers(delivery, idempotency_key), "Meshnode-Deadline-Ms": str(max(1, milliseconds(timeout)))}
-        reply = await self._post_message("call", path, message, headers, timeout)
+        reply = await self._post_message("call", path, message, timeout, delivery, idempotency_key)
         return _json.convert(reply, _json.adapter_for(returns or Any), f"the reply of {path}", InvalidOutput)
 
     async def tell(
@@ -268,10 +276,8 @@ class Client(Schedules, Sessions, Documents):
         idempotency_key: str | None = None,
     ) -> str:
         """Sends a message to an actor, and returns the message's id once it is durable."""
-        headers = _headers(delivery, idempotency_key)
-        if delay is not None:
-            headers["Meshnode-Delay-Ms"] = str(milliseconds(delay))
-        return str((await self._post_message("send", path, message, headers, 30))["id"])
+        delay_ms = "" if delay is None else str(milliseconds(delay))
+        return str((await self._post_message("send", path, message, 30, delivery, idempotency_key, delay_ms))["id"])
 
     async def _prepare(
         self,
@@ -313,18 +319,40 @@ class Client(Schedules, Sessions, Documents):
         contract.check_verb(verb)
         return contract
 
-    async def _post_message(self, verb: str, path: str, message: Any, headers: dict[str, str], timeout: float) -> Any:
+    async def _post_message(
+        self, verb: str, path: str, message: Any, timeout: float, delivery: Delivery, given: str | None, delay: str = ""
+    ) -> Any:
+        _headers(delivery, given)  # Reports a mistake also without a node.
         if not path.startswith("/"):
             raise ValueError(f"the path of an actor starts with '/'; {path!r} does not")
         await self._ready()
-        response = await self._transport.request(
-            "POST",
-            f"/v1/{verb}{quote(path, safe='/%')}",
-            _json.encode_input(message, f"the message to {path}"),
-            headers=headers,
-            timeout=timeout,
-            repeatable="Idempotency-Key" in headers,
-        )
+        route, body = f"/v1/{verb}{quote(path, safe='/%')}", _json.encode_input(message, f"the message to {path}")
+        began, left = time.monotonic(), timeout
+        for consumed in itertools.count():
+            with key_for(given, route, body, delay=delay, durable=delivery == "durable") as key:
+                headers = _headers(delivery, key) | ({"Meshnode-Delay-Ms": delay} if delay else {})
+                if verb == "call":
+                    headers["Meshnode-Deadline-Ms"] = str(max(1, milliseconds(left)))
+                try:
+                    return await self._send_message(route, body, headers, left)
+                except Conflict as error:
+                    # An earlier execution has sent this message, and it has ended without an effect.
+                    is_consumed = key != given and error._accepted == "yes"
+                    left = timeout - (time.monotonic() - began)
+                    if not is_consumed or left <= 0 or consumed == _CONSUMED_KEYS_MAX:
+                        raise
+
+    async def _send_message(self, route: str, body: bytes, headers: dict[str, str], timeout: float) -> Any:
+        key = headers.get("Idempotency-Key")
+        try:
+            response = await self._transport.request(
+                "POST", route, body, headers=headers, timeout=timeout, repeatable=key is not None
+            )
+        except GaveUp as error:
+            if key is not None:
+                error.details["idempotency_key"] = key
+                error.hint = f"repeat the request with idempotency_key='{key}', so that it has its effect only once"
+            raise
         return response.body if response.headers.get("Content-Type") == "application/octet-stream" else response.json()
 
 

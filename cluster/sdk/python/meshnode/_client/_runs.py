@@ -11,6 +11,7 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
+from .._derived_keys import key_for
 from .._errors import ChunkSequenceError, Conflict, InputRequired, InvalidOutput, NotFound, RunCanceled, from_wire
 from .._network._http import Deadline, ServerEvent, Transport, segment
 from .._threads import invoke
@@ -218,13 +219,14 @@ class Run:
         if not isinstance(name, str) or not name:
             raise TypeError('a signal has a name: await run.signal("paid", payment)')
         body = _json.encode_input({"input": input}, f"the signal '{name}'")
-        headers = {"Idempotency-Key": idempotency_key or os.urandom(16).hex()}
         route = f"/signals/{segment(name)}"
-        if self._known is not None:
-            with contextlib.suppress(NotFound):  # It has expired. The first run is kept while the chain is open.
-                await self._transport.request("POST", f"/v1/runs/{self._known}{route}", body, headers=headers)
-                return
-        await self._transport.request("POST", self._path + route, body, headers=headers)
+        with key_for(idempotency_key, self._path + route, body) as key:
+            headers = {"Idempotency-Key": key or os.urandom(16).hex()}
+            if self._known is not None:
+                with contextlib.suppress(NotFound):  # It has expired. The first run is kept while the chain is open.
+                    await self._transport.request("POST", f"/v1/runs/{self._known}{route}", body, headers=headers)
+                    return
+            await self._transport.request("POST", self._path + route, body, headers=headers)
 
     async def preview_retry(
         self, *, from_step: str | None = None, accept_changes: bool = False, follow: bool = False

@@ -20,6 +20,7 @@ from langgraph.checkpoint.base import CheckpointTuple
 from langgraph.types import Command, Interrupt
 from pydantic_core import to_jsonable_python
 
+from .._derived_keys import current_keys
 from .._errors import MeshError, TooLarge
 from .._run._context import Context
 from .._run._scope import current_scope
@@ -123,7 +124,8 @@ class GraphCall:
     def entered(self, allowed: list[str] | None = None) -> Iterator[None]:
         """Around each advance of the graph's stream, since its reader shares the context."""
         managed = Managed(self._scope, self._notes, self.asks, allowed)
-        with setting(current_scope, self._scope), setting(managed_scope, managed):
+        # A replay skips the nodes that have finished, so a step around the graph cannot count their requests.
+        with setting(current_scope, self._scope), setting(managed_scope, managed), setting(current_keys, None):
             yield
 
     async def begin(self, *, is_async: bool) -> list[Any] | None:

@@ -368,7 +368,9 @@ def _failure(node: Address, status: int, content: bytes) -> Exception:
     is_busy = status == 429 and accepted != "yes" and problem.get("code") != "budget_exceeded"
     if status in (503, 504) or is_busy:
         return _Retry(from_wire(problem), was_refused=accepted == "no")
-    return from_wire(problem)
+    error = from_wire(problem)
+    error._accepted = accepted
+    return error
 
 
 def _parse_event(block: bytes) -> ServerEvent | None:

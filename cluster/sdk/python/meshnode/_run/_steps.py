@@ -16,6 +16,7 @@ from typing import Any
 from pydantic import PydanticUserError, TypeAdapter
 
 from .. import _tracing
+from .._derived_keys import Origin, deriving
 from .._errors import InvalidOutput
 from .._state._files import View, current_view
 from .._values import _exceptions, _json, _outcomes, _results, _shown
@@ -154,7 +155,7 @@ async def run_step(
         if "serves" in fields:
             inner.served = ServedCall(key, fields["serves"])
         try:
-            with _tracing.continuing(step.traceparent), changes.executing():
+            with _tracing.continuing(step.traceparent), changes.executing(), deriving(_origin(execution, step)):
                 result = await _execute(execution, inner, step, body, retry)
             await changes.settle()
             recorded, value = _results.record(result, adapter, what, keep_types)
@@ -169,6 +170,14 @@ async def run_step(
             raise
         await _record(execution, step, changes, {"value": recorded})
         return value
+
+
+def _origin(execution: Execution, step: ActiveStep) -> Origin | None:
+    """The tries in memory share it, since a replay counts them from the start."""
+    run, key = execution.frame["run"], step.idempotency_key
+    if not execution.frame.get("derives_keys"):
+        return None
+    return lambda: ("step", run, step.key, key() if callable(key) else key)
 
 
 def tool_fields(execution: Execution, name: str, arguments: str) -> dict[str, Any]:

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from .. import _threads
+from .._derived_keys import deriving
 from .._errors import InvalidInput, InvalidOutput, MeshError
 from .._network._connection import Connection, Frame
 from .._notices import warn_once
@@ -86,7 +87,9 @@ class Activation:
         context.outbox, context.timers = list(self._staged[1]), list(self._staged[2])
         try:
             message = self._message(envelope)
-            reply = await self._dispatch(0, message)
+            # The start hooks derive no keys, since they run before only some deliveries of a message.
+            with deriving((lambda: ("turn", context.path, envelope["id"], frame["try"])) if "try" in frame else None):
+                reply = await self._dispatch(0, message)
             adapter = self._definition.reply_adapter if context.kind in ("ask", "tell") else None
             reply = _json.decode(_json.encode_result(reply, adapter, f"the reply of {context.path}"))
             changes = context.state.changes()

@@ -8,6 +8,7 @@ from collections import deque
 from typing import Any, Protocol
 
 from .._network._connection import Frame
+from ._keys import Accepted, MessageKeys
 from ._peer import Peer
 from ._runs import failure
 
@@ -31,6 +32,9 @@ class FakeActor:
         self.mailbox: deque[tuple[Frame, asyncio.Future[Frame]]] = deque()
         self._timers: dict[str, tuple[float, Frame]] = {}
         self._delayed: list[tuple[float, Frame]] = []
+        self.keys = MessageKeys()
+        self._arriving: list[tuple[float, Frame, asyncio.Future[Frame]]] = []
+        self._ephemeral: set[str] = set()
         self._id = self._crashes = 0
         self._is_in_turn = False
 
@@ -40,6 +44,13 @@ class FakeActor:
         message = {"v": 1, "id": uuid.uuid4().hex, "kind": kind, "path": self.path, "sender": "", "body": body}
         self.mailbox.append(({**message, **fields}, answer))
         return answer
+
+    def admit(self, accepted: Accepted, kind: str, body: Any, delay_ms: float, *, is_ephemeral: bool) -> None:
+        """Queues a client's message after its delay."""
+        message = {"v": 1, "id": accepted.id, "kind": kind, "path": self.path, "sender": "", "body": body}
+        self._arriving.append((self.node.now() + delay_ms / 1000, message, accepted.answer))
+        if is_ephemeral:
+            self._ephemeral.add(accepted.id)
 
     def post_later(self, delay_ms: float, message: Frame) -> None:
         self._delayed.append((self.node.now() + delay_ms / 1000, message))
@@ -56,11 +67,12 @@ class FakeActor:
         for delayed in [each for each in self._delayed if each[0] <= now]:
             self._delayed.remove(delayed)
             self._deliver(delayed[1])
+        self.mailbox += [(message, answer) for due, message, answer in self._arriving if due <= now]
+        self._arriving = [each for each in self._arriving if each[0] > now]
         if self._is_in_turn:
             return
         if self.peer is not None and self.peer.is_draining:
-            self.peer.send({"type": "stop", "id": self._id})
-            self.interrupt()
+            self.deactivate()
         if not self.mailbox:
             return
         state = {}
@@ -71,7 +83,14 @@ class FakeActor:
             self._id, state = self.peer.add(self), {"state": self.state}
             self.peer.send({"type": "activate", "id": self._id, "actor": self.name, "path": self.path})
         self._is_in_turn = True
-        self.peer.send({"type": "turn", "id": self._id, "message": self.mailbox[0][0], **state})
+        message = self.mailbox[0][0]
+        tried = {} if message["id"] in self._ephemeral else {"try": "0"}  # An error is never retried here.
+        self.peer.send({"type": "turn", "id": self._id, "message": message, **tried, **state})
+
+    def deactivate(self) -> None:
+        if self.peer is not None:
+            self.peer.send({"type": "stop", "id": self._id})
+        self.interrupt()
 
     def interrupt(self) -> None:
         if self.peer is not None:
@@ -89,7 +108,8 @@ class FakeActor:
 
     def _commit(self, frame: Frame) -> None:
         answer, self._is_in_turn, self._crashes = frame["answer"], False, 0
-        waiting = self.mailbox.popleft()[1]
+        message, waiting = self.mailbox.popleft()
+        self._ephemeral.discard(message["id"])
         if not waiting.done():
             waiting.set_result(answer)
         if "error" in answer:

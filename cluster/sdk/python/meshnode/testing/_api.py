@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from typing import Protocol
 
@@ -9,7 +10,7 @@ from aiohttp import web
 
 from .._network._connection import Frame
 from ._actors import ActorHost
-from ._runs import FakeRun, RunHost, failure
+from ._runs import FakeRun, RunHost
 from ._schemas import fits
 
 
@@ -49,8 +50,9 @@ def add_routes(node: Served) -> None:
     )
 
 
-def _refusal(kind: type[web.HTTPError], code: str, message: str) -> web.HTTPError:
-    return kind(text=json.dumps(failure(code, message)), content_type="application/json")
+def _refusal(kind: type[web.HTTPError], code: str, message: str, accepted: str = "no") -> web.HTTPError:
+    error = {"code": code, "message": message, "accepted": accepted}
+    return kind(text=json.dumps({"error": error}), content_type="application/json")
 
 
 async def _unsupported(request: web.Request) -> web.Response:
@@ -69,6 +71,11 @@ def _matches(view: Frame, name: str, value: str) -> bool:
     if name not in ("agent", "session", "status", "version", "user"):
         raise lacking(f"the filter '{name}'")
     return bool(view[name] == value)
+
+
+def _identity(request: Frame) -> list[object]:
+    """What a repeat of a run's start must have in common with it."""
+    return [request.get("input"), request.get("session"), request.get("context") or {}]
 
 
 def _preview(value: object) -> object:
@@ -105,6 +112,8 @@ class _API:
             if key:
                 self._node.keys[name, key] = run
             self._node.work()
+        elif _identity(await request.json()) != _identity(run.request):
+            raise _refusal(web.HTTPConflict, "conflict", f"this idempotency key belongs to run {run.id}, which differs")
         if request.headers.get("Accept") == "text/event-stream":
             return await self._stream(request, run)
         if request.headers.get("Prefer") == "respond-async":
@@ -178,14 +187,22 @@ class _API:
         path, body = "/" + request.raw_path.split("/", 3)[3], await request.json()
         if (actor := self._node.actor(path)) is None:
             raise _refusal(web.HTTPNotFound, "not_found", f"no actor has the path {path}")
-        if request.match_info["verb"] == "send":
-            actor.post_later(int(request.headers.get("Meshnode-Delay-Ms", 0)), {"to": path, "body": body})
+        headers, data, is_send = request.headers, await request.read(), request.match_info["verb"] == "send"
+        message, is_new = actor.keys.accept(headers.get("Idempotency-Key"), data, self._node.now())
+        if message.body != data:
+            raise _refusal(web.HTTPConflict, "conflict", f"this idempotency key was used at {path} with another body")
+        if is_new:
+            delay, is_ephemeral = (
+                int(headers.get("Meshnode-Delay-Ms", 0)),
+                headers.get("Meshnode-Delivery") == "ephemeral",
+            )
+            actor.admit(message, "tell" if is_send else "ask", body, delay, is_ephemeral=is_ephemeral)
             self._node.work()
-            return web.json_response({"id": request.headers.get("Idempotency-Key", ""), "path": path}, status=202)
-        waiting = actor.post("ask", body)
-        self._node.work()
-        if "error" in (answer := await waiting):
-            raise _refusal(web.HTTPBadGateway, "handler_failed", answer["error"]["message"])
+        if is_send:
+            return web.json_response({"id": message.id, "path": path}, status=202)
+        # A caller that hangs up must leave the answer for a repeat.
+        if "error" in (answer := await asyncio.shield(message.answer)):
+            raise _refusal(web.HTTPBadGateway, "handler_failed", answer["error"]["message"], "yes")
         return web.json_response(answer.get("reply"))
 
     def _contract(self, name: str) -> Frame:

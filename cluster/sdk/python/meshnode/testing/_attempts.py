@@ -43,7 +43,7 @@ class FakeAttempt:
         run.peer, run.execution, run.active_at = peer, peer.add(self), time.monotonic()
         names = ("session", "context", "labels", "user")
         given = {name: run.request[name] for name in names if run.request.get(name) is not None}
-        given["conversation"] = True
+        given["conversation"] = given["derives_keys"] = True
         given["diagnostics"], run.reports.difference = True, None
         if files := run.request.get("files"):
             given["files"] = [_describe(file) for file in files]

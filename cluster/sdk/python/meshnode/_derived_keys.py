@@ -1,0 +1,108 @@
+"""Idempotency keys for the requests that a step or a turn sends without one.
+
+A step or a turn that executes again after a crash gets the same keys, so its requests have their effects once. The keys
+are a format (docs/reference/worker-protocol.md, "Derived keys").
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import hashlib
+import heapq
+import os
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from contextvars import ContextVar
+
+from ._errors import MeshError
+
+_REQUESTS_MAX = 100_000
+
+Origin = Callable[[], Sequence[str]]
+"""Gives the texts that name a step or a turn. Most of them send nothing, so it is called on demand."""
+
+
+class DerivedKeys:
+    """Numbers the identical requests of one execution of a step or a turn. Its tasks and threads share it."""
+
+    def __init__(self, origin: Origin) -> None:
+        self._origin = origin
+        self._process, self._lock = os.getpid(), threading.Lock()
+        self._counts: dict[str, int] = {}
+        self._returned: dict[str, list[int]] = {}
+        self.has_ended = False
+
+    @property
+    def is_open(self) -> bool:
+        """A forked process has a copy of the counts, and would give two requests the same key."""
+        return not self.has_ended and self._process == os.getpid()
+
+    def take(self, request: str) -> int | None:
+        """The lowest free number, or None if there are too many different requests."""
+        with self._lock:
+            if returned := self._returned.get(request):
+                return heapq.heappop(returned)
+            if (number := self._counts.get(request, 0)) == 0 and len(self._counts) >= _REQUESTS_MAX:
+                return None
+            self._counts[request] = number + 1
+            return number
+
+    def give_back(self, request: str, number: int) -> None:
+        with self._lock:
+            heapq.heappush(self._returned.setdefault(request, []), number)
+
+    def key(self, request: str, number: int) -> str:
+        return _digest(*self._origin(), request, str(number))
+
+
+current_keys: ContextVar[DerivedKeys | None] = ContextVar("meshnode_keys", default=None)
+
+
+@contextlib.contextmanager
+def deriving(origin: Origin | None) -> Iterator[None]:
+    """Surrounds a step's function or a turn. Without an origin, the requests in the block get random keys."""
+    outer, keys = current_keys.get(), DerivedKeys(origin) if origin else None
+    current_keys.set(keys)
+    is_interrupted = False
+    try:
+        yield
+    except asyncio.CancelledError:
+        # A plain `def` runs on in its thread, and sends what the next execution will send too.
+        is_interrupted = True
+        raise
+    finally:
+        current_keys.set(outer)
+        if keys is not None and not is_interrupted:
+            keys.has_ended = True
+
+
+@contextlib.contextmanager
+def key_for(
+    given: str | None, path: str, body: bytes, *, delay: str = "", durable: bool = True
+) -> Iterator[str | None]:
+    """Surrounds one request, and yields its derived key. If it derives none, it yields the caller's `given` key."""
+    keys = current_keys.get()
+    if given not in (None, "") or not durable or keys is None or not keys.is_open:
+        yield given
+        return
+    request = _digest(path, delay, body)
+    if (number := keys.take(request)) is None:
+        yield given
+        return
+    try:
+        yield keys.key(request, number)
+    except MeshError as error:
+        # If the code asks again under a new key, a replay could be accepted under this one, and repeat the effect.
+        if error._accepted == "no":
+            keys.give_back(request, number)
+        raise
+
+
+def _digest(*parts: str | bytes) -> str:
+    hashed = hashlib.sha256()
+    for part in parts:
+        data = part.encode() if isinstance(part, str) else part
+        hashed.update(b"%d:" % len(data))
+        hashed.update(data)
+    return hashed.hexdigest()[:32]
