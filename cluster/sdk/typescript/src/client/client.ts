@@ -5,7 +5,7 @@ import { encode } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
 import { Base, pathOfBases } from "./base.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
-import { idempotencyKey } from "./keys.ts";
+import { currentStep, idempotencyKey } from "./keys.ts";
 import { KVStore } from "./kv.ts";
 import { KeyPrefixes } from "./prefixes.ts";
 import { chunksOf, outcome, pathOf, Run, type StreamOptions } from "./run.ts";
@@ -297,9 +297,11 @@ export class Client {
     }
     if (options.files !== undefined) fields.push(`"files":${JSON.stringify(await encodeFiles(options.files))}`);
     const prefix = this.#prefixes.of(path, options.session);
-    const headers = { "Idempotency-Key": idempotencyKey(options.idempotencyKey, prefix) };
+    const body = `{${fields.join(",")}}`;
+    const derived = options.idempotencyKey === undefined ? currentStep.take?.(path, body) : undefined;
+    const headers = { "Idempotency-Key": derived?.key ?? idempotencyKey(options.idempotencyKey, prefix) };
     const onHeaders = (answer: Headers) => this.#prefixes.note(path, answer);
-    return { method: "POST", path, body: `{${fields.join(",")}}`, headers, onHeaders };
+    return { method: "POST", path, body, headers, onHeaders, onRefusal: derived?.giveBack };
   }
 }
 

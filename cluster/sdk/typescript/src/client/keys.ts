@@ -13,3 +13,13 @@ export function idempotencyKey(given: string | undefined, prefix = ""): string {
   }
   return given;
 }
+
+/** The key of a request that a step sends without one. */
+export interface DerivedKey {
+  key: string;
+  /** The node has refused the request, so the next identical one gets this key. A replay then repeats no effect. */
+  giveBack(): void;
+}
+
+/** The worker sets `take`. The client also runs in browsers, so it cannot find the current step itself. */
+export const currentStep: { take?: (path: string, body: string) => DerivedKey | undefined } = {};

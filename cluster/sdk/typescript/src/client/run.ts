@@ -3,7 +3,7 @@ import { encode, exact } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
 import { ChunkFilter, sequenceError } from "./chunks.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
-import { idempotencyKey } from "./keys.ts";
+import { currentStep, idempotencyKey } from "./keys.ts";
 import { segment, type Transport, withQuery } from "./transport.ts";
 import type { AgentInfo, Question, RetryPreview, RunEvent, RunInfo, StepDetail } from "./types.ts";
 import { Workspace } from "./workspace.ts";
@@ -146,8 +146,9 @@ export class Run<Output = unknown, Chunk = unknown> {
     const deadline = this.#deadline(options, ["idempotencyKey"]);
     const path = `${this.#path}/signals/${segment(name, "a signal's name")}`;
     const body = `{"input":${encode(input, `the signal '${name}'`)}}`;
-    const headers = { "Idempotency-Key": idempotencyKey(options.idempotencyKey) };
-    await this.#transport.json({ method: "POST", path, body, headers }, deadline);
+    const derived = options.idempotencyKey === undefined ? currentStep.take?.(path, body) : undefined;
+    const headers = { "Idempotency-Key": derived?.key ?? idempotencyKey(options.idempotencyKey) };
+    await this.#transport.json({ method: "POST", path, body, headers, onRefusal: derived?.giveBack }, deadline);
   }
 
   /** What `retry` with these options would repeat, and which steps a person must settle. It changes nothing. */

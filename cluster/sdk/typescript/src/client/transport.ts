@@ -23,6 +23,8 @@ export interface Request {
   isExhausted?: () => Promise<boolean>;
   /** Gets the headers of a successful response. */
   onHeaders?: (headers: Headers) => void;
+  /** Is called if the request fails because a node has not accepted it, for another reason than a timeout. */
+  onRefusal?: (() => void) | undefined;
 }
 
 /** A node sends a comment after 15 s of silence. */
@@ -177,6 +179,7 @@ export class Transport {
     const isBusy = status === 429 && problem.accepted !== "yes" && problem.code !== "budget_exceeded";
     // A proxy answers 502 for a node that has died.
     const isDown = status === 503 || status === 504 || (status === 502 && !problem.accepted);
+    if (!isBusy && !isDown && status !== 408 && problem.accepted === "no") request.onRefusal?.();
     throw isBusy || isDown ? new Setback(fromWire(problem), "busy", problem.accepted === "no") : fromWire(problem);
   }
 

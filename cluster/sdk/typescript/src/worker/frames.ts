@@ -60,6 +60,7 @@ export interface RunFrame extends Frame {
   diagnostics?: boolean;
   conversation?: boolean;
   retries?: boolean;
+  derives_keys?: boolean;
   earlier?: string[];
   undo?: string[];
   order?: {

@@ -1,6 +1,7 @@
 // What a scope needs of its execution and of its steps. `S` is `Scope`, which these types must not import.
 
 import type { Definition } from "./definition.ts";
+import type { DerivedKeys } from "./derived-keys.ts";
 import type { Fields, Frame, Link, Outcome, RunFrame, Usage } from "./frames.ts";
 import type { Permit } from "./grant.ts";
 import type { Journal } from "./journal.ts";
@@ -38,6 +39,7 @@ export interface StepTry<S> {
   readonly isOver: boolean;
   usage: Usage | undefined;
   hasChunks: boolean;
+  readonly keys: DerivedKeys | undefined;
   outcome: Outcome | undefined;
   execute(permit: Permit): Promise<void>;
   abort(reason?: unknown): void;

@@ -1,10 +1,12 @@
 // Executes a step at least once, and records it once.
 
 import { AsyncLocalStorage } from "node:async_hooks";
+import { currentStep } from "../client/keys.ts";
 import { MeshError } from "../errors.ts";
 import { canonical } from "../values.ts";
 import type { Change } from "./changes.ts";
 import { checkClosure } from "./closures.ts";
+import { DerivedKeys } from "./derived-keys.ts";
 import { clipped, digest, type Fields, type Frame, type Outcome, shortened, type Usage } from "./frames.ts";
 import type { Permit } from "./grant.ts";
 import type { StepTry } from "./host.ts";
@@ -13,8 +15,10 @@ import { isOutcomeUnknown } from "./outcomes.ts";
 import { Unawaited } from "./pending.ts";
 import { lostClassOf, pack, rebuildError, recordError, unpack } from "./records.ts";
 import type { Schema } from "./schema.ts";
-import { Scope } from "./scope.ts";
+import { place, Scope } from "./scope.ts";
 import { Site } from "./site.ts";
+
+currentStep.take = (path, body) => place.getStore()?.scope.step?.keys?.take(path, body);
 
 /** What a step's function is given. */
 export interface Step {
@@ -182,6 +186,8 @@ export class ActiveStep implements StepTry<Scope> {
   hasChunks = false;
   /** What the `end` frame has said. */
   outcome: Outcome | undefined;
+  /** They last until its function returns. An aborted function runs on, and sends what the next execution sends too. */
+  keys: DerivedKeys | undefined;
   isOver = false;
   readonly #attempt: number;
   readonly #asCaller: <T>(action: () => T) => T;
@@ -215,6 +221,8 @@ export class ActiveStep implements StepTry<Scope> {
     const { timeoutMs } = this.plan.options;
     const scope = new Scope(this.outer.execution, `${shortened(this.key, 256)}/`, this);
     this.#scope = scope;
+    const { run, derives_keys } = this.outer.execution.frame;
+    if (derives_keys) this.keys = new DerivedKeys(() => ["step", run, this.key, permit.idempotencyKey()]);
     const controller = () => this.#signalController();
     const readKey = () => {
       this.#isKeyed = true;
@@ -249,6 +257,7 @@ export class ActiveStep implements StepTry<Scope> {
     } catch (error) {
       this.#fail(error, permit);
     }
+    this.keys = undefined;
   }
 
   abort(reason: unknown = new DOMException("the run has ended or left this worker", "AbortError")): void {
