@@ -61,11 +61,10 @@ extension NodeClient {
     /// A repeat with the same `key` sends no second signal. A run that has ended throws `conflict`.
     public func signal(_ id: String, _ name: String, with input: some Encodable, key: String? = nil) async throws {
         try checkName(name, of: "a signal")
-        _ = try await self.send(
+        _ = try await self.sendOnce(
             .init(
                 post: ["input": try ExactJSON(input, as: "the input of the signal")],
-                to: NodeAPI.path(ofRun: id) + "/signals/\(percentEncoded(name))",
-                headers: [try Self.idempotency(key)]))
+                to: NodeAPI.path(ofRun: id) + "/signals/\(percentEncoded(name))"), key: key)
     }
 
     // MARK: Bulk commands

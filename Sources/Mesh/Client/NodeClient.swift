@@ -127,17 +127,17 @@ public final class NodeClient: Sendable {
     /// Returns the id of the run.
     func start(_ agent: String, body: [String: ExactJSON], key: String?) async throws -> String {
         try AgentTable.check(name: agent)
-        if key == nil, self.prefixes[agent] == nil {
-            // The prefix only saves time, so the start goes ahead without it.
-            let node = self.failover.current
-            let contract = try? await node.send(.init("GET", "/v1/agents/\(agent)"), timeout: .seconds(1))
-            if let contract { self.prefixes.note(contract, about: agent) }
-        }
-        let key = key ?? (self.prefixes[agent, session: body["session"]?.string] ?? "") + UUID().uuidString
         let request = NodeAPI.Request(
-            post: .object(body), to: "/v1/agents/\(agent)/run",
-            headers: [("Prefer", "respond-async"), try Self.idempotency(key)])
-        let answer = try await self.retrying { try await $0.send(request, timeout: NodeAPI.silenceDefault) }
+            post: .object(body), to: "/v1/agents/\(agent)/run", headers: [("Prefer", "respond-async")])
+        let answer = try await self.sendOnce(request, key: key) {
+            if self.prefixes[agent] == nil {
+                // The prefix only saves time, so the start goes ahead without it.
+                let node = self.failover.current
+                let contract = try? await node.send(.init("GET", "/v1/agents/\(agent)"), timeout: .seconds(1))
+                if let contract { self.prefixes.note(contract, about: agent) }
+            }
+            return self.prefixes[agent, session: body["session"]?.string] ?? ""
+        }
         self.prefixes.note(answer, about: agent)
         guard let id = (try? JSON.decode(ExactJSON.self, from: answer.body))?["id"]?.string else {
             throw AgentError(.invalidResponse, "the node's response has no run")
@@ -147,12 +147,9 @@ public final class NodeClient: Sendable {
 
     // MARK: Requests
 
-    /// `waitLimit` is how long the node may take on purpose.
-    func send(_ request: NodeAPI.Request, isRepeatable: Bool = true, waitLimit: Duration = .zero) async throws
-        -> ExactJSON
-    {
+    func send(_ request: NodeAPI.Request, isRepeatable: Bool = true) async throws -> ExactJSON {
         try await self.retrying(isRepeatable: isRepeatable) { node in
-            let body = try await node.send(request, timeout: waitLimit + NodeAPI.silenceDefault).body
+            let body = try await node.send(request, timeout: NodeAPI.silenceDefault).body
             if body.isEmpty, request.method == "DELETE" { return .null }
             guard let json = try? JSON.decode(ExactJSON.self, from: body) else {
                 throw AgentError(.invalidResponse, "the response of \(node.address.description) is not JSON")

@@ -19,21 +19,37 @@ public struct RemoteActorRef<Actor: VirtualActor>: Sendable {
     fileprivate let client: NodeClient
 
     /// Sends a message, and returns once it is durable.
-    public func tell(_ message: Actor.Message) async throws {
-        _ = try await self.client.send(self.request("send", message))
+    public func tell(_ message: Actor.Message) async throws { try await self.tell(message, key: nil) }
+
+    /// Sends a message, and returns once it is durable. A repeat with the same `key` sends no second message.
+    public func tell(_ message: Actor.Message, key: String?) async throws {
+        _ = try await self.send("send", message, key: key, timeout: nil)
     }
 
     /// Sends a message, and returns the reply. An error of the actor is thrown as `handler_failed`.
     public func ask(_ message: Actor.Message, timeout: Duration = .seconds(30)) async throws -> Actor.Reply {
-        var request = try self.request("call", message)
-        request.headers.append(("Meshnode-Deadline-Ms", "\(timeout.timerMilliseconds)"))
-        let reply = try await self.client.send(request, waitLimit: .milliseconds(timeout.timerMilliseconds))
+        try await self.ask(message, timeout: timeout, key: nil)
+    }
+
+    /// Sends a message, and returns the reply. A repeat with the same `key` gets the reply of the first message.
+    ///
+    /// After a timeout or a lost connection, the error's details have the key as `idempotency_key`.
+    public func ask(_ message: Actor.Message, timeout: Duration = .seconds(30), key: String?) async throws
+        -> Actor.Reply
+    {
+        let reply = try await self.send("call", message, key: key, timeout: timeout)
         return try convert(reply, code: .invalidOutput, as: "the reply of \(self.path)")
     }
 
-    private func request(_ verb: String, _ message: Actor.Message) throws -> NodeAPI.Request {
-        NodeAPI.Request(
-            post: try ExactJSON(message, as: "the message to \(self.path)"), to: "/v1/\(verb)\(self.path)",
-            headers: [try NodeClient.idempotency(nil)])
+    private func send(_ verb: String, _ message: Actor.Message, key: String?, timeout: Duration?) async throws
+        -> ExactJSON
+    {
+        let request = NodeAPI.Request(
+            post: try ExactJSON(message, as: "the message to \(self.path)"), to: "/v1/\(verb)\(self.path)")
+        let answer = try await self.client.sendOnce(request, key: key, timeout: timeout)
+        guard let json = try? JSON.decode(ExactJSON.self, from: answer.body) else {
+            throw AgentError(.invalidResponse, "the response of \(self.path) is not JSON")
+        }
+        return json
     }
 }

@@ -26,7 +26,9 @@ struct WorkerActivation: Work {
             var activation = try actor.activate(path: path)
             var turns = Inbox.Reader(self.turns)
             while let turn = try await turns.next() {
-                let answer = try await activation.answer(turn)
+                let answer = try await DerivedKeys.deriving(from: Self.origin(ofTurn: turn, at: path)) {
+                    try await activation.answer(turn)
+                }
                 // The error of a canceled turn would consume its message.
                 try Task.checkCancellation()
                 try self.writer.send(encoded: answer)
@@ -41,4 +43,13 @@ struct WorkerActivation: Work {
 
     func receive(_ frame: [UInt8], type: String) { if type == "turn" { self.turns.add(frame) } }
     func stop() {}
+
+    private static func origin(ofTurn frame: [UInt8], at path: String) -> [String]? {
+        struct Turn: Decodable {
+            struct Message: Decodable { var id: String }
+            var message: Message
+            var `try`: String
+        }
+        return (try? JSON.decode(Turn.self, from: frame)).map { ["turn", path, $0.message.id, $0.try] }
+    }
 }

@@ -117,6 +117,12 @@ final class WorkerConnection: Sendable {
             var id: Int?
             var until: Int64?
             var after: Int?
+            var derivesKeys: Bool?
+
+            private enum CodingKeys: String, CodingKey {
+                case type, id, until, after
+                case derivesKeys = "derives_keys"
+            }
         }
         let header = try JSON.decode(Header.self, from: line)
         let id = header.id ?? -1
@@ -130,7 +136,9 @@ final class WorkerConnection: Sendable {
         if header.type == "run" {
             let start = try JSON.decode(NodeFrame.Run.self, from: line)
             let features = self.state.withLock { $0.features }
-            let run = WorkerRun(id, start, features: features, writer: self.writer, setup: self.setup)
+            let run = WorkerRun(
+                id, start, features: features, derivesKeys: header.derivesKeys == true, writer: self.writer,
+                setup: self.setup)
             run.state.withLock { $0.grant.term = term }
             return self.begin(id, run)
         }

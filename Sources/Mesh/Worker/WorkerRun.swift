@@ -39,13 +39,18 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     let progressed = Signal(period: .seconds(60))
     /// Nil if the node gives no order: it is too old, or the run is ephemeral or has continued without one.
     let sequencer: Sequencer?
+    private let derivesKeys: Bool
     private let number: Int
     private let writer: any FrameSink
 
-    init(_ number: Int, _ frame: NodeFrame.Run, features: [String], writer: any FrameSink, setup: WorkerSetup) {
+    init(
+        _ number: Int, _ frame: NodeFrame.Run, features: [String], derivesKeys: Bool = false, writer: any FrameSink,
+        setup: WorkerSetup
+    ) {
         self.start = frame
         self.number = number
         self.features = features
+        self.derivesKeys = derivesKeys
         self.writer = writer
         self.setup = setup
         // Unchanged code only waits for something outside its steps. Changed code may never ask for the step.
@@ -168,13 +173,16 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             // Another task of the function may have blocked this one until after the stop.
             guard !self.isOver else { throw CancellationError() }
             let running = RunStep(key: step.key, idempotencyKey: order.idempotencyKey, output: self)
+            let origin = self.derivesKeys ? ["step", self.id, step.key, order.idempotencyKey] : nil
             var end = WorkerFrame.Outcome()
             let result: Result<Value, AgentError>
             do {
                 // The value passes through JSON, so that the first execution sees what a replay will see.
                 let value = try await StateChanges.$step.withValue(running) {
-                    guard self.sequencer != nil else { return try await body(running) }
-                    return try await withExecutor(globalConcurrentExecutor) { try await body(running) }
+                    try await DerivedKeys.deriving(from: origin) {
+                        guard self.sequencer != nil else { return try await body(running) }
+                        return try await withExecutor(globalConcurrentExecutor) { try await body(running) }
+                    }
                 }
                 let json = try Self.checked(value, as: what)
                 result = .success(try convert(json, code: .invalidOutput, as: what))

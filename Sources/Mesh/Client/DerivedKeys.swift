@@ -1,0 +1,70 @@
+internal import Synchronization
+
+/// The idempotency keys for the requests that one execution of a step or a turn sends without one.
+///
+/// After a crash the next execution gets the same keys, so its requests have their effects once. The keys are a format
+/// (docs/reference/worker-protocol.md, "Derived keys").
+final class DerivedKeys: Sendable {
+    /// Gives the texts that name the step or the turn, or nil if it derives no keys.
+    typealias Origin = @Sendable () -> [String]?
+
+    struct Key {
+        let text: String
+        fileprivate let request: String
+        fileprivate let number: Int
+    }
+
+    private struct Numbers {
+        var count = 0
+        var returned: [Int] = []
+    }
+
+    @TaskLocal static var current: DerivedKeys?
+    private static let requestsMax = 100_000
+
+    /// Most steps and turns send nothing, so it is called on demand.
+    private let origin: Origin
+    private let requests = Mutex<[String: Numbers]>([:])
+    /// A task can outlive the step or the turn that has started it.
+    private let hasEnded = Atomic(false)
+
+    private init(origin: @escaping Origin) { self.origin = origin }
+
+    /// Executes a step's body or a turn.
+    static func deriving<Value>(from origin: @autoclosure @escaping Origin, _ body: () async throws -> Value)
+        async rethrows -> Value
+    {
+        let keys = DerivedKeys(origin: origin)
+        defer { keys.hasEnded.store(true, ordering: .relaxed) }
+        return try await Self.$current.withValue(keys) { try await body() }
+    }
+
+    /// The key with the lowest free number among those of this request.
+    func take(path: String, body: [UInt8]) -> Key? {
+        guard !self.hasEnded.load(ordering: .relaxed), let origin = self.origin() else { return nil }
+        let request = Self.digest([Array(path.utf8), [], body])
+        let number: Int? = self.requests.withLock { requests in
+            guard requests[request] != nil || requests.count < Self.requestsMax else { return nil }
+            if let returned = requests[request]?.returned.popLast() { return returned }
+            defer { requests[request, default: Numbers()].count += 1 }
+            return requests[request]?.count ?? 0
+        }
+        guard let number else { return nil }
+        let text = Self.digest((origin + [request, "\(number)"]).map { Array($0.utf8) })
+        return Key(text: text, request: request, number: number)
+    }
+
+    /// The node has refused the request. If the code asked again under a new key, a replay could be accepted under this
+    /// one, and repeat the effect.
+    func giveBack(_ key: Key) {
+        self.requests.withLock { requests in
+            requests[key.request]?.returned.append(key.number)
+            requests[key.request]?.returned.sort(by: >)
+        }
+    }
+
+    private static func digest(_ parts: [[UInt8]]) -> String {
+        let words = SHA256.hash(parts.flatMap { Array("\($0.count):".utf8) + $0 })
+        return words.prefix(4).map { String(UInt64($0) | 1 << 32, radix: 16).dropFirst() }.joined()
+    }
+}

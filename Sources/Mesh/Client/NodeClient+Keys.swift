@@ -1,0 +1,54 @@
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshClient
+internal import MeshRuns
+
+// Requests with an idempotency key: the caller's, a derived one, or a random one.
+extension NodeClient {
+    private static let consumedKeysMax = 100
+
+    /// Sends a request that has its effect once. If its outcome is unknown, the error's details have its key.
+    ///
+    /// - Parameters:
+    ///   - request: a POST without the key.
+    ///   - given: the caller's key.
+    ///   - timeout: how long a call of an actor waits for its reply.
+    ///   - prefix: gives the start of a random key.
+    func sendOnce(
+        _ request: NodeAPI.Request, key given: String?, timeout: Duration? = nil, prefix: () async -> String = { "" }
+    ) async throws -> NodeAPI.Answer {
+        let keys = given == nil ? DerivedKeys.current : nil
+        let began = ContinuousClock.now
+        var (left, consumed) = (timeout, 0)
+        while true {
+            let derived = keys?.take(path: request.path, body: request.body ?? [])
+            var key = given ?? derived?.text
+            if key == nil { key = await prefix() + UUID().uuidString }
+            var keyed = request
+            keyed.headers.append(try Self.idempotency(key))
+            if let left { keyed.headers.append(("Meshnode-Deadline-Ms", "\(left.timerMilliseconds)")) }
+            let limit = .milliseconds(left?.timerMilliseconds ?? 0) + NodeAPI.silenceDefault
+            var accepted: String?
+            do {
+                return try await self.retrying { node in
+                    accepted = nil
+                    do { return try await node.send(keyed, timeout: limit) } catch NodeFailure.refused(let answer) {
+                        accepted = (try? JSON.decode(ExactJSON.self, from: answer.body))?["error"]?["accepted"]?.string
+                        throw NodeFailure.refused(answer)
+                    }
+                }
+            } catch var error as AgentError {
+                if error.code == "deadline_exceeded" || error.has(.connectionFailed) {
+                    error.exactDetails = ["idempotency_key": .string(key ?? "")]
+                } else if let derived, accepted == "no" {
+                    keys?.giveBack(derived)
+                }
+                // An earlier execution has sent this message, and it has ended without an effect.
+                guard derived != nil, error.has(.conflict), accepted == "yes", let timeout else { throw error }
+                left = timeout - (.now - began)
+                consumed += 1
+                guard let left, left > .zero, consumed <= Self.consumedKeysMax else { throw error }
+            }
+        }
+    }
+}
