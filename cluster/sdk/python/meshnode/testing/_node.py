@@ -83,20 +83,20 @@ class FakeNode:
         self._offset = 0.0
         self._exits = contextlib.AsyncExitStack()
         self.runs: dict[str, FakeRun] = {}
-        self.actors: dict[str, FakeActor] = {}
         self.reset(crash_at)
 
     def reset(self, crash_at: Boundary | None = None) -> None:
         """Forgets all runs, data and used replies. The next run that passes `crash_at` crashes there, once."""
         for run in list(self.runs.values()):
             run.end({}, "canceled")
-        for actor in self.actors.values():
+        for actor in [work for peer in self.peers for work in peer.work.values() if isinstance(work, FakeActor)]:
             actor.deactivate()
-        self.runs, self.actors = {}, {}
+        self.runs = {}
         self.keys: dict[tuple[str, str], FakeRun] = {}
         self.sessions: defaultdict[tuple[str, str], list[Frame]] = defaultdict(list)
         self.files: defaultdict[tuple[str, str | None], dict[str, bytes]] = defaultdict(dict)
         """The files below `/state`, by agent and session. The shared ones of runs without a session have no agent."""
+        self.actors: dict[str, FakeActor] = {}
         self.frames: list[tuple[str, Frame]] = []
         """All frames so far, each with its sender: `worker` or `node`."""
         self.executed: list[tuple[str, str]] = []
