@@ -49,6 +49,8 @@ class Pip(unittest.TestCase):
         self.variables = {"PATH": str(programs), "HOME": str(self.root), "PIP_CONFIG_FILE": os.devnull}
         self.variables |= dict.fromkeys(("PIP_INDEX_URL", "UV_DEFAULT_INDEX"), self.url + "/public")
         self.variables |= {"UV_PYTHON": sys.executable, "UV_PYTHON_DOWNLOADS": "never", "UV_NO_CACHE": "1"}
+        # An installer that falls back to PyPI must not reach it.
+        self.variables["HTTPS_PROXY"] = self.url
 
     def publish(self, index: str, name: str, version: str, text: str = "") -> None:
         (directory := self.root / index / name).mkdir(parents=True, exist_ok=True)
@@ -105,6 +107,33 @@ class Pip(unittest.TestCase):
     def test_an_index_that_precedes_the_default_needs_uv(self) -> None:
         origin = self.origin(self.project({"pyproject.toml": PROJECT + INDEX}))
         self.assertRegex(origin, "^team$" if self.has_uv else "install uv on the node")
+
+    def test_every_spelling_of_the_option_names_the_index(self) -> None:
+        for files in (
+            {"requirements.txt": "\ufeff# ours \\\r\n--index-url=URL/team  # here\r\nbilling"},
+            {"requirements.txt": "-c pins.txt\nbilling", "pins.txt": "-i URL/team"},
+        ):
+            with self.subTest(files):
+                self.assertEqual(self.origin(self.project(files)), "team")
+        project = self.project({"requirements.txt": "billing", "pip.conf": "[global]\nindex-url = URL/team"})
+        self.assertEqual(self.origin(project, PIP_CONFIG_FILE="pip.conf"), "team")
+
+    def test_a_higher_version_of_another_index_does_not_win(self) -> None:
+        self.publish("public", "billing", "2.0")
+        expected = "^team$" if self.has_uv else "install uv on the node"
+        exported = {
+            "requirements.txt": "--extra-index-url URL/team\nbilling",
+            "Pipfile": '[[source]]\nurl = "URL/team"',
+        }
+        self.assertRegex(self.origin(self.project(exported)), expected)
+        default = {"pyproject.toml": PROJECT + INDEX + "default = true"}
+        self.assertRegex(self.origin(self.project(default), PIP_INDEX_URL=self.url + "/public"), expected)
+
+        # The node has a further index, which still serves what the project's index lacks.
+        self.publish("public", "tax", "1.0")
+        self.variables |= dict.fromkeys(("PIP_EXTRA_INDEX_URL", "UV_INDEX"), self.url + "/public")
+        self.assertRegex(self.origin(self.project(default | {"requirements.txt": "billing\ntax"})), expected)
+        self.assertEqual(self.origin(self.project({"requirements.txt": "-i URL/team\nbilling"})), "team")
 
 
 class Uv(Pip):

@@ -18,6 +18,7 @@ from meshnode._install._support import excerpt, notes, read_toml
 from meshnode._install._unlocked import Dependencies
 
 PROJECT = '[project]\nname = "shop"\nversion = "1"\ndependencies = ["billing"]\n'
+URL = "http://127.0.0.1:1/team"
 TEAM = 'name = "team"\nurl = "http://127.0.0.1:1/team"\n'
 
 
@@ -37,6 +38,15 @@ def node_without_uv(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         ("", {"uv.toml": "[[index]]\n" + TEAM}, "127.0.0.1:1/team .* install uv"),
         ("[[tool.poetry.source]]\n" + TEAM, {}, "127.0.0.1:1/team .* --index-url"),
         ("[[tool.pdm.source]]\n" + TEAM, {"requirements.txt": "billing==1"}, "127.0.0.1:1/team .* --index-url"),
+        (
+            "[[tool.pdm.source]]\n" + TEAM,
+            {"requirements.txt": f"-i {URL}\n-i {URL}2\nbilling"},
+            "1/team .* --index-url",
+        ),
+        ("[[tool.uv.index]]\n" + TEAM, {"requirements.txt": f"--extra-index-url {URL}\nbilling"}, "install uv"),
+        ("[[tool.uv.index]]\n" + TEAM, {"uv.toml": "offline = false"}, "1/team .* --index-url"),
+        ("", {"uv.toml": f'index-url = "{URL}"', "requirements.txt": f"-i {URL}2\nbilling"}, "1/team .* --index-url"),
+        ("", {"pdm.toml": f'[pypi]\nurl = "{URL}"'}, "1/team .* --index-url"),
         ('[tool.poetry.dependencies]\nBilling = {path = "../billing"}', {}, "takes billing from no index"),
     ],
 )
@@ -45,6 +55,29 @@ def test_a_source_that_pip_would_not_read_is_refused(settings: str, files: dict[
         Path(name).write_text(text)
     with pytest.raises(SystemExit, match=message):
         Dependencies([]).install(Path("venv"), Path("tools"))
+
+
+@pytest.mark.parametrize(
+    ("priority", "lines"),
+    [
+        ("primary", f"--pre --index-url '{URL}/'\nbilling"),
+        ("primary", f"--extra-index-url {URL}\nbilling==1 --hash=sha256:07"),
+        ("supplemental", f"--extra-index-url {URL}\nbilling"),
+    ],
+)
+def test_an_export_that_keeps_the_order_of_the_indexes_needs_only_pip(priority: str, lines: str) -> None:
+    Path("pyproject.toml").write_text(f'{PROJECT}[[tool.poetry.source]]\n{TEAM}priority = "{priority}"')
+    Path("requirements.txt").write_text(lines)
+    indexes = Dependencies([]).indexes
+    assert indexes
+    assert indexes.only_for_uv() == []
+    indexes.configure_pip()
+
+
+def test_an_extra_index_shares_no_installation_with_the_same_default_index() -> None:
+    Path("pyproject.toml").write_text(PROJECT)
+    os.environ.update(PIP_INDEX_URL=URL, PIP_EXTRA_INDEX_URL=URL)
+    assert Dependencies(["PIP_INDEX_URL"]).digest() != Dependencies(["PIP_EXTRA_INDEX_URL"]).digest()
 
 
 def test_only_an_index_that_is_named_and_obeyed_changes_the_digest() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib.metadata
+import os
 import re
 import sys
 from pathlib import Path
@@ -49,7 +50,8 @@ def read_requirements(file: Path, above: tuple[Path, ...] = ()) -> list[str]:
     data = file.read_bytes()
     text = data.decode("utf-16" if data.startswith(b"\xff\xfe") else "utf-8-sig")
     lines = []
-    for raw in re.sub(r"\\\r?\n", " ", text).splitlines():
+    # A backslash does not continue a line that is a comment.
+    for raw in re.sub(r"\\\r?\n", " ", re.sub(r"(?m)^[ \t]*#.*", "", text)).splitlines():
         # An editable package would point into one version's directory.
         line = re.sub(r"(^|\s)#.*|^\s*(-e|--editable)[\s=]+", "", raw).strip()
         if found := re.fullmatch(r"(?:-r|--requirement)[\s=]*([^:]+)", line):
@@ -61,6 +63,25 @@ def read_requirements(file: Path, above: tuple[Path, ...] = ()) -> list[str]:
         elif line:
             lines.append(line)
     return lines
+
+
+def index_options(lines: list[str]) -> list[tuple[str, str]]:
+    """Each `-i`, `-f` and `--extra-index-url` with its value, in order, also from the files with constraints.
+
+    pip ignores them after a requirement, and accepts the start of a long name.
+    """
+    found, pending, seen = [], list(lines), set()
+    while pending:
+        line = pending.pop(0)
+        if line.startswith("-c ") and os.path.isfile(line[3:]):
+            file = Path(line[3:])
+            pending[:0] = [] if file.resolve() in seen else read_requirements(file)
+            seen.add(file.resolve())
+        elif line.startswith("-"):
+            for name, value in re.findall(r"(?<!\S)(-[if]|--(?:ind|pyp|fin|ext)[a-z-]*)[\s=]*(\S+)", line):
+                short = "-f" if name.startswith(("-f", "--f")) else "-i"
+                found.append(("--extra-index-url" if name.startswith("--e") else short, value.strip("\"'")))
+    return found
 
 
 def declared(settings: dict[str, Any]) -> list[str]:

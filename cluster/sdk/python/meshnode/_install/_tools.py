@@ -56,13 +56,18 @@ def _fetch(name: str, home: Path) -> str | None:
 
 
 def pip_setting(name: str) -> list[str]:
-    parser = configparser.ConfigParser(interpolation=None, strict=False)
     files = ["/etc/xdg/pip/pip.conf", "/etc/pip.conf", "~/.pip/pip.conf", "~/.config/pip/pip.conf"]
-    if (named := os.environ.get("PIP_CONFIG_FILE", "")) != os.devnull:
-        with contextlib.suppress(configparser.Error):
-            parser.read(map(os.path.expanduser, [*files, named]))
-    filed = parser.get("install", name, fallback=parser.get("global", name, fallback=""))
+    named = os.environ.get("PIP_CONFIG_FILE", "")
+    filed = "" if named == os.devnull else pip_file_setting(name, [*files, named])
     return os.environ.get("PIP_" + name.upper().replace("-", "_"), filed).split()
+
+
+def pip_file_setting(name: str, files: list[str]) -> str:
+    parser = configparser.ConfigParser(interpolation=None, strict=False)
+    with contextlib.suppress(configparser.Error):
+        parser.read(map(os.path.expanduser, files))
+    keys = [(section, key) for section in ("install", "global") for key in (name, name.replace("-", "_"))]
+    return next((parser.get(*key) for key in keys if parser.has_option(*key)), "")
 
 
 def _give_uv_the_settings_of_pip() -> None:

@@ -65,6 +65,8 @@ class Dependencies:
         local = [Path(word) for word in words if os.path.exists(word) and not word.startswith(("/", ".."))]
         files = [LOCK, Path(".python-version"), Path("uv.toml"), *local]
         sources = [str(self.file), *self.indexes.addresses(), *self._elsewhere()] if self.indexes else []
+        # Otherwise a project that makes this index its default one would keep the packages of another index.
+        sources += ["extra index"] if self.indexes and "PIP_EXTRA_INDEX_URL" in self.indexes.given else []
         return digest([self.python.path, str(self.python.version[:2]), *self.own, *self.of_sdk, *sources], files)
 
     def _elsewhere(self) -> list[str]:
