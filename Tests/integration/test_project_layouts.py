@@ -158,6 +158,26 @@ class Node(LayoutCase):
         self.lay_out({"package.json": json.dumps(self.manifest)}, "pnpm install")
         self.assertIn("has not run the install scripts of billing@1.1.0;", self.deployed()[1])
 
+    def test_the_installer_uses_the_registry_of_the_project_or_the_deploy_fails(self) -> None:
+        self.indexes.publish_for_node("pnpm", "10.33.0", pnpm().resolve().parents[1], bin={"pnpm": "bin/pnpm.cjs"})
+        shutil.copytree(self.indexes.root / "npm", self.indexes.root / "team-npm")
+        self.indexes.publish_for_node("billing", "1.1.0")
+        manifest = {"package.json": json.dumps({"type": "module", "dependencies": {"billing": "^1"}})}
+        agent = {"agent.ts": NODE_AGENT.replace("enum Name { Packages = ", "const Name = { Packages: ")}
+        # This lock is stale, so pnpm chooses the version.
+        lock = {"pnpm-lock.yaml": "lockfileVersion: '9.0'\nimporters:\n  .: {}\n"}
+        for files in (
+            {".npmrc": "\ufeffregistry = URL/team-npm/ # not //registry.npmjs.org\r\n"},
+            lock | {"pnpm-workspace.yaml": "registries:\n  default: URL/team-npm/\n"},
+        ):
+            with self.subTest(files):
+                self.lay_out(manifest | agent | files)
+                self.assertEqual(self.deployed()[0], {"billing": "1.0.0"})
+
+        # pnpm ignores a whole file in which a variable is not set.
+        self.lay_out(manifest | agent | lock | {".npmrc": "@team:registry=URL/team-npm/\n//a/:_authToken=${UNSET}"})
+        self.fail_to_deploy({}, "pnpm on this node does not use the project's setting '@team:registry'")
+
     def test_a_new_version_number_installs_nothing(self) -> None:
         self.lay_out({"package.json": json.dumps(self.manifest | {"version": "1.0.0"})}, "npm install")
         found = self.deployed()[0]

@@ -9,11 +9,13 @@ struct NodeInstaller {
     let installation: Installation
     let manifest: NodeManifest
     let variables: [String: String]
+    /// Nil for a version that 0.5.0 has deployed.
+    let check: RegistryCheck?
 
     /// Returns the notes for the person who deploys. `isFallback` means that npm has replaced pnpm.
     func install() async throws -> (notes: [String], isFallback: Bool) {
         guard let lock = self.manifest.lock else {
-            try await self.run(["npm", "install"] + Self.npmOptions)
+            try await self.resolve(["npm", "install"] + Self.npmOptions)
             return (["npm installs package.json, without a lock"], false)
         }
         guard lock == NodeManifest.pnpmLock else {
@@ -42,7 +44,7 @@ struct NodeInstaller {
                 .handlerFailed, "\(NodeManifest.pnpmLock) links packages of the project, but \(cause)",
                 hint: "install pnpm there")
         }
-        try await self.run(["npm", "install"] + Self.npmOptions)
+        try await self.resolve(["npm", "install"] + Self.npmOptions)
         return [
             "npm installs package.json",
             Installation.warning + "\(NodeManifest.pnpmLock) is not obeyed, since \(cause); install pnpm there",
@@ -67,7 +69,7 @@ struct NodeInstaller {
         let note = "\(tool) installs \(lock)"
         guard let failure = try await self.installation.attempt(exact, variables: self.variables) else { return [note] }
         guard failure.output.contains(sign) else { throw failure.error }
-        try await self.run(loose)
+        try await self.resolve(loose)
         return [
             note,
             Installation.warning
@@ -95,7 +97,9 @@ struct NodeInstaller {
         return readsLock ? "pnpm" : nil
     }
 
-    private func run(_ command: [String]) async throws {
+    /// Runs a command that chooses versions.
+    private func resolve(_ command: [String]) async throws {
+        try await self.check?.require(of: command[0])
         try await self.installation.run(command, variables: self.variables)
     }
 }

@@ -57,8 +57,12 @@ struct NodePackages {
             ? nil : self.sharedPlace(for: manifest, node: node, variables: variables)
         let files = FileManager.default
         if shared.map({ Inventory(directory: $0 + "/node_modules").isIntact }) != true {
+            let isPnpm = manifest.lock == NodeManifest.pnpmLock
+            let check =
+                self.obeysSources ? RegistryCheck(of: self.installation, isPnpm: isPnpm, variables: variables) : nil
             let (notes, isFallback) = try await NodeInstaller(
-                installation: self.installation, manifest: manifest, variables: self.withoutNodesRegistry(variables)
+                installation: self.installation, manifest: manifest, variables: check?.toolVariables ?? variables,
+                check: check
             ).install()
             try files.createDirectory(atPath: self.own, withIntermediateDirectories: true)
             try Inventory(directory: self.own).write()
@@ -127,16 +131,6 @@ struct NodePackages {
             name.lowercased().hasPrefix("npm_config_") || settings.contains { $0.contains("${\(name)}") }
         }
         return settings + own.map { "\($0.key)=\($0.value)" }.sorted()
-    }
-
-    /// npm prefers the daemon's variable to the project's `.npmrc`, unless that variable is empty.
-    private func withoutNodesRegistry(_ variables: [String: String]) -> [String: String] {
-        let isRegistry: (String) -> Bool = { $0.lowercased() == "npm_config_registry" }
-        let isNamed = self.settings.contains { line in
-            line.filter { !$0.isWhitespace }.hasPrefix("registry=") && !line.contains("//registry.npmjs.org")
-        }
-        guard self.obeysSources, isNamed || variables.keys.contains(where: isRegistry) else { return variables }
-        return variables.merging(Secrets.environment.keys.filter(isRegistry).map { ($0, "") }) { own, _ in own }
     }
 
     /// Node looks for a package in all directories above a file. It strips types only outside `node_modules`.

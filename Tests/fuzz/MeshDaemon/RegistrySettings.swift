@@ -1,0 +1,1 @@
+../../../Sources/MeshDaemon/Projects/RegistrySettings.swift
