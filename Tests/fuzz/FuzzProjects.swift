@@ -90,7 +90,9 @@ private func lists(_ text: String) {
     }
     _ = lines.map(PackageLists.namesProject)
     _ = PackageLists.pnpmPatterns(in: text)
-    _ = PackageLists.registries(in: text, for: ["@a/b", "c"]).map(PackageLists.address)
+    for settings in [RegistrySettings(npmrc: text), RegistrySettings(yarnrc: text), RegistrySettings(yaml: text)] {
+        _ = settings?.urls.values.map { PackageLists.address(of: RegistrySettings.expand($0, with: ["A": "b"])) }
+    }
     guard !text.utf8.contains("://".utf8) else { return }
     for credentials in ["", "me:password@"] {
         let address = PackageLists.address(of: "https://\(credentials)example.com/a\(text)")

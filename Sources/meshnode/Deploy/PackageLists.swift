@@ -2,21 +2,44 @@ internal import FoundationEssentials
 
 /// Reads the names of packages and of their indexes from the files of pip, uv, npm, pnpm and Yarn.
 enum PackageLists {
-    /// The lines of a list, and of those that it includes, in any order. It reads each file once.
+    /// The lines of a list, and of those that it includes, in pip's order. It reads each file once.
+    ///
+    /// Of a file with constraints it returns only the options.
     static func requirements(_ first: String, read: (String) -> String) -> [String] {
         var found: [String] = []
-        var pending = [first]
-        var seen: Set = [first]
-        while let file = pending.popLast() {
-            for line in Self.lines(read(file)) {
-                let words = line.split { " \t=".contains($0) }
-                guard words.count > 1, ["-r", "--requirement"].contains(words[0]) else {
-                    found.append(line)
-                    continue
-                }
-                let included = String(URL(filePath: "/" + file + "/../" + words[1]).standardized.path.dropFirst())
-                if seen.insert(included).inserted { pending.append(included) }
+        var pending = [(file: first, line: "-r " + (first.split(separator: "/").last ?? ""), isConstraint: false)]
+        var seen: Set<String> = []
+        while let (file, line, isConstraint) = pending.popLast() {
+            guard let option = Self.options(in: line).first(where: { ["-r", "-c"].contains($0.name) }) else {
+                if !isConstraint || line.hasPrefix("-") { found.append(line) }
+                continue
             }
+            let path = String(URL(filePath: "/" + file + "/../" + option.value).standardized.path.dropFirst())
+            guard seen.insert(path).inserted else { continue }
+            let text = Self.lines(read(path)).joined(separator: "\n").replacing("\\\n", with: " ")
+            pending += Self.lines(text).reversed().map { (path, $0, option.name == "-c") }
+        }
+        return found
+    }
+
+    /// The options of a list's line that name a file or an index, by their short names if they have one.
+    ///
+    /// pip ignores them after a requirement, and accepts the start of a long name.
+    static func options(in line: String) -> [(name: String, value: String)] {
+        let names = [
+            "--requirement": "-r", "--constraint": "-c", "--index-url": "-i", "--pypi-url": "-i", "--find-links": "-f",
+            "--extra-index-url": "--extra-index-url",
+        ]
+        var words = line.split(whereSeparator: \.isWhitespace).prefix { !$0.hasPrefix("#") }
+        var found: [(name: String, value: String)] = []
+        while line.hasPrefix("-"), let word = words.popFirst() {
+            let isLong = word.hasPrefix("--")
+            let given = isLong ? word.prefix { $0 != "=" } : word.prefix(2)
+            let match = names.first { isLong ? given.count > 4 && $0.key.hasPrefix(given) : $0.value == given }
+            guard let name = match?.value else { continue }
+            let joined = word.dropFirst(given.count).trimmingPrefix("=")
+            let value = joined.isEmpty ? words.popFirst() ?? "" : joined
+            found.append((name, String(value.filter { !"\"'".contains($0) })))
         }
         return found
     }
@@ -36,15 +59,6 @@ enum PackageLists {
         return name.lowercased().split { "-_.".contains($0) }.joined(separator: "-")
     }
 
-    /// An `explicit` index serves only the packages that name it.
-    static func indexes(in values: TOMLValues, table: String) -> [String] {
-        let entries = values.below(table + "index")
-        let explicit = entries.filter { $0.keys.last == "explicit" && $0.text == "true" }.map(\.keys.first)
-        let options = ["index-url", "extra-index-url", "find-links"].flatMap { [table + $0, table + "pip." + $0] }
-        return entries.filter { $0.keys.last == "url" && !explicit.contains($0.keys.first) }.map(\.text)
-            + options.flatMap(values.texts)
-    }
-
     /// The entries of `packages` in a `pnpm-workspace.yaml`, as a block or on one line.
     static func pnpmPatterns(in text: String) -> [String] {
         let lines = Self.lines(text).drop { !$0.hasPrefix("packages:") }
@@ -57,15 +71,6 @@ enum PackageLists {
         return entries.flatMap { (entry: Substring) -> [String] in
             entry.prefix { $0 != "#" }.split { " \t[],\"'".contains($0) }.map(String.init)
         }.filter { !$0.hasPrefix("!") }
-    }
-
-    /// The URLs in an `.npmrc` or a `.yarnrc` from which one of the packages could come.
-    static func registries(in text: String, for names: [String]) -> [String] {
-        Self.lines(text).filter { line in
-            let scope = line.trimmingPrefix("\"").prefix { $0 != ":" }
-            let applies = !scope.hasPrefix("@") || names.contains { $0.hasPrefix(scope + "/") }
-            return applies && line.contains("://") && line.lowercased().contains("registry")
-        }.compactMap { $0.split { " \t=\"'".contains($0) }.first { $0.contains("://") }.map(String.init) }
     }
 
     /// An index's URL without the scheme, the credentials and a final slash. Its path may have an `@` too.

@@ -9,6 +9,7 @@ internal import MeshWorkspaces
 /// A node would ask its default index, which may have another package of the same name. The installer checks the rest.
 struct PackageSources {
     private static let publicHosts: Set<Substring> = ["pypi.org", "registry.npmjs.org", "registry.yarnpkg.com"]
+    private static let npmLocks = ["npm-shrinkwrap.json", "package-lock.json"]
     private static let nodeLists = ["dependencies", "optionalDependencies", "peerDependencies"]
 
     /// An absolute path without links.
@@ -67,18 +68,43 @@ struct PackageSources {
         let extras = listed.contains { $0.contains(".[") } ? own.texts("project.optional-dependencies") : []
         let isListed = hasList && !listed.contains { PackageLists.namesProject($0) }
         var lines = hasList ? PackageLists.requirements("requirements.txt", read: self.deployed) : []
-        if !isListed { lines += own.texts("project.dependencies") + extras }
+        if !isListed {
+            lines += own.texts("project.dependencies") + extras
+            for file in own.texts("tool.setuptools.dynamic.dependencies.file") {
+                lines += PackageLists.requirements(file, read: self.deployed)
+            }
+        }
+        // The installer also resolves the dependencies of a package within the project.
+        for path in lines.compactMap({ $0.split(separator: " ").last }) where path.hasPrefix("./") {
+            let file = (path.prefix { $0 != "[" }.split(separator: "/").dropFirst() + ["pyproject.toml"])
+            lines += TOMLValues(self.deployed(file.joined(separator: "/"))).texts("project.dependencies")
+        }
         let names = Set(lines.compactMap(PackageLists.pythonName)).subtracting(self.lockedByUv + ["meshnode"])
         guard !names.isEmpty else { return }
-        let named = ["pyproject.toml", "uv.toml", "requirements.txt"].map(self.deployed)
+        let hasUvFile = self.files.contains("uv.toml")
+        let used = PythonIndexes(
+            settings: hasUvFile
+                ? .init(TOMLValues(self.deployed("uv.toml")), table: "") : .init(own, table: "tool.uv."),
+            lines: lines, variables: self.variables,
+            locked: self.files.contains("poetry.lock") && !hasList ? own.texts("tool.poetry.source") : [])
+        for file in Set(["Pipfile", "pdm.toml"]).subtracting(self.files).sorted().map({ self.project + "/" + $0 }) {
+            let named = PythonIndexes.Settings(foreign: TOMLValues(Self.text(file)))
+            try self.refuse(used.unused(of: named), of: file, fix: "name it with --index-url in a requirements.txt")
+        }
+        // uv takes the settings of the nearest directory that has any.
+        var hasSettings = hasUvFile || !own.below("tool.uv").isEmpty
         for directory in self.directories {
-            var files = [(directory + "/uv.toml", "")]
+            // The installer checks the files that it gets.
+            var files = directory == self.project && hasUvFile ? [] : [(directory + "/uv.toml", "")]
             let outer = TOMLValues(Self.text(directory + "/pyproject.toml"))
             let members = Self.expand(outer.texts("tool.uv.workspace.members"), in: directory)
                 .subtracting(Self.expand(outer.texts("tool.uv.workspace.exclude"), in: directory))
             let isMember = directory != self.project && members.contains(self.project)
-            if isMember || !self.files.contains("pyproject.toml") {
-                files.append((directory + "/pyproject.toml", "tool.uv."))
+            let isShared = isMember || !self.files.contains("pyproject.toml")
+            if isShared || !hasSettings { files.append((directory + "/pyproject.toml", "tool.uv.")) }
+            hasSettings =
+                hasSettings || !outer.below("tool.uv").isEmpty || ProjectArchive.isFile(directory + "/uv.toml")
+            if isShared {
                 var bound = outer.below("tool.uv.sources").compactMap(\.keys.first)
                 for member in members.union([directory]) where member != self.project {
                     bound += TOMLValues(Self.text(member + "/pyproject.toml")).texts("project.name")
@@ -90,8 +116,10 @@ struct PackageSources {
                 }
             }
             for (file, table) in files {
-                let urls = PackageLists.indexes(in: TOMLValues(Self.text(file)), table: table)
-                try self.require(urls, of: file, in: named, fix: "name it in the project's pyproject.toml")
+                let named = PythonIndexes.Settings(TOMLValues(Self.text(file)), table: table)
+                try self.refuse(
+                    used.unused(of: named), of: file,
+                    fix: "name it in the project's pyproject.toml, or as the only --index-url of its requirements.txt")
             }
         }
     }
@@ -107,12 +135,8 @@ struct PackageSources {
     }
 
     /// The project's dependencies that npm's lock has as `package.json` asks for them.
-    private func lockedByNpm(among wanted: [JSONObject]) -> Set<String> {
-        guard let file = ["npm-shrinkwrap.json", "package-lock.json"].first(where: self.files.contains) else {
-            return []
-        }
-        let lock = Self.json(self.deployed(file))
-        guard let root = lock["packages"]?[""] else { return Set(lock["dependencies"]?.object?.keys ?? []) }
+    private static func locked(byNpm lock: JSONValue, among wanted: [JSONObject], in path: String) -> Set<String> {
+        guard let root = lock["packages"]?[path] else { return Set(lock["dependencies"]?.object?.keys ?? []) }
         var names: Set<String> = []
         for list in wanted {
             for (name, version) in list where Self.nodeLists.contains(where: { root[$0]?[name] == version }) {
@@ -122,49 +146,103 @@ struct PackageSources {
         return names
     }
 
+    /// Whether the nodes install with pnpm, as `NodeManifest` decides it.
+    private var usesPnpm: Bool {
+        self.files.contains("pnpm-lock.yaml")
+            && (self.packageManager.hasPrefix("pnpm") || !Self.npmLocks.contains(where: self.files.contains))
+    }
+
+    private var packageManager: String { Self.json(self.deployed("package.json"))["packageManager"]?.string ?? "" }
+
+    /// The directories of the members, if the directory is the root of a workspace of npm, Yarn or pnpm.
+    private static func nodeMembers(in directory: String) -> Set<String> {
+        let workspaces = Self.json(Self.text(directory + "/package.json"))["workspaces"]
+        let patterns = (workspaces?.array ?? workspaces?["packages"]?.array ?? []).map(\.text)
+        let ofPnpm = PackageLists.pnpmPatterns(in: Self.text(directory + "/pnpm-workspace.yaml"))
+        return Self.expand(patterns + ofPnpm, in: directory)
+    }
+
+    /// The packages that a node asks a registry for: those of the project, its members and its local packages.
+    private var unlockedNodePackages: Set<String> {
+        let lockFile = self.usesPnpm ? nil : Self.npmLocks.first(where: self.files.contains)
+        let lock = Self.json(lockFile.map(self.deployed) ?? "")
+        var pending = [self.project] + Self.nodeMembers(in: self.project)
+        var seen: Set<String> = []
+        var (names, local): (Set<String>, Set<String>) = ([], ["meshnode"])
+        while let directory = pending.popLast() {
+            let path = (directory + "/").dropFirst(self.project.count + 1)
+            guard directory == self.project || directory.hasPrefix(self.project + "/"), seen.insert(directory).inserted
+            else { continue }
+            let manifest = Self.json(self.deployed(path + "package.json"))
+            if !path.isEmpty, let name = manifest["name"]?.string { local.insert(name) }
+            let lists = Self.nodeLists.compactMap { manifest[$0]?.object }
+            let locked = Self.locked(byNpm: lock, among: lists, in: String(path.dropLast()))
+            for (name, value) in lists.joined() where !locked.contains(name) {
+                let version = value.text
+                if version.hasPrefix("npm:") {
+                    names.insert(String(version.dropFirst(4).prefix(1) + version.dropFirst(5).prefix { $0 != "@" }))
+                } else if version.hasPrefix("file:") || version.hasPrefix("./") {
+                    pending.append(URL(filePath: directory + "/" + version.trimmingPrefix("file:")).standardized.path)
+                } else if version.hasPrefix("catalog:") || !version.contains(where: { ":/".contains($0) }) {
+                    // Any other version with a colon or a slash names its own source.
+                    names.insert(name)
+                }
+            }
+        }
+        return names.subtracting(local)
+    }
+
     private func checkNode() throws {
-        let manifest = Self.json(self.deployed("package.json"))
-        let lists = Self.nodeLists.compactMap { manifest[$0]?.object }
-        let locked = self.lockedByNpm(among: lists).union(["meshnode"])
-        // A version with a colon or a slash names its own source.
-        let names = lists.flatMap { $0.filter { !$0.value.text.contains { ":/".contains($0) } }.keys }
-            .filter { !locked.contains($0) }
+        let names = self.unlockedNodePackages
         guard !names.isEmpty else { return }
-        for directory in self.directories {
-            let workspaces = Self.json(Self.text(directory + "/package.json"))["workspaces"]
-            let patterns = (workspaces?.array ?? workspaces?["packages"]?.array ?? []).map(\.text)
-            let ofPnpm = PackageLists.pnpmPatterns(in: Self.text(directory + "/pnpm-workspace.yaml"))
-            let members = Self.expand(patterns + ofPnpm, in: directory)
-            let isMember = directory != self.project && members.contains(self.project)
+        var used = RegistrySettings(npmrc: self.deployed(".npmrc")).overridden(
+            by: RegistrySettings(variables: self.variables))
+        if self.usesPnpm, let ofPnpm = RegistrySettings(yaml: self.deployed("pnpm-workspace.yaml")) {
+            used = used.overridden(by: ofPnpm)
+        }
+        let registries = NodeRegistries(
+            used: used, variables: self.variables,
+            names: names,
+            developmentNames: Array(Self.json(self.deployed("package.json"))["devDependencies"]?.object?.keys ?? []),
+            lock: ["yarn.lock", "bun.lock", "pnpm-lock.yaml"].map(self.deployed).joined())
+        let hasOtherLock = (Self.npmLocks + ["pnpm-lock.yaml"]).contains(where: self.files.contains)
+        let usesYarn = self.files.contains("yarn.lock") || self.packageManager.hasPrefix("yarn")
+        for directory in self.directories + Self.nodeMembers(in: self.project).sorted() {
+            let isAbove = self.project.hasPrefix(directory + "/")
+            let members = isAbove ? Self.nodeMembers(in: directory) : []
+            let isMember = members.contains(self.project)
             let siblings = members.compactMap { Self.json(Self.text($0 + "/package.json"))["name"]?.string }
-            if isMember, let name = Set(names).intersection(siblings).min() {
+            if isMember, let name = names.intersection(siblings).min() {
                 throw self.failure(
                     "\(name) comes from the workspace in \(directory)",
                     fix:
                         "deploy the workspace's root, or put the result of 'npm pack' into the project and depend on it"
                 )
             }
-            let isPnpmRoot = ProjectArchive.isFile(directory + "/pnpm-workspace.yaml")
-            guard isMember || isPnpmRoot || directory == self.project else { continue }
-            for file in [".npmrc", ".yarnrc", ".yarnrc.yml"].map({ directory + "/" + $0 }) {
-                let urls = PackageLists.registries(in: Self.text(file), for: names)
-                try self.require(
-                    urls, of: file, in: [self.deployed(".npmrc")],
-                    fix: "deploy a package-lock.json that is up to date, or an .npmrc that names it")
+            let isOwn =
+                isMember || ProjectArchive.isFile(directory + "/pnpm-workspace.yaml") || directory == self.project
+            // The node asks its installer about the project's own `.npmrc`.
+            for name in NodeRegistries.files
+            where directory != self.project || name != ".npmrc" || !self.files.contains(name) {
+                let file = directory + "/" + name
+                guard let named = NodeRegistries.read(name, text: Self.text(file)) else {
+                    throw self.failure(
+                        "\(file) may name a registry, but cannot be read",
+                        fix: "write it as plain YAML, without anchors")
+                }
+                // Yarn reads the files of all directories above the project.
+                let isRead = isOwn || isAbove && (usesYarn || name.hasPrefix(".yarnrc") && !hasOtherLock)
+                try self.refuse(
+                    registries.unused(of: named, isRead: isRead), of: file,
+                    fix: "deploy a package-lock.json that is up to date, or an .npmrc with the same "
+                        + "'registry=URL' or '@SCOPE:registry=URL'")
             }
         }
     }
 
-    /// Each of the indexes that a file names must be public, or be named where the nodes can read it.
-    private func require(_ urls: [String], of file: String, in deployed: [String], fix: String) throws {
-        let settings = self.variables.filter { name, _ in
-            ["pip_", "uv_", "npm_config_"].contains(where: name.lowercased().hasPrefix)
-        }
-        for url in urls {
-            let address = PackageLists.address(of: url)
-            guard !Self.publicHosts.contains(address.prefix { $0 != "/" }),
-                !(deployed + settings.values).contains(where: { $0.contains(address) })
-            else { continue }
+    /// Fails unless all of these indexes, which a file names and the nodes would not use, are public.
+    private func refuse(_ urls: [String], of file: String, fix: String) throws {
+        for address in urls.map(PackageLists.address) where !Self.publicHosts.contains(address.prefix { $0 != "/" }) {
             // What precedes an `@` may be a password with a slash.
             let shown = address.lastIndex(of: "@").map { "..." + address[$0...] } ?? address
             throw self.failure("\(file) names the index \(shown)", fix: fix + ", or name it in --env-file")

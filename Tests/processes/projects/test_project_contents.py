@@ -162,6 +162,52 @@ class Contents(ProjectCase):
         self.write({"libs/b/pyproject.toml": "project.name = 'other'", "shop/pyproject.toml": PYPROJECT + "["})
         self.assertIn("the installer", self.run_deploy(self.project / "shop").stderr)
 
+    def test_only_a_setting_that_the_installer_uses_names_an_index(self) -> None:
+        outer = {"uv.toml": f'[[index]]\nurl = "{INDEX}"\ndefault = true'}
+        yarn = {"shop/package.json": PACKAGE, "shop/.yarnrc": f'"@team:registry" "{INDEX}/"'}
+        bare, listed = {"shop/package.json": PACKAGE}, "shop/requirements.txt"
+        berry = f"npmScopes:\n  team:\n    npmRegistryServer: {INDEX}\n    npmPublishRegistry: {INDEX}2"
+        dynamic = '[project]\ndynamic = ["dependencies"]\n[tool.setuptools.dynamic]\ndependencies.file = ["a.in"]'
+        refused = [
+            outer | {listed: f"# --index-url {INDEX}\nbilling"},
+            outer | {listed: f"-i {INDEX}2\nbilling"},
+            outer | {listed: f"-i {INDEX}\n-rbase.txt", "shop/base.txt": f"-i {INDEX}2\nbilling"},
+            outer | {listed: f"--extra-index-url {INDEX}\nbilling"},
+            outer | {"shop/pyproject.toml": f'{PYPROJECT}[[tool.uv.index]]\nurl = "{INDEX}"\nexplicit = true'},
+            outer | {"shop/pyproject.toml": dynamic, "shop/a.in": "billing"},
+            outer | {listed: "./lib", "shop/lib/pyproject.toml": PYPROJECT},
+            {"pyproject.toml": f'[tool.uv]\nindex-url = "{INDEX}"', "shop/pyproject.toml": PYPROJECT},
+            {listed: "billing", "shop/pdm.toml": f'pypi.url = "{INDEX}"', "shop/.gitignore": "pdm.toml"},
+            yarn | {"shop/.npmrc": f"{INDEX.removeprefix('http:')}/:_authToken=${{TOKEN}}"},
+            yarn | {"shop/.npmrc": f"@other:registry={INDEX} ; @team:registry={INDEX}"},
+            yarn | {"shop/.npmrc": f"@team:registry={INDEX}\n@team:registry={INDEX}2"},
+            yarn | {"shop/.npmrc": f"[old]\n@team:registry={INDEX}"},
+            yarn | {"shop/package.json": '{"dependencies": {"billing": "npm:@team/billing@1"}}'},
+            yarn | {"shop/package.json": '{"workspaces": ["a"]}', "shop/a/package.json": PACKAGE},
+            yarn | {"shop/package.json": '{"dependencies": {"a": "1"}}', "shop/yarn.lock": '"@team/billing@1":'},
+            bare | {".yarnrc.yml": berry},
+            bare | {"shop/bunfig.toml": f'[install.scopes]\nteam = {{url = "{INDEX}", token = "$TOKEN"}}'},
+            bare | {"shop/pnpm-workspace.yaml": f"registries:\n  '@team': {INDEX}"},
+        ]
+        accepted = [
+            outer | {listed: "-r base.txt\nbilling", "shop/base.txt": f"--index-url=http://me:pw@{INDEX[7:]}/  # ours"},
+            outer | {listed: f"--extra-index-url {INDEX}\nbilling==1 \\\r\n  --hash=sha256:07"},
+            outer | {"shop/pyproject.toml": f'{PYPROJECT}[[tool.uv.index]]\nurl = "{INDEX}"'},
+            yarn | {"shop/.npmrc": f'\ufeff"@team:registry" = "{INDEX}"\r\n'},
+            yarn | {"shop/.npmrc": f"registry={INDEX}2\nregistry={INDEX} # ours"},
+            yarn | {"shop/package.json": '{"dependencies": {"a": "1"}, "devDependencies": {"@team/lint": "1"}}'},
+            bare | {"shop/.yarnrc.yml": berry, "shop/.npmrc": f"@team:registry={INDEX}"},
+            bare | {".npmrc": f"registry={INDEX}"},
+        ]
+        for number, files in enumerate(refused + accepted):
+            with self.subTest(files):
+                self.project = self.mesh.folder / str(number)
+                self.write(files | {"shop/shop.py": agent("shop")})
+                # The command checks the sources before it looks for the node.
+                arguments = "deploy", self.project / "shop", "--data", self.project / "absent"
+                said = self.mesh.command(*arguments).stderr
+                self.assertIn("names the index 127.0.0.1:1/team." if files in refused else "absent", said)
+
 
 if __name__ == "__main__":
     unittest.main()
