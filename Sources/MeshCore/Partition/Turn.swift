@@ -132,6 +132,15 @@ public enum TimerID: Hashable, Sendable {
     case named(String)
     /// A message that has to wait before it enters the mailbox.
     case delayed(MessageID)
+
+    /// Names compare as bytes, like the keys that they are stored under. `String` takes two spellings of é for one.
+    public static func == (left: TimerID, right: TimerID) -> Bool {
+        switch (left, right) {
+        case (.named(let left), .named(let right)): left.utf8.elementsEqual(right.utf8)
+        case (.delayed(let left), .delayed(let right)): left == right
+        case (.named, .delayed), (.delayed, .named): false
+        }
+    }
 }
 
 public enum TimerChange: Hashable, Sendable {

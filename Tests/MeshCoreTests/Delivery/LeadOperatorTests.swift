@@ -5,6 +5,18 @@ import Testing
 struct LeadOperatorTests {
     private static let requester = Requester(node: nil, number: 1 << 40)
 
+    @Test("two timers whose names are two spellings of one text both fire") func spellings() {
+        let group = LeadGroup.ready()
+        let timers = ["caf\u{e9}", "cafe\u{301}"].map {
+            TimerChange.set(name: $0, due: group.wall + 10, schedule: "", body: [])
+        }
+        group.handler = { order, _ in .finished(TurnResult(timers: order.envelope.kind == .timer ? [] : timers)) }
+        group.send(1, to: "/inline/a")
+        group.settle()
+        group.pass(.milliseconds(100))
+        #expect(group.runs.map(\.order.envelope.kind) == [.tell, .timer, .timer])
+    }
+
     /// An actor with a state and a timer that fires every second.
     private func ticking(at text: String, replicas: Int = 1, usesExtensions: Bool = true) throws -> LeadGroup {
         let group = LeadGroup.ready(
