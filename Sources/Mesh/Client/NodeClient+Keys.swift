@@ -6,6 +6,8 @@ internal import MeshRuns
 // Requests with an idempotency key: the caller's, a derived one, or a random one.
 extension NodeClient {
     private static let consumedKeysMax = 100
+    /// Sending such a message again would bring back an actor that an operator has just erased.
+    private static let erased = "was deleted before it had processed the message"
 
     /// Sends a request that has its effect once. If its outcome is unknown, the error's details have its key.
     ///
@@ -45,6 +47,7 @@ extension NodeClient {
                 }
                 // An earlier execution has sent this message, and it has ended without an effect.
                 guard derived != nil, error.has(.conflict), accepted == "yes", let timeout else { throw error }
+                guard !error.message.contains(Self.erased) else { throw error }
                 left = timeout - (.now - began)
                 consumed += 1
                 guard let left, left > .zero, consumed <= Self.consumedKeysMax else { throw error }

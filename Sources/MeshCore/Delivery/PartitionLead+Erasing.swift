@@ -120,6 +120,7 @@ extension PartitionLead {
     private mutating func eraseMessages(
         _ entries: [StorageEntry], before ends: [MailboxOffset], of path: ActorPath, over state: PartitionState
     ) throws(WireError) {
+        // The SDKs know this text, and do not send the message again under their next derived key.
         let error = MeshError(
             .conflict, "\(path) was deleted before it had processed the message",
             hint: "to send it again, use a new idempotency key", accepted: .yes)

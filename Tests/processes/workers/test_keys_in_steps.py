@@ -8,7 +8,7 @@ from agent_support import AgentCase
 from sdk_support import eventually, with_mesh
 
 # isort: split
-from meshnode import Conflict, Context, HandlerError, MeshTimeout
+from meshnode import Conflict, Context, HandlerError, MeshError, MeshTimeout
 
 logging.getLogger("meshnode").setLevel(logging.CRITICAL)
 
@@ -114,3 +114,27 @@ class KeysInSteps(AgentCase):
             busy = await mesh.start(waiting, session="s")
             await mesh.ask("/starter/a")
         self.assertEqual(runs, [runs[0]] * 2)
+
+    @with_mesh
+    async def test_a_call_that_an_erasure_has_ended_is_not_sent_again(self, mesh):
+        turns, began, erased = [], asyncio.Event(), asyncio.Event()
+
+        @mesh.actor("/erased/{key}")
+        class Erased:
+            async def on_receive(self) -> None:
+                turns.append(None)
+                began.set()
+                await erased.wait()
+
+        @mesh.agent
+        async def asking(ctx: Context) -> None:
+            await ctx.step("ask", lambda: mesh.ask("/erased/a"))
+
+        async with mesh:
+            run = await mesh.start(asking)
+            await began.wait()
+            await asyncio.to_thread(self.request, "DELETE", "/v1/state/erased/a")
+            erased.set()
+            with self.assertRaisesRegex(MeshError, "was deleted"):
+                await run.result()
+        self.assertEqual(len(turns), 1)

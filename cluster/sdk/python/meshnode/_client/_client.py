@@ -33,6 +33,8 @@ from ._sessions import Sessions
 Delivery = Literal["durable", "ephemeral"]
 _CONTRACT_SECONDS = 10
 _CONSUMED_KEYS_MAX = 100
+# Sending such a message again would bring back an actor that an operator has just erased.
+_ERASED = "was deleted before it had processed the message"
 
 
 class Client(Schedules, Sessions, Documents):
@@ -337,7 +339,7 @@ class Client(Schedules, Sessions, Documents):
                     return await self._send_message(route, body, headers, left)
                 except Conflict as error:
                     # An earlier execution has sent this message, and it has ended without an effect.
-                    is_consumed = key != given and error._accepted == "yes"
+                    is_consumed = key != given and error._accepted == "yes" and not error.message.endswith(_ERASED)
                     left = timeout - (time.monotonic() - began)
                     if not is_consumed or left <= 0 or consumed == _CONSUMED_KEYS_MAX:
                         raise
