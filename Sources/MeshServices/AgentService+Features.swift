@@ -9,7 +9,7 @@ extension AgentService {
     package var evaluations: Evaluations { Evaluations(service: self) }
     package var search: RunSearch { RunSearch(service: self) }
     package var retries: Retries {
-        Retries(service: self) { try await self.questions.checkMayReuseAnswers(of: $0, in: $1) }
+        Retries(service: self) { try await self.questions.checkMayAnswer(for: $0, in: $1, $2) }
     }
     package var bulk: BulkCommands { BulkCommands(service: self) }
     package var workerChecks: WorkerChecks { WorkerChecks(service: self) }

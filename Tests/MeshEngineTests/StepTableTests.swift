@@ -65,6 +65,21 @@ import Testing
         }
     }
 
+    @Test func aStepThatIsNowMarkedOnceGetsNoResultThatWasUndone() {
+        for (outcome, verdict) in [
+            (EarlierStep.Outcome.completed, StepTable.Verdict.recorded(0)), (.undone, .outcomeUnknown(0)),
+        ] {
+            var table = StepTable()
+            var (cart, payment) = (
+                self.row("buy#0/cart#0", "a", .completed), self.row("buy#0/cart#0/pay#0", "a", outcome)
+            )
+            cart.start.facts?.scope = "buy#0"
+            payment.start.facts?.scope = "buy#0/cart#0"
+            for row in [self.row("buy#0", "a", .completed), cart, payment] { table.add(row) }
+            #expect(table.verdict(for: StepTable.Request(start: self.step("buy#0", "a"), isOnce: true)) == verdict)
+        }
+    }
+
     @Test func matchingByInputSettlesOnlyVisibleInputs() {
         for (input, verdict) in [("a", StepTable.Verdict.new), (String?.none, .unsettled([0]))] {
             var table = StepTable()

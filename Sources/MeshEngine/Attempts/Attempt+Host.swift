@@ -270,6 +270,7 @@ extension Attempt: RunHost {
             run: self.id, agent: self.agent, step: step, depth: depth, gates: held,
             budgets: budgets.isEmpty ? nil : budgets)
         parent.descend(from: record.parent, budget: record.open?.costs.budget, in: self.service.engine.mesh)
+        if record.undo != nil, self.actors.mesh.supports(.continuedUndo) { parent.undoesChildren = true }
         return parent
     }
 

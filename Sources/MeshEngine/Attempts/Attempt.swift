@@ -282,7 +282,7 @@ package final class Attempt: Sendable {
     private func outcome(of function: (RunContext) async throws -> JSONValue) async -> Result<JSONValue, AgentError> {
         guard self.record.open?.closing == nil else { return .failure(.canceled) }
         do {
-            for step in self.record.open?.undoing == nil ? [] : self.history.unreached where step.end?.undo == true {
+            for step in self.record.open?.undoing == nil ? [] : self.history.unreached where self.record.undoes(step) {
                 await self.warn(
                     "step \(step.start.key) of the earlier run was not undone, since this retry did not reach it")
             }

@@ -77,7 +77,7 @@ package enum MeshFeature: String {
     case otherOwners = "runs for another owner"
     case markedVariables = "lists of secret and plain variables"
     // Need protocol 13.
-    case derivedKeys
+    case derivedKeys, continuedUndo
 
     /// The `MeshVersion` from which every member understands the feature.
     fileprivate var version: UInt16 {
@@ -100,7 +100,7 @@ package enum MeshFeature: String {
         case .stepTables, .overlays, .packageSources, .forgeChannels, .webhookTemplates, .ignoredFiles, .reranking,
             .expectedFiles, .contentClassifiers, .sessionRules, .changedGuidance, .otherOwners, .markedVariables:
             MeshVersion.sixthRunFormat
-        case .derivedKeys: MeshVersion.reliableActors
+        case .derivedKeys, .continuedUndo: MeshVersion.reliableActors
         }
     }
 }

@@ -182,6 +182,7 @@ extension Attempt {
     private func lookUp(_ start: inout StepStart, isOnce: Bool, isInPlace: Bool) async throws -> StepEnd? {
         var request = StepTable.Request(start: start, isOnce: isOnce, isInPlace: isInPlace)
         try await self.stallIfChildHasExpired(request)
+        try await self.stallIfChildIsPartlyUndone(request)
         let since = ContinuousClock.now
         var isHolding = false
         defer {
@@ -209,7 +210,7 @@ extension Attempt {
             switch verdict {
             case .unsettled: try await self.inbox.signal.wait(after: version)
             case .recorded: return try await self.reuse(row, for: start)
-            case .outcomeUnknown: return try await self.refuse(start, isApproved: row?.start.facts?.isApproved == true)
+            case .outcomeUnknown: return try await self.refuse(start, like: row)
             case .again, .anew, .new: return nil
             }
         }
@@ -295,6 +296,29 @@ extension Attempt {
         if hasExpired { try await self.stall(RunStall([doubt], in: self.id), at: request.start.key) }
     }
 
+    /// A child that has undone several of its runs can only start from its beginning, which repeats all of its effects.
+    private func stallIfChildIsPartlyUndone(_ request: StepTable.Request) async throws {
+        guard request.start.kind == .agent, self.record.undo != nil else { return }
+        let found = self.state.withLock { state -> (child: String, doubt: Doubt)? in
+            guard let table = state.retry?.table else { return nil }
+            switch table.verdict(for: request) {
+            case .again(let index), .anew(let index):
+                guard let child = table.rows[index].start.earlierChild else { return nil }
+                state.replay.held += 1
+                return (child, Doubt(request.start, among: [index], of: table, cause: .partlyUndoneChild))
+            default: return nil
+            }
+        }
+        guard let (child, doubt) = found else { return }
+        do {
+            defer { self.change { $0.releaseHold() } }
+            let descendants = Descendants(readingWith: self.service)
+            guard let last = try await descendants.lastRun(ifUndone: child), try await !descendants.isWhollyUndone(last)
+            else { return }
+        }
+        try await self.stall(RunStall([doubt], in: self.id), at: request.start.key)
+    }
+
     /// Records the step with the end of an earlier one, or with the result that a person has given.
     func reuse(_ row: EarlierStep?, for start: StepStart) async throws -> StepEnd? {
         guard let row, let stored = row.end else { return nil }
@@ -334,12 +358,16 @@ extension Attempt {
     }
 
     /// Records that a step which may have taken effect was not executed again.
-    private func refuse(_ start: StepStart, isApproved: Bool) async throws -> StepEnd {
+    private func refuse(_ start: StepStart, like row: EarlierStep?) async throws -> StepEnd {
         var start = start
-        if isApproved { start.facts?.isApproved = true } else { start.markOnce() }
+        let isPartlyUndone = self.state.withLock { state in
+            row.flatMap { state.retry?.table.hasUndoneStep(inside: $0) } == true
+        }
+        if row?.start.facts?.isApproved == true { start.facts?.isApproved = true } else { start.markOnce() }
         self.state.withLock { $0.mayHaveEffects = true }
         return try await self.inTurn(start) { start in
-            let error = self.outcomeUnknown(start, wasRetried: true)
+            var error = self.outcomeUnknown(start, wasRetried: true)
+            if isPartlyUndone { error.message += "; a step inside it was undone" }
             let end = await self.observer.observe(start, of: self) { await self.unknownEnd(of: start, error) }.end
             try await self.record(start, end)
             return end

@@ -13,6 +13,8 @@ enum ChildRetry: Sendable {
     /// It was retried by itself and has completed, or it cannot be retried.
     case ended(StepEnd)
     case expired
+    /// It has continued as new runs, and this last one has undone all of their effects.
+    case undone(String)
 
     /// Records the step. Returns false if the child must start from its beginning.
     static func begin(_ start: StepStart, _ request: inout RunRequest, in attempt: Attempt) async throws -> Bool {
@@ -37,6 +39,10 @@ enum ChildRetry: Sendable {
             start.markWait()
             try await attempt.record(start, end)
             attempt.inbox.invalidate()
+        case .undone(let last):
+            let identity = digest(request.lineage?.identity ?? "", last)
+            request.lineage = Lineage(identity: identity)
+            return false
         case .expired:
             guard var lineage = request.lineage else { return false }
             lineage.begun = [Lineage.everyStep]
@@ -69,6 +75,9 @@ extension Retries {
             throw MeshError(
                 .conflict, "the run of this row has expired after it had taken effect",
                 hint: "'meshnode runs retry \(attempt.id) --from \(step.key)' executes all of its steps again")
+        }
+        if child.hasUndoneEarlierRuns, try await Descendants(readingWith: self.service).isWhollyUndone(child) {
+            return .undone(child.id)
         }
         let parent = attempt.record
         let isUndone = child.record.undoneRun != nil

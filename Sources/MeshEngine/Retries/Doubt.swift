@@ -7,10 +7,15 @@ struct Doubt: Codable, Sendable {
     enum Cause: String, Codable, Sendable {
         /// It is the call of a child that has expired, and that cannot safely start from its beginning.
         case expiredChild
+        /// It is the call of a child that has continued as new runs, and whose undo may have left an effect.
+        case partlyUndoneChild
         /// Its task has drawn a new value, so `match_by_input` does not cover it.
         case newValue
         /// A person has settled a step of its key and name, which had another input.
         case unstableInput
+
+        /// The step is known to be its only candidate.
+        var isOfChild: Bool { self == .expiredChild || self == .partlyUndoneChild }
     }
 
     /// A run's record has them, and every turn decodes that. A later retry meets the others.
@@ -30,12 +35,16 @@ struct Doubt: Codable, Sendable {
         self.start = start
         self.candidates = rows.sorted().prefix(Self.candidatesMax).map { table.rows[$0].slot }
         self.count = rows.count
-        self.cause = cause != .expiredChild && table.hasOtherSettlement(like: start) ? .unstableInput : cause
+        self.cause = cause?.isOfChild != true && table.hasOtherSettlement(like: start) ? .unstableInput : cause
     }
 
     var reason: String {
         guard self.cause != .expiredChild else {
             return "its child has expired after it had taken effect, and a new start could repeat or lose an effect"
+        }
+        guard self.cause != .partlyUndoneChild else {
+            return
+                "its child had continued as new runs and was undone, and a new start could repeat an effect that stays"
         }
         let others = self.count == 1 ? "an effect" : "one of \(self.count) effects"
         guard !StepTable.hidesInput(self.start) else {

@@ -25,6 +25,7 @@ extension Retries {
         }
         var (request, rows, children) = (request, [EarlierStep](), [String: RunHistory]())
         var (owners, settled) = ([String: RunToSettle](), Set<[String]>())
+        var decided: [String: [RunHistory.Step]] = [:]
         for (key, settlement) in request.settlements.sorted(by: { $0.key < $1.key }) {
             var (owner, rest, path) = (run, key, [String]())
             while owner.steps[rest] == nil, owner.record.stall?.doubt(named: rest) == nil,
@@ -43,13 +44,14 @@ extension Retries {
             let indexed = owners[owner.id] ?? RunToSettle(owner)
             owners[owner.id] = indexed
             var row = try settlement.row(for: rest, in: indexed)
-            try await self.checkMayReuseAnswers(indexed.approvals(of: row.start), owner)
+            decided[owner.id, default: []] += indexed.steps(decidedBy: row)
             row.path = path.isEmpty ? nil : path
             guard settled.insert(path + [row.slot]).inserted else {
                 throw MeshError(.invalidArgument, "step \(key) is settled twice", hint: "name each step once")
             }
             rows.append(row)
         }
+        for (id, owner) in owners { try await self.checkAnswers(decided[id] ?? [], owner.run, .settlement) }
         request.settled.rows = rows
         return request
     }

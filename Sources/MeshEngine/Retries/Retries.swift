@@ -7,15 +7,16 @@ internal import MeshWorkspaces
 
 /// Retries and forks runs.
 package struct Retries: CallerService {
-    package typealias AnswerCheck = @Sendable ([RunHistory.Step], RunHistory) async throws -> Void
+    package enum AnswerUse: Sendable { case fork, settlement }
+    package typealias AnswerCheck = @Sendable ([RunHistory.Step], RunHistory, AnswerUse) async throws -> Void
 
     package let service: AgentService
-    /// Throws unless the caller may give the answers among these steps, which the new run uses a second time.
-    let checkMayReuseAnswers: AnswerCheck
+    /// Throws unless the caller may answer the questions of these steps and of their descendants.
+    let checkAnswers: AnswerCheck
 
-    package init(service: AgentService, checkingAnswersWith check: @escaping AnswerCheck = { _, _ in }) {
+    package init(service: AgentService, checkingAnswersWith check: @escaping AnswerCheck = { _, _, _ in }) {
         self.service = service
-        self.checkMayReuseAnswers = check
+        self.checkAnswers = check
     }
 
     package struct Retry: Sendable {
@@ -50,8 +51,15 @@ package struct Retries: CallerService {
         let stalled = request.from == nil ? try await self.stalledChildren(of: id) : []
         for (prefix, child) in stalled { try await preview.add(child, request, below: prefix, in: self.service) }
         guard stalled.isEmpty else { return preview }
-        try await preview.add(self.source(id, from: request.from).history, request, below: "", in: self.service)
+        let history = try await self.source(id, from: request.from).history
+        try await preview.add(history, self.notingUndo(of: history, in: request), below: "", in: self.service)
         return preview
+    }
+
+    private func notingUndo(of run: RunHistory, in request: RetryRequest) async throws -> RetryRequest {
+        var request = request
+        request.isUndoneByAncestor = try await Descendants(readingWith: self.service).wasUndoneByAncestor(run)
+        return request
     }
 
     /// The run whose journal a retry copies.
@@ -72,6 +80,7 @@ package struct Retries: CallerService {
         if !hasStep, history.record.continuation != nil {
             history = try await self.actors.history(of: try await self.service.latest(of: id)) ?? history
         }
+        try history.checkHasKeptEarlierRuns()
         let isUnfinishedBatch = history.record.rows != nil && history.status != .completed
         let takesOver = step == nil || history.record.open?.stall != nil || isUnfinishedBatch
         if takesOver { try self.checkCanHandOver(history) }
@@ -84,7 +93,7 @@ package struct Retries: CallerService {
         if takesOver, history.record.open?.claim != nil { return nil }
         let funding = Funding(retrying: history.record, as: self.caller)
         try await self.service.budgets.check(funding)
-        let request = try await self.binding(request, to: history)
+        let request = try await self.binding(self.notingUndo(of: history, in: request), to: history)
         let copy = Copy(
             id: self.id(ofRetryOf: history.id),
             parent: takesOver && history.record.open != nil ? history.record.parent : nil,
@@ -184,11 +193,12 @@ package struct Retries: CallerService {
 
     /// Leaves the new run on hold.
     func start(_ copy: Copy, of history: RunHistory, _ request: RetryRequest) async throws {
+        try history.checkHasKeptEarlierRuns()
         guard self.service.usesTable(toRetry: history) else {
             return try await self.startByPosition(copy, of: history, request)
         }
         let plan = try RetryPlan(history, request)
-        if request.from != nil { try await self.checkMayReuseAnswers(plan.kept, history) }
+        if request.from != nil { try await self.checkAnswers(plan.kept, history, .fork) }
         let run = try await self.request(for: copy, of: history, lineage: plan.lineage(of: copy.id))
         try await self.hold(run, as: copy.id, of: history, signals: plan.signals)
         try await JournalCopy(of: history, to: copy.id, takesOver: copy.takesOver, through: self.actors)
@@ -202,6 +212,9 @@ package struct Retries: CallerService {
         var lineage = lineage
         lineage.origin = copy.origin
         lineage.forkedFrom = history.id
+        if copy.takesOver, let earlier = record.lineage?.undoable {
+            (lineage.undoable, lineage.wasContinued) = (earlier, true)
+        }
         if self.engine.mesh.supports(.undoOnFailure) {
             // The steps in the journal of an undo have the id of the run that it undoes.
             let latest = record.undoneRun ?? history.id
@@ -291,7 +304,9 @@ package struct Retries: CallerService {
     func result(of run: RunHistory, as key: String, isUndoable: Bool) async throws -> StepEnd? {
         guard run.status == .completed else { return nil }
         var end = StepEnd(key: key, result: RawJSON(run.output ?? .null), at: run.end?.at ?? 0)
-        if isUndoable, !run.undoable.isEmpty { end.effects = .undoable(run: run.id) }
+        if isUndoable, !run.undoable.isEmpty || run.record.lineage?.undoable != nil {
+            end.effects = .undoable(run: run.id)
+        }
         var findings = try await RecordedFiles(of: run).forParent(in: self.engine)
         if self.engine.mesh.supports(.callRecords) { findings.account = EffectAccount(of: run, hasCompleted: true) }
         if self.engine.mesh.supports(.stepTables), run.hasEffect || !run.hasFacts { findings.hasEffect = true }

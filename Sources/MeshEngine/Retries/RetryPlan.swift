@@ -33,7 +33,7 @@ struct RetryPlan {
         self.run = run
         self.request = request
         self.isFork = request.from != nil && run.record.rows == nil
-        self.undone = UndoneSteps(in: run)
+        self.undone = UndoneSteps(in: run, byAncestor: request.isUndoneByAncestor)
         let steps = ReplayNote.orderedSteps(of: run).filter {
             $0.start.key != WorkerFrame.body && !$0.start.key.hasPrefix(WorkerFrame.undoPrefix)
         }
@@ -223,12 +223,17 @@ struct RetryPlan {
         } else if step.start.kind == .model, step.start.digest == nil || calls.wasAskedInVain(step.last, failures.keys)
         {
             row.set(.keepsEnd, calls.keptAnswers.contains(step.key) && !self.request.restarts)
-        } else if !self.request.restarts, !self.undone.isAround(step.last) {
+        } else if !self.request.restarts {
             // A step that only ran beside the failure has not built on it.
             let isAside =
                 step.start.isBeside == true
                 || (cause?.key ?? self.run.record.stall?.step ?? "").hasPrefix(StepKey.branch(of: step.key)) == false
             if keepsAll || isAside || calls.keptAnswers.contains(step.key) { row.set(.keepsEnd) }
+        }
+        if self.undone.isAround(step.last) {
+            row.traits.subtract([.keepsEnd, .mayStand])
+            // Its own effect must not happen twice, and the one inside it must happen again. Only a person can decide.
+            if row.outcome == .completed, row.has(.once) { row.outcome = .unknown }
         }
         return row
     }

@@ -161,6 +161,7 @@ package struct RetryPreview: Codable, Sendable {
         guard let id = step.calledRun, let child = try await self.read(id, isLatest: true, in: service),
             child.status != .completed
         else { return }
+        guard !child.hasUndoneEarlierRuns else { return try await self.add(step, .all, below: prefix, in: service) }
         var request = request
         request.from = nil
         try await self.add(child, request, below: prefix + step.start.key + "/", in: service)
@@ -209,7 +210,7 @@ package struct RetryPreview: Codable, Sendable {
             self.isComplete = false
             return
         }
-        guard let error = step.end?.error, error != .canceled else {
+        guard step.end != nil, step.end?.error != .canceled else {
             self.interrupted?.append(prefix + step.start.key)
             return
         }
@@ -217,7 +218,9 @@ package struct RetryPreview: Codable, Sendable {
         self.unsettled?.append(
             Unsettled(
                 step: prefix + step.start.firstKey, name: step.start.title, input: input.map(EarlierStep.shown),
-                reason: "it may or may not have taken effect, and must not execute twice"))
+                reason: step.hasSucceeded
+                    ? "a step inside it was undone, but it must not execute twice"
+                    : "it may or may not have taken effect, and must not execute twice"))
     }
 
     private mutating func addDoubts(of run: RunHistory, below prefix: String, in service: AgentService) async throws {

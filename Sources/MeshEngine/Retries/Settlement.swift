@@ -26,6 +26,8 @@ package struct RetryRequest: Sendable {
     var restarts = false
     /// The run belongs to a run that was forked, and so do its children.
     var borrowsChildren = false
+    /// The run to fork is a completed child that was undone.
+    var isUndoneByAncestor = false
 
     package init(forkingFrom step: String? = nil, acceptsChanges: Bool = false) {
         self.from = step
@@ -86,18 +88,29 @@ struct SettledSteps: Sendable {
 /// A run with the indexes that let each of many settlements find its step in constant time.
 struct RunToSettle {
     let run: RunHistory
+    let undone: UndoneSteps
     private let steps: [RunHistory.Step]
     private let byKey: [String: TriedStep]
-    private let approvals: [RunHistory.Step]
+    /// The questions and children of the journal and of the table, by the keys, slots and calls that contain them.
+    private var asking: [String: [RunHistory.Step]] = [:]
 
     init(_ run: RunHistory) {
         self.run = run
         self.steps = run.orderedSteps.filter { $0.start.kind != .undo }
-        self.approvals = self.steps.filter(\.isConsent)
+        self.undone = UndoneSteps(in: run)
         self.byKey = Dictionary(
             uniqueKeysWithValues: TriedStep.all(of: self.steps).flatMap { tried in
                 tried.steps.map { ($0.start.key, tried) }
             })
+        for step in self.steps + RetryPlan.rows(leftBy: run).map(\.step)
+        where [.question, .agent].contains(step.start.kind) {
+            let start = step.start
+            let outer = StepKey.outerKeys(of: start.key).map { run.steps[$0]?.start.firstKey ?? $0 }
+            let call = start.kind == .question ? start.call.map(Self.name) : nil
+            for name in Set(outer + [start.effect, start.facts?.scope, call].compactMap(\.self)) {
+                self.asking[name, default: []].append(step)
+            }
+        }
     }
 
     /// By the key of one of its tries, or by a name that no other step has.
@@ -112,12 +125,23 @@ struct RunToSettle {
         return self.byKey[step.start.key] ?? TriedStep.all(of: [step])[0]
     }
 
-    /// Those that have allowed one execution of the step, or one result.
-    func approvals(of start: StepStart) -> [RunHistory.Step] {
-        self.approvals.filter {
-            $0.start.key.hasPrefix(start.key + "/") || start.call != nil && start.call?.id == $0.start.call?.id
-        }
+    /// The questions, and the children with their questions, that a settlement with this row decides.
+    ///
+    /// A result stands for all that the step would have asked. An execution uses the step's approvals a second time, but
+    /// a child that is resumed or starts anew keeps to its own answers.
+    func steps(decidedBy row: EarlierStep) -> [RunHistory.Step] {
+        let start = row.start
+        let candidates = self.run.record.stall?.doubts?.first { $0.start.key == start.key }?.candidates ?? []
+        let call = start.call.map(Self.name)
+        // A step that has moved may have the key that is another step's slot.
+        let place = start.kind == .agent ? nil : start.key
+        let names = Set(candidates + [start.effect, place, call].compactMap(\.self))
+        let steps = names.sorted().flatMap { self.asking[$0] ?? [] }
+        guard row.outcome != .completed else { return steps }
+        return steps.filter { $0.isConsent || $0.start.kind == .agent && (start.kind != .agent || start.once == true) }
     }
+
+    private static func name(of call: CallLink) -> String { "\(call.step) \(call.index)" }
 }
 
 extension Settlement {
@@ -132,7 +156,7 @@ extension Settlement {
             row.start.facts?.isProvisional = StepTable.showsInput(doubt.start) ? nil : true
         } else {
             let step = try owner.step(named: key)
-            try Self.check(step, in: run)
+            try Self.check(step, in: run, undone: owner.undone)
             row = EarlierStep(start: step.start, outcome: .failed)
             (row.start.copy, row.start.facts) = (nil, StepFacts())
             row.start.childCall = row.start.childCall.map { StepStart.Child(resuming: step.last.calledRun, like: $0) }
@@ -153,25 +177,25 @@ extension Settlement {
 
     /// Whether it stands for the only effect that the step could be.
     private func answers(_ doubt: Doubt, in run: RunHistory) -> Bool {
-        guard case .result(let value) = self, doubt.count == 1 else { return doubt.cause == .expiredChild }
+        guard case .result(let value) = self, doubt.count == 1 else { return doubt.cause?.isOfChild == true }
         // If that effect is another step after all, only its input could find it again.
         return StepTable.showsInput(doubt.start)
             || run.earlier.first { $0.slot == doubt.candidates.first }?.step.shownResult == value
     }
 
-    private static func check(_ step: TriedStep, in run: RunHistory) throws(MeshError) {
+    private static func check(_ step: TriedStep, in run: RunHistory, undone: UndoneSteps) throws(MeshError) {
         guard step.start.mayTakeEffect, !step.key.hasSuffix(StepKey.classifierSuffix) else {
             throw MeshError(
                 .invalidArgument, "step \(step.key) has no effect to settle",
                 hint: "'meshnode runs retry \(run.id) --from \(step.key)' executes it again")
         }
-        guard !step.hasSucceeded || run.record.stall?.step == step.last.start.key else {
+        guard !step.hasSucceeded || run.record.stall?.step == step.last.start.key || undone.isAround(step.last) else {
             throw MeshError(
                 .conflict, "step \(step.key) has completed, so there is nothing to settle",
                 hint: "'meshnode runs retry \(run.id) --dry-run' lists the steps to settle")
         }
         if let outer = StepKey.outerKeys(of: step.key).compactMap({ run.steps[$0] }).first(where: {
-            $0.hasSucceeded && $0.start.work != nil && !$0.start.kind.isDecision
+            $0.hasSucceeded && $0.start.work != nil && !$0.start.kind.isDecision && !undone.isAround($0)
         }) {
             throw MeshError(
                 .conflict, "step \(step.key) lies inside step \(outer.start.key), which has completed",

@@ -81,6 +81,7 @@ struct StepTable: Sendable {
         case .undone, .retired: return .anew(index)
         // The calls of another answer must not be taken for those of this one.
         case _ where row.start.kind == .model: return .anew(index)
+        case .completed where request.isOnce && self.hasUndoneStep(inside: row): return .outcomeUnknown(index)
         case .completed: return request.isOnce ? .recorded(index) : .again(index)
         case .unknown: return request.isOnce || row.has(.once) ? .outcomeUnknown(index) : .again(index)
         case .failed:
@@ -137,6 +138,12 @@ struct StepTable: Sendable {
     func row(at key: String) -> Int? { self.byKey[key].flatMap { self.claimed.contains($0) ? nil : $0 } }
 
     func row(withSlot slot: String) -> Int? { self.bySlot[slot] }
+
+    func hasUndoneStep(inside row: EarlierStep) -> Bool {
+        (self.byScope[row.slot] ?? []).map { self.rows[$0] }.contains {
+            $0.outcome == .undone || $0.start.key.count > row.start.key.count && self.hasUndoneStep(inside: $0)
+        }
+    }
 
     /// Whether an unclaimed settlement is for the key and the name of this step.
     func hasOtherSettlement(like start: StepStart) -> Bool {

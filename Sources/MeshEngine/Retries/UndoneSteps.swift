@@ -7,11 +7,14 @@ struct UndoneSteps {
     private let outerKeys: Set<String>
 
     /// The last try of an undo says whether it worked. A child's result is void once its undo has begun.
-    init(in run: RunHistory) {
-        let keys = run.steps.values.filter { $0.start.kind == .undo && ($0.hasSucceeded || $0.start.child != nil) }
+    ///
+    /// - Parameter byAncestor: another run has undone this completed one.
+    init(in run: RunHistory, byAncestor: Bool = false) {
+        var keys = run.steps.values.filter { $0.start.kind == .undo && ($0.hasSucceeded || $0.start.child != nil) }
             .map { String(($0.start.of ?? $0.start.key).dropFirst(WorkerFrame.undoPrefix.count)) }
+        if byAncestor { keys += run.undoable.map(\.start.key) }
         self.keys = Set(keys + keys.compactMap { run.steps[$0]?.start.of })
-        self.outerKeys = Set(keys.flatMap(StepKey.outerKeys))
+        self.outerKeys = Set(keys.flatMap(StepKey.outerKeys).map { run.steps[$0]?.start.of ?? $0 })
     }
 
     /// The steps inside a step are undone with it.
@@ -21,8 +24,9 @@ struct UndoneSteps {
                 .contains(where: self.keys.contains)
     }
 
-    /// It is a graph whose recorded end would answer for a node that was undone.
+    /// Its recorded end would answer for an inner step that was undone. A model's answer does not depend on its calls.
     func isAround(_ step: RunHistory.Step) -> Bool {
-        step.start.kind == .graph && self.outerKeys.contains(step.start.key)
+        step.start.kind != .model && !step.start.isBookkeeping
+            && self.outerKeys.contains(step.start.of ?? step.start.key)
     }
 }

@@ -45,6 +45,8 @@ package struct Lineage: Codable, Sendable {
     var matchesByInput: Bool?
     /// It retries a run that continues another.
     var wasContinued: Bool?
+    /// The latest of the runs that it continues which has steps to undo. It needs `MeshFeature.continuedUndo`.
+    var undoable: String?
     /// The first rows of the table of a child that replaces an expired one.
     var outline: ChildOutline?
     package var steps: EarlierSteps?
@@ -66,7 +68,7 @@ package struct Lineage: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case origin, continuedFrom, forkedFrom, next, latest, isOpen, identity, undone, acceptsChanges
         case begun, children, earlier, steps, seed, hasLentWorkspace, position, earlierWrites, failedChildren, moved
-        case hasTable, matchesByInput, wasContinued, outline
+        case hasTable, matchesByInput, wasContinued, outline, undoable
     }
 
     var successor: String? { self.latest ?? self.next }

@@ -124,7 +124,10 @@ extension RunMachine {
             self.turn.tell(
                 SystemPath.run(child.old), RunActor.Command.handOver(to: child.new, progress: child.progress))
         }
-        if self.record.undo == .only { self.startUndo(endingAs: RunEnd(status: .completed)) }
+        if self.record.undo == .only {
+            self.borrowSession()
+            self.startUndo(endingAs: RunEnd(status: .completed))
+        }
         self.open()
         self.adoptSignals(self.turn.state[Self.returnedKey])
         self.turn.state[Self.returnedKey] = nil
@@ -152,6 +155,10 @@ extension RunMachine {
         var request = request
         request.lineage = Lineage(origin: self.record.lineage?.origin ?? run, continuedFrom: run)
         request.lineage?.identity = digest(self.record.identity(of: run), "next")
+        if self.engine.mesh.supports(.continuedUndo) {
+            request.lineage?.undoable =
+                open.hasUndo || !open.unsettled.keys.isEmpty ? run : self.record.lineage?.undoable
+        }
         if self.record.parent != nil { request.undo = request.undo ?? self.record.undo }
         request.parent = self.record.parent
         request.watchers = open.watchers

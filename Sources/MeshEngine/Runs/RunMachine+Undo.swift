@@ -20,7 +20,7 @@ extension RunMachine {
     mutating func beginUndo(before end: RunEnd) -> Bool {
         guard let open = self.record.open, open.undoing == nil, let cause = self.causeOfUndo(end) else { return false }
         let children = self.record.undo == nil ? [:] : open.waits.byKey.filter { $0.value.child != nil }
-        guard open.hasUndo || !children.isEmpty else { return false }
+        guard open.hasUndo || !children.isEmpty || self.record.earlierRunToUndo != nil else { return false }
         self.dropWaits()
         // The run must hear how its canceled children end.
         self.record.open?.waits.byKey = children
@@ -40,6 +40,16 @@ extension RunMachine {
         self.turn.setTimer("undo", after: Self.undoTimeout, RunActor.Command.undoOverdue)
     }
 
+    /// The undo of an earlier run reads the session that its parent, the later run, is holding.
+    mutating func borrowSession() {
+        guard let gate = self.record.open?.gates.next, self.record.parent?.gates.contains(gate.path) == true else {
+            return
+        }
+        let history = self.record.history ?? 0
+        self.record.open?.gates.admitted = 1
+        self.record.open?.gates.history = history
+    }
+
     mutating func giveUpUndo(because reason: String) {
         guard self.record.open?.undoing != nil, self.record.open?.closing == nil else { return }
         self.finish(RunEnd(status: .failed, error: AgentError(.undoFailed, reason)))
@@ -49,10 +59,19 @@ extension RunMachine {
     mutating func endUndo(_ end: inout RunEnd) -> ChildEffects? {
         guard let open = self.record.open else { return nil }
         guard let cause = open.undoing ?? self.causeOfUndo(end) else {
-            guard end.status == .completed else { return self.record.lineage?.undone.map { _ in .undone } }
+            let hasEarlier = self.record.earlierRunToUndo != nil
+            guard end.status == .completed else {
+                return hasEarlier ? .partlyUndone : self.record.lineage?.undone.map { _ in .undone }
+            }
             // The parent's undo must also name a step that was interrupted, although the function went on.
-            let hasEffects = open.hasUndo || !open.unsettled.keys.isEmpty
+            let hasEffects = open.hasUndo || !open.unsettled.keys.isEmpty || hasEarlier
             return hasEffects && self.record.undo != nil ? .undoable(run: self.turn.runID) : nil
+        }
+        if let earlier = self.record.lineage?.undoable, self.record.earlierRunToUndo == nil {
+            RunWarning(
+                at: nil, "an undo ends at continue_as_new, so run \(earlier) and those before it were not undone"
+            )
+            .add(to: &self.record.warnings)
         }
         let failure = open.undoing == nil || end.error == .canceled ? nil : end.error
         if open.undoing != nil {

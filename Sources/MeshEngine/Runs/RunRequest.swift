@@ -172,6 +172,8 @@ package struct RunParent: Codable, Hashable, Sendable {
     var counters: [String]?
     /// The starts of the ids of the ancestors above `run`.
     var above: [String]?
+    /// The parent undoes its children, so all runs of the call are undone together. It needs `MeshFeature.continuedUndo`.
+    var undoesChildren: Bool?
 
     package init(run: String, agent: String, step: String, depth: Int, gates: [String], budgets: [String]? = nil) {
         self.run = run
@@ -184,6 +186,7 @@ package struct RunParent: Codable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case run, agent, step, depth, gates, budgets, hasDefaultTimeout, isTimed, sharesWorkspace, counters, above
+        case undoesChildren
     }
 
     static func mark(ofAncestor run: String) -> String { String(run.prefix(12)) }

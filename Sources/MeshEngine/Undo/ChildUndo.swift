@@ -7,7 +7,8 @@ internal import Synchronization
 /// Undoes the children of a run, in turn with its own steps.
 ///
 /// A run that has ended never opens again. So the step `undo:KEY` starts a further child, which gets a copy of the
-/// completed child's journal and only undoes it.
+/// completed child's journal and only undoes it. The last run of a child that has continued as new runs undoes the earlier
+/// ones in the same way, after its own steps.
 struct ChildUndo {
     private let attempt: Attempt
 
@@ -17,6 +18,8 @@ struct ChildUndo {
         guard applies, !attempt.isDryRun else { return nil }
         self.attempt = attempt
     }
+
+    static func key(ofEarlierRun id: String) -> String { WorkerFrame.undoPrefix + "@" + id }
 
     /// Throws `canceled` if everything was undone, like `function`, which undoes the run's own steps.
     func run(around function: () async throws -> JSONValue) async throws -> Never {
@@ -32,7 +35,8 @@ struct ChildUndo {
         let unfinished = self.attempt.history.orderedSteps.filter {
             $0.end?.effects == .partlyUndone && $0.start.kind != .undo
         }
-        let problems = try await self.undoChildren() + unfinished.map { "the child \($0.start.key) has steps left" }
+        var problems = try await self.undoChildren() + unfinished.map { "the child \($0.start.key) has steps left" }
+        problems += try await self.undoEarlierRuns()
         throw failure == .canceled && !problems.isEmpty
             ? AgentError(.undoFailed, problems.prefix(10).joined(separator: "; ")) : failure
     }
@@ -49,6 +53,23 @@ struct ChildUndo {
             if let error = try await self.undo(child, as: start).error {
                 problems.append("the child \(step.start.key): \(error.message.prefix(400))")
             }
+        }
+        return problems
+    }
+
+    /// Newest first. Returns the errors.
+    private func undoEarlierRuns() async throws -> [String] {
+        var (problems, next) = ([String](), self.attempt.record.earlierRunToUndo)
+        while let id = next {
+            guard let record = try await self.attempt.actors.record(of: id) else {
+                return problems + ["run \(id), which it continues, has expired or was deleted"]
+            }
+            var start = StepStart(key: Self.key(ofEarlierRun: id), kind: .undo, name: record.agent)
+            start.isOrdered = true
+            if let error = try await self.undo(id, as: start).error {
+                problems.append("the earlier run \(id): \(error.message.prefix(400))")
+            }
+            next = record.lineage?.undoable
         }
         return problems
     }
@@ -94,11 +115,17 @@ struct ChildUndo {
         if let release = owner.release { try await owner.settings.releases?.manifest(of: release) }
         var request = try owner.request(for: start, checksInput: false)
         request.inherit(record.tags)
+        // This run holds the session and the limits for the runs that it continues.
+        let (isEarlier, gates) = (key == Self.key(ofEarlierRun: child), request.gates)
+        if isEarlier { request.gates = [] }
         request.parent = try self.attempt.parent(of: request, step: key)
+        if isEarlier { request.gates = gates.filter(\.isSession) }
         request.attachments = try await copy.files(record.attachments)
         var lineage = record.lineage ?? Lineage()
         var fork = RunFork(code: record.writer)
-        lineage.origin = nil
+        (lineage.origin, lineage.next, lineage.latest, lineage.isOpen) = (nil, nil, nil, nil)
+        if isEarlier { lineage.undoable = nil }
+        if lineage.followsContinuation, actors.mesh.supports(.continuedUndo) { lineage.wasContinued = true }
         lineage.continuedFrom = nil
         lineage.outline = nil
         lineage.forkedFrom = child

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshCore
 internal import MeshRuns
 
 /// What a child leaves behind. A stored format, like `JournalEntry`.
@@ -56,9 +57,20 @@ extension StepKey {
 extension RunHistory {
     /// The steps and children that an undo would take, newest first.
     package var undoable: [Step] {
-        self.steps.values.filter { step in
-            step.end?.undo == true || self.record.undo != nil && step.end?.effects?.undoableRun != nil
-        }.sorted { ($0.end?.at ?? 0, $0.position ?? 0) > ($1.end?.at ?? 0, $1.position ?? 0) }
+        self.steps.values.filter(self.record.undoes)
+            .sorted { ($0.end?.at ?? 0, $0.position ?? 0) > ($1.end?.at ?? 0, $1.position ?? 0) }
+    }
+
+    /// Its input builds on runs whose undo has begun.
+    var hasUndoneEarlierRuns: Bool {
+        self.record.lineage?.undoable.flatMap { self.steps[ChildUndo.key(ofEarlierRun: $0)]?.start.child } != nil
+    }
+
+    func checkHasKeptEarlierRuns() throws(MeshError) {
+        guard self.hasUndoneEarlierRuns else { return }
+        throw MeshError(
+            .conflict, "run \(self.id) has undone the runs that it continues, so it cannot go on",
+            hint: "retry its parent, or fork the parent from the step of this child")
     }
 
     /// The keys of the steps that the function must undo, newest first. Nil unless the run is undoing them.
@@ -78,4 +90,13 @@ package enum UndoMode: String, Codable, Sendable {
 extension RunRecord {
     /// The completed child that this run undoes.
     package var undoneRun: String? { self.undo == .only ? self.lineage?.forkedFrom : nil }
+
+    /// The latest of the runs that it continues which its undo covers.
+    var earlierRunToUndo: String? {
+        self.undo != nil && self.parent?.undoesChildren == true ? self.lineage?.undoable : nil
+    }
+
+    func undoes(_ step: RunHistory.Step) -> Bool {
+        step.end?.undo == true || self.undo != nil && step.end?.effects?.undoableRun != nil
+    }
 }

@@ -61,45 +61,28 @@ extension Questions {
         return AccessError(.forbidden, "\(name) may not answer question \(question.id)", hint: allowed ?? "")
     }
 
-    /// A fork executes again what an answer has allowed once, so it takes the right to give that answer.
-    func checkMayReuseAnswers(of steps: [RunHistory.Step], in run: RunHistory) async throws {
-        func check(_ question: Question, at key: String) throws(AccessError) {
-            guard !self.mayAnswer(question, of: run.record) else { return }
-            throw AccessError(
-                .forbidden, "\(self.caller.credential) may not reuse the answer to question \(question.id)",
-                hint: "retry from the step \(key), which asks again")
-        }
-        for step in steps where step.end?.result != nil {
-            if let question = run.question(at: step.start.key) { try check(question, at: step.start.key) }
-        }
+    /// A fork executes again what an answer has allowed once, and a settlement decides in place of an answer. So both
+    /// take the right to give that answer.
+    func checkMayAnswer(for steps: [RunHistory.Step], in run: RunHistory, _ use: Retries.AnswerUse) async throws {
         // The rows of a batch do not depend on each other.
-        var children = steps.filter { $0.start.kind == .agent && run.record.rows == nil }
-        var asker = Optional(run)
-        // The questions of a copied step's child are in the journal of the run that has started it.
-        for _ in 0..<Lineage.hopsMax {
-            guard let first = children.first?.start.key else { return }
-            guard let earlier = asker else {
-                guard self.caller.id != nil else { return }
-                throw AccessError(
-                    .forbidden, "the run that has executed step \(first) was deleted, and with it who had to approve",
-                    hint: "retry from the step \(first), or with the admin token")
-            }
-            for question in earlier.asked.values
-            where question.run != earlier.id && !self.mayAnswer(question, of: run.record) {
-                let key = try await self.step(of: earlier.id, above: question.run) ?? first
-                if children.contains(where: { $0.start.key == key }) { try check(question, at: key) }
-            }
-            children.removeAll { earlier.steps[$0.start.key]?.start.copy == nil }
-            guard let id = earlier.record.lineage?.forkedFrom, !children.isEmpty else { return }
-            asker = try await self.actors.history(of: id, detail: .none)
+        let steps = steps.filter {
+            use == .settlement || ($0.start.kind == .agent ? run.record.rows == nil : $0.end?.result != nil)
         }
-    }
-
-    /// The key of the step that leads to a descendant. Nil if a run between them was deleted.
-    private func step(of run: String, above descendant: String) async throws -> String? {
-        var parent = try await self.actors.record(of: descendant)?.parent
-        while let id = parent?.run, id != run { parent = try await self.actors.record(of: id)?.parent }
-        return parent?.step
+        let finding = try await Descendants(readingWith: self.service).question(among: steps, of: run) {
+            !self.mayAnswer($0, of: run.record)
+        }
+        switch finding {
+        case .question(let question, let key):
+            let deed = use == .fork ? "reuse the answer to" : "settle a step that depends on"
+            throw AccessError(
+                .forbidden, "\(self.caller.credential) may not \(deed) question \(question.id)",
+                hint: "retry from the step \(key), which asks again")
+        case .lost(let key) where self.caller.id != nil:
+            throw AccessError(
+                .forbidden, "the run that has executed step \(key) was deleted, and with it who had to approve",
+                hint: "retry from the step \(key), or with the admin token")
+        case .lost, nil: break
+        }
     }
 
     /// Sees every run within the caller's patterns. `reaches` says which questions its namespace admits.

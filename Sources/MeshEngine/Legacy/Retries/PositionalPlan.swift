@@ -122,10 +122,7 @@ struct PositionalPlan {
             if !isRequested, marks[index] == nil, change == nil, let end = calls.endToKeep(of: step) {
                 (marks[index], step.end) = (.optional, end)
             }
-            // The recorded end of a graph would answer for its nodes.
-            if step.start.kind == .graph, self.undoneKeys.contains(where: { $0.hasPrefix(step.start.key + "/") }) {
-                marks[index] = nil
-            }
+            if self.undoneSteps.isAround(step) { marks[index] = nil }
             guard let mark = marks[index], step.end != nil, !self.isUndone(step) else {
                 self.unkept.append(step)
                 if step.start.kind == .model { askedAgain.insert(step.start.key) }

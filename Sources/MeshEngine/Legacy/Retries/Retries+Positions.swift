@@ -29,7 +29,7 @@ extension Retries {
             try asked.restarts
             ? PositionalPlan(restarting: history)
             : self.service.positionalPlan(history, from: asked.from, acceptsChanges: asked.acceptsChanges)
-        if asked.from != nil { try await self.checkMayReuseAnswers(plan.kept, history) }
+        if asked.from != nil { try await self.checkAnswers(plan.kept, history, .fork) }
         if plan.defersChildren { try self.engine.mesh.require(.batches) }
         let table = try plan.settlements(asked.settled, in: history)
         var lineage = try await PositionalLineage(of: history, plan, as: copy.id, through: self.actors).lineage
