@@ -97,3 +97,27 @@ async def test_a_step_that_ends_after_the_failure_is_undone(mesh: AgentMesh) -> 
         ended = await (await mesh.start(trip)).wait()
     assert ended.error is not None
     assert (ended.error["code"], undone) == ("handler_error", ["room"] * 5)
+
+
+@pytest.mark.parametrize("child_fails", [False, True])
+async def test_a_failure_undoes_all_runs_of_a_continued_child(mesh: AgentMesh, child_fails: bool) -> None:
+    undone: list[int] = []
+
+    @mesh.agent
+    async def instalments(number: int, ctx: Context) -> None:
+        if number in (1, 3, 4):
+            await ctx.with_options(undo=undone.append).step("pay", echo, number)
+        if number < 5:
+            await ctx.continue_as_new(number + 1)
+        if child_fails:
+            raise OSError("out of stock")
+
+    @mesh.agent(undo_on_failure=True)
+    async def order(ctx: Context) -> None:
+        await ctx.call(instalments, 1)
+        raise OSError("out of stock")
+
+    async with FakeNode(mesh):
+        ended = await (await mesh.start(order)).wait()
+    assert ended.error is not None
+    assert (ended.error["code"], undone) == ("handler_error", [4, 3, 1])

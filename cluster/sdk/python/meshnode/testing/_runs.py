@@ -102,6 +102,10 @@ class FakeRun:
         self.label: str = f"{parent.label} > {key}" if parent else agent
         if previous := node.runs.get(request.get("continued_from", "")):
             self.label = f"{previous.label}+"
+        self.earlier: FakeRun | None = previous if previous is None or previous.effects else previous.earlier
+        """The latest of the runs that it continues which has something to undo."""
+        self.undone_by: FakeRun | None = None
+        """The later run that waits for its undo."""
         self.steps: dict[str, Step] = {}
         self.events: list[tuple[str, Frame]] = []
         self.changed = asyncio.Event()
@@ -254,13 +258,33 @@ class FakeRun:
             completed, child.outcome, self.is_parked = child.outcome or {}, None, True
             child.stop(completed, "completed")
         elif not self.undoing.batch:
+            if self._awaits_earlier_run():
+                return
             failed = [child for child in children if child.undoing and child.undoing.problems]
             self.undoing.problems += [f"the child {child.key} has steps left" for child in failed]
             for key in unsettled(self.steps):
                 self.reports.warn(key, f"step {key} was interrupted and not undone; it may have taken effect")
             self._close(self.undoing.conclude(self.steps), self.undoing.status)
-            if self.parent and self.parent.undoes_on_failure and self.parent.undoing and not self.parent.outcome:
+            if self.undone_by:
+                self.undone_by._continue_undo()
+            elif self.parent and self.parent.undoes_on_failure and self.parent.undoing and not self.parent.outcome:
                 self.parent._continue_undo()
+
+    def _awaits_earlier_run(self) -> bool:
+        """Begins the undo of the run that it continues, or takes over that run's problems once it is undone."""
+        if (earlier := self.earlier) is None or self.undoing is None:
+            return False
+        if not (self.parent and self.parent.undoes_on_failure):
+            self.reports.warn(
+                None, f"an undo ends at continue_as_new, so run {earlier.id} and those before it were not undone"
+            )
+            return False
+        if earlier.undoing:
+            self.undoing.problems += earlier.undoing.problems
+            return False
+        completed, earlier.outcome, earlier.undone_by, self.is_parked = earlier.outcome or {}, None, self, True
+        earlier.stop(completed, "completed")
+        return True
 
     def _close(self, outcome: Frame, status: str | None) -> None:
         if self.undoing and status == "completed":
@@ -280,7 +304,7 @@ class FakeRun:
             ]
         self.emit(self.outcome["status"], None, self.view())
         if self.parent is not None and self.successor is None:
-            if self.effects and self.parent.undoes_on_failure and not self.undoing:
+            if (self.effects or self.earlier) and self.parent.undoes_on_failure and not self.undoing:
                 self.parent.effects.append(self.key)
             canceled = failure("child_canceled", f"the run of {self.agent} was canceled")
             result = canceled if status else {"value": outcome.get("output")}
