@@ -128,7 +128,7 @@ class DescendantCase(RetryCase):
         return [note.split(".")[1] for note in self.notes(tag)]
 
     def child(self, run):
-        return [step["child"] for step in self.view(run["id"])["steps"] if step["child"]][0]
+        return next(step["child"] for step in self.view(run["id"])["steps"] if step["child"])
 
     def asked(self, run):
         self.node.wait_until(f"run {run} asks", lambda: self.view(run)["questions"])
