@@ -88,22 +88,22 @@ struct OutboxFlow: Sendable {
         return gone
     }
 
+    /// The letters of the next delivery.
+    func batch(countMax: Int, bytesMax: Int) -> [Letter] {
+        var letters: [Letter] = []
+        var bytes = 0
+        for numbered in self.letters {
+            guard letters.count < countMax, bytes + numbered.byteCount <= bytesMax || letters.isEmpty else { break }
+            letters.append(numbered.letter)
+            bytes += numbered.byteCount
+        }
+        return letters
+    }
+
     /// When something is to be done at the latest. To ask is nothing that could be done before a pause or what is in flight
     /// is over.
     var nextWake: Instant? {
         guard let pausedUntil = self.pausedUntil else { return self.inFlight?.until ?? self.asksAt }
         return min(pausedUntil, self.inFlight?.until ?? pausedUntil)
     }
-}
-
-/// Why an actor gets no turns though messages wait for it: those that it sends to take no more.
-struct HeldSender: Sendable {
-    /// The full mailboxes in other partitions, each with its fill level in percent. The leader polls them.
-    var remote: [ActorPath: Int] = [:]
-    /// The full mailboxes in this partition. The partition's state shows when they have room again.
-    var local: Set<ActorPath> = []
-    /// Partitions for which too many messages wait.
-    var partitions: Set<Partition> = []
-
-    var isEmpty: Bool { self.remote.isEmpty && self.local.isEmpty && self.partitions.isEmpty }
 }

@@ -11,7 +11,7 @@ extension PartitionLead {
             return self.evictIdle(into: &effects)
         }
         self.activationCount += 1
-        let id = ActivationID(term: self.term, number: self.number())
+        let id = ActivationID(term: self.term, number: self.questions.number())
         slot.askedKind = slot.kind
         slot.mustRestart = false
         guard slot.kind.isPlaced else {
@@ -76,14 +76,16 @@ extension PartitionLead {
         _ path: ActorPath, as id: ActivationID, on host: Host, over state: PartitionState, in context: LeadContext,
         into effects: inout Effects
     ) {
-        let number = self.number()
-        self.slots[path]?.phase = .loading(number, id, host)
         guard let record = state.actor(path) else {
-            self.readings[number] = .record(path)
-            return effects.read(number, [.key(PartitionKeys.actor(path, isBusy: false))], isOfDisk: true)
+            let key = StateRead.key(PartitionKeys.actor(path, isBusy: false))
+            let number = self.questions.read([key], for: .record(path), isOfDisk: true, into: &effects)
+            self.slots[path]?.phase = .loading(number, id, host)
+            return
         }
-        guard record.version > 0 else { return self.loaded(path, number, [[], []], over: state, in: context) }
-        self.readValues(of: path, number, into: &effects)
+        guard record.version == 0 else { return self.readValues(of: path, as: id, on: host, into: &effects) }
+        let number = self.questions.number()
+        self.slots[path]?.phase = .loading(number, id, host)
+        self.loaded(path, number, [[], []], over: state, in: context)
     }
 
     mutating func lookedUp(
@@ -95,21 +97,20 @@ extension PartitionLead {
         if found.isEmpty, state.actor(path).map({ $0.version == 0 }) ?? !slot.hasHadMail {
             return self.loaded(path, number, [[], []], over: state, in: context)
         }
-        let next = self.number()
-        self.slots[path]?.phase = .loading(next, id, host)
-        self.readValues(of: path, next, into: &effects)
+        self.readValues(of: path, as: id, on: host, into: &effects)
     }
 
-    private mutating func readValues(of path: ActorPath, _ number: UInt64, into effects: inout Effects) {
-        self.readings[number] = .load(path)
-        effects.read(
-            number,
-            [
-                .range(
-                    prefix: PartitionKeys.values(of: path), start: PartitionKeys.values(of: path),
-                    limit: self.limits.stateKeysMax + 1, bytesMax: self.limits.stateBytesMax),
-                .key(PartitionKeys.actor(path, isBusy: false)),
-            ])
+    private mutating func readValues(
+        of path: ActorPath, as id: ActivationID, on host: Host, into effects: inout Effects
+    ) {
+        let prefix = PartitionKeys.values(of: path)
+        let reads: [StateRead] = [
+            .range(
+                prefix: prefix, start: prefix, limit: self.limits.stateKeysMax + 1, bytesMax: self.limits.stateBytesMax),
+            .key(PartitionKeys.actor(path, isBusy: false)),
+        ]
+        let number = self.questions.read(reads, for: .load(path), into: &effects)
+        self.slots[path]?.phase = .loading(number, id, host)
     }
 
     /// Between the read and its answer nothing of this lead's was under way that changes values or the holder.

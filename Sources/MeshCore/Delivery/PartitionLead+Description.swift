@@ -4,14 +4,11 @@ extension PartitionLead: CustomStringConvertible {
         guard self.isLeading else { return "leads nobody" }
         var text = "\(self.phase), term \(self.term), \(self.proposals.count) entries in flight"
         text += ", \(self.gathered.count) commands gathered, \(self.inlineRunning) turns inline"
-        text += ", \(self.hostedRunning) hosted, \(self.activationCount) activations, \(self.readings.count) reads"
+        text += ", \(self.hostedRunning) hosted, \(self.activationCount) activations, \(self.questions.readCount) reads"
         text += ", ready \(self.ring.count), without place \(self.placeless.count), without host \(self.hostless.count)"
         if let confirming { text += ", confirming \(confirming) for \(self.awaitingRound.count)" }
         for path in self.slots.paths { text += "; \(path): \(self.slots[path].map { "\($0)" } ?? "")" }
-        for destination in self.flows.keys.sorted() {
-            text += "; to \(destination): \(self.flows[destination].map { "\($0)" } ?? "")"
-        }
-        for sender in self.senders.keys.sorted() { text += "; \(sender) held back" }
+        text += self.outbox.description
         return text
     }
 }

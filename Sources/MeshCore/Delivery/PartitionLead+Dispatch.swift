@@ -15,7 +15,7 @@ extension PartitionLead {
             self.advance(path, over: state, in: context, into: &effects)
         }
         self.askForRound(into: &effects)
-        self.planTimers(in: context)
+        self.timers.plan(in: context, mayFire: self.mayFireTimers)
         if !self.sparesTurns || self.awaitTurns(over: state, in: context, into: &effects) {
             self.reportDrained(at: context.now, into: &effects)
         }
@@ -262,7 +262,7 @@ extension PartitionLead {
     private func isHeld(_ arrival: Arrival, _ slot: LeadSlot, _ record: ActorRecord?) -> Bool {
         guard self.mayRunAtOnce(arrival, slot, isIdle: slot.tail.next(in: record) == nil) else { return false }
         return (self.mayBeginTurns || self.isLeftToHeir(slot)) && slot.pausedUntil == nil
-            && !slot.awaitsFailure(self.limits.flaw) && self.senders[arrival.letter.path] == nil
+            && !slot.awaitsFailure(self.limits.flaw) && !self.outbox.watches(arrival.letter.path)
             && slot.arrivals.count <= self.limits.arrivalsPerActorMax && !self.isErasing(arrival.letter.path)
     }
 
@@ -281,19 +281,13 @@ extension PartitionLead {
         else { return }
         // The actor is in the ring again when its pause is over.
         if let until = slot.unreadableUntil, until > now { return }
-        let number = self.number()
-        slot.tail.beginRead(number, from: next)
-        self.readings[number] = .refill(path)
         // A backlog spread over many actors must not fill the memory with messages whose turn is far off.
         let few = slot.activation == nil && slot.failing == 0 ? 1 : self.limits.tailMax / 8
         let count = self.tailBytes < self.limits.readAheadBytesMax ? self.limits.tailMax : max(few, 1)
-        effects.read(
-            number,
-            [
-                .range(
-                    prefix: PartitionKeys.messages(of: path), start: PartitionKeys.message(path, next),
-                    limit: count, bytesMax: self.limits.tailBytesMax)
-            ])
+        let page = StateRead.range(
+            prefix: PartitionKeys.messages(of: path), start: PartitionKeys.message(path, next), limit: count,
+            bytesMax: self.limits.tailBytesMax)
+        slot.tail.beginRead(self.questions.read([page], for: .refill(path), into: &effects), from: next)
     }
 
     mutating func refill(

@@ -71,11 +71,8 @@ extension PartitionLead {
             ]
         case .done: return self.endErasure(of: path, with: .erased, into: &effects)
         }
-        let number = self.number()
-        erasure.reading = number
+        erasure.reading = self.questions.read(reads, for: .erasure(path), into: &effects)
         self.erasures[path] = erasure
-        self.readings[number] = .erasure(path)
-        effects.read(number, reads)
     }
 
     mutating func readForErasure(

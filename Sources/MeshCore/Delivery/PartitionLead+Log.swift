@@ -57,7 +57,7 @@ extension PartitionLead {
 
     /// Returns whether an entry was proposed: what comes first may have to wait for the entry before.
     private mutating func proposeEntry(in context: LeadContext, into effects: inout Effects) -> Bool {
-        let number = self.number()
+        let number = self.questions.number()
         var works: [LeadWork] = []
         let capacity = min(self.gatheredBytes, self.limits.entryBytesMax)
         let most = self.pace.share(gathered: self.gathered.count).upperBound
@@ -68,7 +68,7 @@ extension PartitionLead {
                 guard self.isObsolete(work) else { break }
                 self.gathered.removeFirst()
                 self.gatheredBytes -= work.byteCount
-                self.undo(work, nil, into: &effects)
+                self.undo(work, nil, at: context.now, into: &effects)
                 continue
             }
             self.gathered.removeFirst()
@@ -106,7 +106,7 @@ extension PartitionLead {
         guard self.needsTick(state), self.proposals.isEmpty, self.gathered.isEmpty,
             context.now >= self.proposedAt + self.limits.tickInterval
         else { return }
-        self.propose(self.number(), [], self.header(in: context).encoded(), in: context, into: &effects)
+        self.propose(self.questions.number(), [], self.header(in: context).encoded(), in: context, into: &effects)
     }
 
     func needsTick(_ state: PartitionState) -> Bool {

@@ -19,7 +19,7 @@ extension PartitionLead {
             self.slots.find(queued.path)?.hasHadMail = true
             self.ring.add(queued.path, class: Int((queued.offset.priority ?? .low).rawValue))
         }
-        self.noteArmed(outcome.armed)
+        if !outcome.armed.isEmpty { self.stepTimers(.armed(outcome.armed), at: context.now, into: &effects) }
     }
 
     /// An inline actor then takes the message without a read, and without a commit for its grant.
@@ -49,16 +49,16 @@ extension PartitionLead {
         case (.grant(let path, _), .grant(let outcome)): self.granted(path, outcome, over: state, into: &effects)
         case (.failure(let failure, let message), .failure(let outcome, let outbox)):
             self.applied(failure, message, outcome, over: state, into: &effects)
-            self.sentFromState(outbox, over: state, at: context.now, into: &effects)
+            self.stepOutbox(.stored(outbox), over: state, at: context.now, into: &effects)
         case (.release(let release), .release):
             self.slots[release.path]?.unapplied -= 1
             self.ring.add(release.path, class: 1)
         case (.delivery(let delivery, let route), .delivery(let outcome)):
             self.taken(delivery, outcome, from: route, over: state, into: &effects)
         case (.acknowledge(let ack), .outboxAck):
-            self.acknowledged(ack, over: state, at: context.now, into: &effects)
+            self.stepOutbox(.acknowledged(ack), over: state, at: context.now, into: &effects)
         case (.session(let requester), .session(let id)): effects.put(.answer(requester, .session(id)))
-        case (.timer(let fired), .timer): self.fired(fired)
+        case (.timer(let fired), .timer): self.settled(fired, isApplied: true, at: context.now, into: &effects)
         case (.erasure(let turn), .turn(let outcome)): self.erasedState(of: turn.path, outcome)
         case (.deadLetters(_, let requester), .deadLetters(let numbers)):
             effects.put(.answer(requester, .deadLetters(numbers)))
@@ -204,7 +204,9 @@ extension PartitionLead {
             self.tally.ended(pending.outcome)
             self.finish(id, pending.outcome, into: &effects)
             if !applied.events.isEmpty { effects.put(.events(path, applied.events)) }
-            self.sent(pending.turn, applied.outbox, over: state, at: now, into: &effects)
+            if !pending.turn.outbox.isEmpty {
+                self.stepOutbox(.sent(pending.turn, applied.outbox), over: state, at: now, into: &effects)
+            }
         case .refused(let refusal):
             // A turn that is not applied ends its activation: what it keeps in memory is not what is committed.
             if self.activation(of: pending) != nil { self.end(path, into: &effects) }
@@ -246,7 +248,7 @@ extension PartitionLead {
         guard let works = self.takeProposal(number, isApplied: false, at: context.now) else { return }
         if rejection != .tooLarge { self.refusedUntil = context.now + self.limits.leaderPause }
         for work in works {
-            self.undo(work, rejection, into: &effects)
+            self.undo(work, rejection, at: context.now, into: &effects)
             // What the log refuses now it would refuse again at once.
             if let path = work.actor { self.pause(path, until: context.now + self.limits.leaderPause) }
         }
@@ -255,12 +257,12 @@ extension PartitionLead {
     /// Another leader's entry is where this one was: what it was for is void since this one resigned.
     mutating func unresolved(_ number: UInt64, at now: Instant, into effects: inout Effects) {
         for work in self.takeProposal(number, isApplied: false, at: now) ?? [] {
-            self.undo(work, .notLeader(nil), into: &effects)
+            self.undo(work, .notLeader(nil), at: now, into: &effects)
         }
     }
 
     /// It is not in the log. `rejection` is nil if it was not even proposed.
-    mutating func undo(_ work: LeadWork, _ rejection: Raft.Rejection?, into effects: inout Effects) {
+    mutating func undo(_ work: LeadWork, _ rejection: Raft.Rejection?, at now: Instant, into effects: inout Effects) {
         if let path = work.actor {
             self.slots[path]?.unapplied -= 1
             self.ring.add(path, class: 1)
@@ -290,9 +292,9 @@ extension PartitionLead {
         case .release: break
         case .erasure(let turn): self.endErasure(of: turn.path, with: .refused(error), into: &effects)
         case .delivery(let delivery, let route): self.later(delivery, to: route, into: &effects)
-        case .acknowledge(let ack): self.unacknowledged(ack)
+        case .acknowledge(let ack): self.outbox.notAcknowledged(ack)
         case .timer(let fired):
-            self.notFired(fired)
+            self.settled(fired, isApplied: false, at: now, into: &effects)
             if fired.effect == .discard { self.endErasure(of: fired.path, with: .refused(error), into: &effects) }
         case .session(let requester), .deadLetters(_, let requester):
             effects.put(.answer(requester, .refused(error)))

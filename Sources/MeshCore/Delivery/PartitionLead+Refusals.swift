@@ -56,11 +56,9 @@ extension PartitionLead {
         for place in self.refused.indices where self.keysUnderWay[self.refused[place].key] != nil {
             self.refused[place].error.accepted = .unknown
         }
-        let number = self.number()
-        self.readings[number] = .keys(self.refused)
         let keys = self.refused.map(\.key)
-        effects.read(
-            number, (keys.map(PartitionKeys.idempotencyKey) + keys.map(PartitionKeys.longReply)).map { .key($0) })
+        let reads = (keys.map(PartitionKeys.idempotencyKey) + keys.map(PartitionKeys.longReply)).map(StateRead.key)
+        self.questions.read(reads, for: .keys(self.refused), into: &effects)
         self.refused = []
     }
 

@@ -93,7 +93,7 @@ extension PartitionLead {
             }
             return
         }
-        let depth = self.depth(of: path, slot, over: state)
+        let depth = MailboxGauge.depth(of: state.actor(path), slot)
         let count = request.letter.messageCount
         guard count <= slot.kind.mailboxLimit else {
             throw MeshError(
@@ -135,31 +135,6 @@ extension PartitionLead {
     func hasRoom(for bytes: Int) -> Bool {
         let taken = self.arrivalBytes + self.gatheredBytes
         return taken == 0 || taken + bytes <= self.limits.arrivalBytesMax
-    }
-
-    /// Messages that wait at an actor, those under way to its mailbox included.
-    private func depth(of path: ActorPath, _ slot: LeadSlot?, over state: PartitionState) -> Int {
-        Int(clamping: state.actor(path)?.count ?? 0) + (slot?.enqueuing ?? 0) + (slot?.arriving ?? 0)
-    }
-
-    func isFull(_ path: ActorPath, over state: PartitionState) -> Bool { self.fill(of: path, over: state) >= 100 }
-
-    /// What waits at an actor, in percent of its mailbox's limit.
-    func fill(of path: ActorPath, over state: PartitionState) -> Int {
-        self.depth(of: path, self.slots[path], over: state) * 100 / max(1, self.mailboxLimit(of: path))
-    }
-
-    /// Whether who sends such a letter is to pause. What is delayed waits beside the mailbox, perhaps for a year, so that it
-    /// is full stops nobody who sends anything else.
-    func isFull(for letter: Letter, over state: PartitionState) -> Bool {
-        self.isFull(letter.path, over: state)
-            || letter.notBefore != nil
-                && Int(clamping: state.actor(letter.path)?.timerCount ?? 0) >= self.mailboxLimit(of: letter.path)
-    }
-
-    private func mailboxLimit(of path: ActorPath) -> Int {
-        let kind = self.slots[path]?.kind ?? (try? self.kinds.kind(of: path))
-        return kind?.mailboxLimit ?? ActorDefinition.mailboxLimitDefault
     }
 
     private mutating func take(_ request: MessageRequest, _ slot: LeadSlot) {

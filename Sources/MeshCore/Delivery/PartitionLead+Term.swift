@@ -17,8 +17,7 @@ extension PartitionLead {
         self.proposedAt = context.now
         self.appliedAt = context.now
         self.recovering = RecoveryCursor(paths: state.busyActors[...], isInherited: true)
-        self.timers.soonest = 0
-        self.beginFlows(over: state, at: context.now, into: &effects)
+        self.stepOutbox(.began, over: state, at: context.now, into: &effects)
     }
 
     /// Some at a time, so that no step takes long.
@@ -69,12 +68,11 @@ extension PartitionLead {
             self.endErasure(of: path, with: .elsewhere(context.leader?.node), into: &effects)
         }
         if case .draining(_, isDone: false) = self.phase { effects.put(.drained) }
-        let (lastNumber, tally) = (self.lastNumber, self.tally)
+        let (questions, tally) = (self.questions.successor, self.tally)
         self = PartitionLead(
             partition: self.partition, placement: self.placement, host: self.host, kinds: self.kinds,
             schedules: self.schedules, limits: self.limits, seed: self.random.next())
-        // Answers to what an earlier reign asked for must not be taken for answers to this one's questions.
-        self.lastNumber = lastNumber
+        self.questions = questions
         self.tally = tally
     }
 
@@ -162,14 +160,13 @@ extension PartitionLead {
         soonest.lower(to: self.pauses.nextDue)
         soonest.lower(to: self.idle.nextDue)
         soonest.lower(to: self.hostWatch.nextDue)
-        soonest.lower(to: self.rechecks.nextDue)
-        soonest.lower(to: self.timers.wakeAt)
+        soonest.lower(to: self.outbox.nextWake)
+        soonest.lower(to: self.timers.nextWake)
         soonest.lower(to: self.tickAt)
         if self.hasGathered { soonest.lower(to: self.refusedUntil) }
         soonest.lower(to: self.waitsUntil)
         if case .draining(let deadline, isDone: false) = self.phase { soonest.lower(to: deadline) }
         soonest.lower(to: self.endsAt)
-        for flow in self.flows.values { soonest.lower(to: flow.nextWake) }
         return soonest
     }
 
@@ -188,9 +185,9 @@ extension PartitionLead {
         }
         self.endIdle(at: now, into: &effects)
         self.lookAfterHosts(at: now, into: &effects)
-        self.advanceFlows(over: state, at: now, into: &effects)
+        if !self.outbox.isIdle { self.stepOutbox(.wake, over: state, at: now, into: &effects) }
         self.tickIfDue(over: state, in: context, into: &effects)
-        self.lookForTimers(in: context, into: &effects)
+        if self.mayFireTimers { self.stepTimers(.wake(agreedWall: context.agreedWall), at: now, into: &effects) }
     }
 
     private func reason(_ path: ActorPath) -> String { self.slots[path]?.obstacle.map { ": \($0)" } ?? "" }
@@ -201,16 +198,17 @@ extension PartitionLead {
         _ number: UInt64, _ answers: [[StorageEntry]], over state: PartitionState, in context: LeadContext,
         into effects: inout Effects
     ) {
-        switch self.readings.removeValue(forKey: number) {
+        switch self.questions.answered(number) {
         case .record(let path):
             self.lookedUp(path, number, answers.first ?? [], over: state, in: context, into: &effects)
         case .load(let path): self.loaded(path, number, answers, over: state, in: context)
         case .refill(let path): self.refill(path, number, with: answers.first ?? [], over: state, at: context.now)
-        case .outbox(let destination):
-            self.readOutbox(
-                destination, number, answers.first ?? [], over: state, at: context.now, into: &effects)
+        case .outbox(let read):
+            self.stepOutbox(.read(read, answers.first ?? []), over: state, at: context.now, into: &effects)
         case .erasure(let path): self.readForErasure(of: path, number, answers, over: state, into: &effects)
-        case .timers: self.readTimers(number, answers.first ?? [])
+        case .timers:
+            self.stepTimers(
+                .read(answers.first ?? [], coalesces: self.kinds.usesExtensions), at: context.now, into: &effects)
         case .keys(let refused): self.lookedUp(refused, answers, over: state, into: &effects)
         case nil: break
         }
@@ -218,7 +216,7 @@ extension PartitionLead {
 }
 
 extension Instant {
-    fileprivate mutating func lower(to other: Instant?) {
+    mutating func lower(to other: Instant?) {
         if let other, other < self { self = other }
     }
 }

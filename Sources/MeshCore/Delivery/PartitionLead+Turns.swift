@@ -258,7 +258,7 @@ extension PartitionLead {
     /// One round at a time; whoever comes meanwhile needs the next, for it must begin after they came.
     mutating func askForRound(into effects: inout Effects) {
         guard self.confirming == nil, self.awaitingRound.last?.round == self.nextRound else { return }
-        let number = self.number()
+        let number = self.questions.number()
         self.confirming = number
         self.nextRound += 1
         effects.confirm(number)

@@ -22,17 +22,6 @@ public struct PartitionLead: GroupLead {
         case draining(by: Instant, isDone: Bool)
     }
 
-    /// What a read of the disk is for.
-    enum ReadPurpose: Sendable {
-        case record(ActorPath)
-        case load(ActorPath)
-        case refill(ActorPath)
-        case outbox(Partition)
-        case timers
-        case erasure(ActorPath)
-        case keys([RefusedRequest])
-    }
-
     let partition: Partition
     let placement: Placement
     let host: Host
@@ -49,7 +38,6 @@ public struct PartitionLead: GroupLead {
     var term: Term = 0
     /// The last entry of earlier leaders: what was granted up to here they granted.
     var inherited: LogIndex = 0
-    var lastNumber: UInt64 = 0
     public internal(set) var tally = LeadTally()
 
     var slots = PathTable<LeadSlot>()
@@ -60,7 +48,7 @@ public struct PartitionLead: GroupLead {
     var inheritedOrphans: Set<ActorPath> = []
     var activations: [ActivationID: ActorPath] = [:]
     var placements: [ActivationID: ActorPath] = [:]
-    var readings: [UInt64: ReadPurpose] = [:]
+    var questions = LeadQuestions()
     var waiters = Waiters()
     var erasures: [ActorPath: Erasure] = [:]
 
@@ -104,12 +92,9 @@ public struct PartitionLead: GroupLead {
 
     var pauses = DeadlineQueue<ActorPath>()
     var idle = DeadlineQueue<ActorPath>()
-    var idleCount = 0
     var hostWatch = DeadlineQueue<ActivationID>()
-    var flows: [Partition: OutboxFlow] = [:]
-    var senders: [ActorPath: HeldSender] = [:]
-    var rechecks = DeadlineQueue<ActorPath>()
-    var timers = TimerWatch()
+    var outbox: Outbox
+    var timers: TimerWatch
     /// When an entry is due though nobody sends anything.
     var tickAt: Instant?
 
@@ -124,12 +109,9 @@ public struct PartitionLead: GroupLead {
         self.schedules = schedules
         self.limits = limits
         self.pace = EntryPace(limits: limits)
+        self.outbox = Outbox(of: partition, limits: limits)
+        self.timers = TimerWatch(schedules: schedules, limits: limits)
         self.random = RandomSource(seed: seed)
-    }
-
-    mutating func number() -> UInt64 {
-        self.lastNumber += 1
-        return self.lastNumber
     }
 
     public mutating func step(
@@ -172,7 +154,7 @@ public struct PartitionLead: GroupLead {
         case .kindsChanged: self.kindsChanged(over: state)
         case .delivery(let delivery, let route):
             self.receive(delivery, from: route, over: state, in: context, into: &effects)
-        case .delivered(let answer): self.delivered(answer, over: state, in: context, into: &effects)
+        case .delivered(let answer): self.stepOutbox(.answered(answer), over: state, at: context.now, into: &effects)
         case .deadLetters(let command, let requester):
             self.gather(.deadLetters(command, requester), for: requester, into: &effects)
         case .erase(let path, let requester): self.erase(path, for: requester, into: &effects)
