@@ -59,8 +59,6 @@ struct Activation: Sendable {
     var orders: UInt64 = 0
     var turns: UInt64 = 0
     var running: Running?
-    /// It is in the queue of those that are looked after.
-    var isWatched = false
     /// Its last turn is on its way to the log, and no other begins.
     var isEnding = false
     /// What the host has to know before its first turn.
@@ -75,12 +73,6 @@ struct Activation: Sendable {
     struct Running: Sendable {
         var source: TurnSource
         var messageTry: MessageTry?
-        /// The host loses the activation if it says nothing until then.
-        var until: Instant
-        /// When it is asked, if it is on another node: orders and reports get lost between two nodes.
-        var askAt: Instant
-
-        var nextLook: Instant { min(self.until, self.askAt) }
     }
 
     init(

@@ -6,11 +6,7 @@ extension PartitionLead {
         _ path: ActorPath, over state: PartitionState, in context: LeadContext, into effects: inout Effects
     ) {
         guard let slot = self.slots[path] else { return }
-        guard self.hasPlace else {
-            self.placeless.add(path, class: 0)
-            return self.evictIdle(into: &effects)
-        }
-        self.activationCount += 1
+        guard self.capacity.beginActivation(of: path) else { return self.evictIdle(into: &effects) }
         let id = ActivationID(term: self.term, number: self.questions.number())
         slot.askedKind = slot.kind
         slot.mustRestart = false
@@ -206,12 +202,13 @@ extension PartitionLead {
     mutating func end(_ path: ActorPath, into effects: inout Effects) {
         guard let slot = self.slots[path], let activation = slot.activation else { return }
         self.activations[activation.id] = nil
+        if !activation.kind.isInline { self.hosts.forget(activation.id) }
         slot.phase = .dormant
         slot.lastHost = activation.host.node
         slot.idleSince = nil
         effects.put(.release(activation.id, path, on: activation.host))
         if let running = activation.running {
-            self.stoppedRunning(activation.kind)
+            self.capacity.endTurn(isInline: activation.kind.isInline, waking: &self.ring)
             self.abandon(running.source, at: path, into: &effects)
         }
         let reads = slot.reads
@@ -225,7 +222,7 @@ extension PartitionLead {
                 self.rejectEphemeral(read.arrival, at: path, into: &effects)
             }
         }
-        self.leftPlace()
+        self.capacity.endActivation(waking: &self.ring)
         self.ring.add(path, class: 1)
     }
 
@@ -276,24 +273,10 @@ extension PartitionLead {
         }
     }
 
-    mutating func stoppedRunning(_ kind: ActorKind) {
-        if kind.isInline {
-            self.inlineRunning -= 1
-        } else {
-            self.hostedRunning -= 1
-            self.callWaiting()
-        }
-    }
-
-    private mutating func leftPlace() {
-        self.activationCount -= 1
-        self.callWaiting()
-    }
-
     /// An attempt to activate has failed; the messages wait and it is tried again.
     mutating func stop(_ path: ActorPath, because obstacle: String, at now: Instant) {
         self.slots[path]?.phase = .dormant
-        self.leftPlace()
+        self.capacity.endActivation(waking: &self.ring)
         self.unreadable(path, obstacle, at: now)
     }
 
@@ -348,7 +331,7 @@ extension PartitionLead {
         guard let slot = self.slots[path] else { return }
         guard case .live(let activation) = slot.phase else { return self.disposeIfIdle(path) }
         guard activation.running == nil, slot.unapplied == 0, slot.reads.isEmpty else { return }
-        guard self.placeless.isEmpty, !self.limits.buggify.forces(.idleActivationEvicted, at: now) else {
+        guard !self.capacity.isContended, !self.limits.buggify.forces(.idleActivationEvicted, at: now) else {
             return self.release(path, into: &effects)
         }
         if slot.idleSince == nil { self.slots[path]?.idleSince = now }

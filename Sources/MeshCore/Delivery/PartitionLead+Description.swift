@@ -3,9 +3,8 @@ extension PartitionLead: CustomStringConvertible {
     public var description: String {
         guard self.isLeading else { return "leads nobody" }
         var text = "\(self.phase), term \(self.term), \(self.proposals.count) entries in flight"
-        text += ", \(self.gathered.count) commands gathered, \(self.inlineRunning) turns inline"
-        text += ", \(self.hostedRunning) hosted, \(self.activationCount) activations, \(self.questions.readCount) reads"
-        text += ", ready \(self.ring.count), without place \(self.placeless.count), without host \(self.hostless.count)"
+        text += ", \(self.gathered.count) commands gathered, \(self.capacity), \(self.questions.readCount) reads"
+        text += ", ready \(self.ring.count)"
         if let confirming { text += ", confirming \(confirming) for \(self.awaitingRound.count)" }
         for path in self.slots.paths { text += "; \(path): \(self.slots[path].map { "\($0)" } ?? "")" }
         text += self.outbox.description
@@ -34,7 +33,7 @@ extension LeadSlot: CustomStringConvertible {
 
 extension Activation: CustomStringConvertible {
     var description: String {
-        let running = self.running.map { ", running until \($0.until)" } ?? ""
+        let running = self.running == nil ? "" : ", running"
         return "on \(self.host.node.short), \(self.standing), \(self.orders) orders, \(self.turns) turns\(running)"
     }
 }

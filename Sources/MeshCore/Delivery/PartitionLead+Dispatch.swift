@@ -6,9 +6,9 @@ extension PartitionLead {
     mutating func dispatch(over state: PartitionState, in context: LeadContext, into effects: inout Effects) {
         guard self.isLeading else { return }
         self.recover(over: state)
-        self.callWaiting()
+        self.capacity.wakeWaiting(into: &self.ring)
         var looks = 0
-        while self.mayBeginTurns, self.inlineRunning < self.limits.inlineTurnsMax, looks < self.limits.actorsPerStep,
+        while self.mayBeginTurns, self.capacity.allowsInlineTurn, looks < self.limits.actorsPerStep,
             let path = self.ring.next()
         {
             looks += 1
@@ -24,30 +24,11 @@ extension PartitionLead {
         self.tickAt = mayTick ? self.proposedAt + self.limits.tickInterval : nil
     }
 
-    var hasPlace: Bool { self.activationCount < self.limits.activationsMax }
-    var hasHost: Bool { self.hostedRunning < self.limits.hostedTurnsMax }
-
-    /// As many of those who wait for room as there is room for: when somebody leaves, and so before him, and with every
-    /// step, for one that was called may have had no use for it, and the others must not wait for the next who leaves.
-    mutating func callWaiting() {
-        var places = min(self.limits.activationsMax - self.activationCount, self.limits.actorsPerStep)
-        while places > 0, let path = self.placeless.next() {
-            places -= 1
-            self.ring.add(path, class: 1)
-        }
-        var turns = min(self.limits.hostedTurnsMax - self.hostedRunning, self.limits.actorsPerStep)
-        while turns > 0, let path = self.hostless.next() {
-            turns -= 1
-            self.ring.add(path, class: 1)
-        }
-    }
-
     /// Whether turns could begin now that a step has left for the next one.
     var isReadyForMore: Bool {
         guard self.mayBeginTurns else { return false }
         // Turns that run inline are reported by whoever runs them: until then no wake helps.
-        if !self.ring.isEmpty, self.inlineRunning < self.limits.inlineTurnsMax { return true }
-        return !self.placeless.isEmpty && self.hasPlace || !self.hostless.isEmpty && self.hasHost
+        return !self.ring.isEmpty && self.capacity.allowsInlineTurn || self.capacity.canWake
     }
 
     /// One step of one actor towards its next turn. Whatever it has to wait for puts it into the ring again.
@@ -130,7 +111,7 @@ extension PartitionLead {
         guard let slot = self.slots[path], activation.running == nil, !activation.isEnding,
             slot.unapplied + slot.reads.count < self.limits.turnsAheadMax
         else { return }
-        let owesPlace = !self.placeless.isEmpty && activation.orders >= self.limits.turnsPerPlace
+        let owesPlace = self.capacity.isContended && activation.orders >= self.limits.turnsPerPlace
         if owesPlace || activation.orders > 0 && self.limits.buggify.forces(.busyActivationEvicted, at: context.now) {
             return self.endAfterTurns(of: path, into: &effects)
         }
@@ -145,7 +126,7 @@ extension PartitionLead {
             return self.grant(path, activation, for: source)
         }
         if !slot.kind.isInline {
-            guard self.hasHost else { return self.hostless.add(path, class: 0) }
+            guard self.capacity.admitsHostedTurn(of: path) else { return }
             guard self.mayAct(slot, in: context) else { return self.awaitRound(path) }
         }
         let messageTry = self.messageTry(of: source, slot.kind, at: path, over: state)
@@ -197,9 +178,7 @@ extension PartitionLead {
         var activation = before
         activation.orders += 1
         let isNear = activation.host.node == self.host.node
-        activation.running = Activation.Running(
-            source: source, messageTry: messageTry, until: context.now + self.waitLimit(with: activation),
-            askAt: isNear ? .distantFuture : context.now + self.limits.hostCheckInterval)
+        activation.running = Activation.Running(source: source, messageTry: messageTry)
         switch source {
         case .waiting(let message):
             self.withTail(of: path) { _ = $0.take(message.offset) }
@@ -217,11 +196,10 @@ extension PartitionLead {
         effects.put(.run(self.order(source, at: path, activation), on: activation.host))
         // One on its way to another node may get lost.
         if isNear { activation.state = nil }
-        if kind.isInline {
-            self.inlineRunning += 1
-        } else {
-            self.hostedRunning += 1
-            self.watch(&activation)
+        self.capacity.beginTurn(isInline: kind.isInline)
+        if !kind.isInline {
+            self.hosts.step(
+                .ordered(turnLimit: kind.turnLimit, on: activation.host), of: activation.id, at: context.now)
         }
         slot.phase = .live(activation)
         slot.idleSince = nil

@@ -28,52 +28,17 @@ extension PartitionLead {
         }
     }
 
-    /// How long the host of an activation may say nothing of its turn. One on this node needs not be asked: what it says
-    /// does not get lost, and it says it in time.
-    func waitLimit(with activation: Activation) -> Duration {
-        let limit = activation.kind.turnLimit
-        return activation.host.node == self.host.node ? limit : min(limit, self.limits.hostSilenceMax)
-    }
-
-    mutating func renewed(_ id: ActivationID, at now: Instant) {
-        guard let path = self.activations[id], var activation = self.slots[path]?.activation,
-            var running = activation.running
-        else { return }
-        running.until = now + self.waitLimit(with: activation)
-        activation.running = running
-        self.slots[path]?.activation = activation
-    }
-
-    /// From now on its host is looked after, for as long as one turn follows the other.
-    mutating func watch(_ activation: inout Activation) {
-        guard !activation.isWatched, let running = activation.running else { return }
-        // The entry would stay in the queue long after its activation has ended.
-        if activation.kind.turnLimit == ActorKind.noTurnLimit, activation.host.node == self.host.node { return }
-        activation.isWatched = true
-        self.hostWatch.add(activation.id, due: running.nextLook)
-    }
-
-    /// Hosts that have been silent for longer than they may lose the activation; those on other nodes are asked once in a
-    /// while. There is one entry in the queue for each activation, however many turns it runs.
     mutating func lookAfterHosts(at now: Instant, into effects: inout Effects) {
-        while let id = self.hostWatch.popDue(at: now) {
-            guard let path = self.activations[id], var activation = self.slots[path]?.activation else { continue }
-            guard var running = activation.running else {
-                self.slots[path]?.activation?.isWatched = false
-                continue
-            }
-            guard running.until > now else {
+        while let alarm = self.hosts.nextAlarm(at: now) {
+            switch alarm {
+            case .ask(let id):
+                guard let path = self.activations[id], let activation = self.slots[path]?.activation else { continue }
+                effects.put(.check(id, path, order: activation.orders, on: activation.host))
+            case .silent(let id):
+                guard let path = self.activations[id] else { continue }
                 self.slots[path]?.endReason = "its host said nothing of its turn for too long"
                 self.end(path, into: &effects)
-                continue
             }
-            if running.askAt <= now {
-                effects.put(.check(id, path, order: activation.orders, on: activation.host))
-                running.askAt = now + self.limits.hostCheckInterval
-                activation.running = running
-                self.slots[path]?.activation = activation
-            }
-            self.hostWatch.add(id, due: running.nextLook)
         }
     }
 

@@ -159,7 +159,7 @@ extension PartitionLead {
         soonest.lower(to: self.waiters.nextDue)
         soonest.lower(to: self.pauses.nextDue)
         soonest.lower(to: self.idle.nextDue)
-        soonest.lower(to: self.hostWatch.nextDue)
+        soonest.lower(to: self.hosts.nextWake)
         soonest.lower(to: self.outbox.nextWake)
         soonest.lower(to: self.timers.nextWake)
         soonest.lower(to: self.tickAt)

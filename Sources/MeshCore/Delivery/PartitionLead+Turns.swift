@@ -13,7 +13,8 @@ extension PartitionLead {
         // The host has it, and changes it from now on.
         activation.state = nil
         self.slots[path]?.phase = .live(activation)
-        self.stoppedRunning(activation.kind)
+        self.capacity.endTurn(isInline: activation.kind.isInline, waking: &self.ring)
+        if !activation.kind.isInline { self.hosts.step(.reported, of: activation.id, at: context.now) }
         switch report.end {
         case .finished(let result):
             if let error = self.complaint(about: result, from: running.source, of: path, over: state) {

@@ -77,13 +77,7 @@ public struct PartitionLead: GroupLead {
     var ephemeralBytes = 0
     var tailBytes = 0
     var messagesUnderWay = 0
-    var inlineRunning = 0
-    var hostedRunning = 0
-    var activationCount = 0
-    /// Actors that could run if there were room: for another turn elsewhere, for another activation. Each is there once,
-    /// however many messages it gets meanwhile.
-    var hostless = ReadyRing(weights: [1])
-    var placeless = ReadyRing(weights: [1])
+    var capacity: LeadCapacity
 
     /// Rounds that confirm this leader: the one asked for, the next one, and who waits for them.
     var confirming: UInt64?
@@ -92,7 +86,7 @@ public struct PartitionLead: GroupLead {
 
     var pauses = DeadlineQueue<ActorPath>()
     var idle = DeadlineQueue<ActorPath>()
-    var hostWatch = DeadlineQueue<ActivationID>()
+    var hosts: HostWatch
     var outbox: Outbox
     var timers: TimerWatch
     /// When an entry is due though nobody sends anything.
@@ -109,6 +103,8 @@ public struct PartitionLead: GroupLead {
         self.schedules = schedules
         self.limits = limits
         self.pace = EntryPace(limits: limits)
+        self.capacity = LeadCapacity(limits: limits)
+        self.hosts = HostWatch(on: host.node, limits: limits)
         self.outbox = Outbox(of: partition, limits: limits)
         self.timers = TimerWatch(schedules: schedules, limits: limits)
         self.random = RandomSource(seed: seed)
@@ -146,7 +142,7 @@ public struct PartitionLead: GroupLead {
             self.admit(request, refusing: error, over: state, in: context, into: &effects)
         case .openSession(let requester): self.gather(.session(requester), for: requester, into: &effects)
         case .turn(let report): self.reported(report, over: state, in: context, into: &effects)
-        case .renewed(let id): self.renewed(id, at: context.now)
+        case .renewed(let id): self.hosts.step(.renewed, of: id, at: context.now)
         case .missing(let id, let order): self.missing(id, order: order, into: &effects)
         case .disowned(let id): self.disowned(id, into: &effects)
         case .hostGone(let host): self.hostGone(host, in: context, into: &effects)
