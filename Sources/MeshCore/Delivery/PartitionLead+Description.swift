@@ -2,7 +2,7 @@ extension PartitionLead: CustomStringConvertible {
     /// For people who look for what is wrong: what it waits for, and each actor that has something to wait for.
     public var description: String {
         guard self.isLeading else { return "leads nobody" }
-        var text = "\(self.phase), term \(self.term), \(self.proposals.count) entries in flight"
+        var text = "\(self.handover), term \(self.term), \(self.proposals.count) entries in flight"
         text += ", \(self.gathered.count) commands gathered, \(self.capacity), \(self.questions.readCount) reads"
         text += ", ready \(self.ring.count)"
         if let confirming { text += ", confirming \(confirming) for \(self.awaitingRound.count)" }

@@ -16,9 +16,7 @@ extension PartitionLead {
         }
         self.askForRound(into: &effects)
         self.timers.plan(in: context, mayFire: self.mayFireTimers)
-        if !self.sparesTurns || self.awaitTurns(over: state, in: context, into: &effects) {
-            self.reportDrained(at: context.now, into: &effects)
-        }
+        self.advanceHandover(over: state, in: context, into: &effects)
         // An entry that is under way is as good as a tick.
         let mayTick = self.proposals.isEmpty && self.gathered.isEmpty && self.needsTick(state)
         self.tickAt = mayTick ? self.proposedAt + self.limits.tickInterval : nil

@@ -1,25 +1,41 @@
-// Handovers for balance. They can wait, so they never cost a turn.
+// Carries out the duties of the lead's `Handover`.
 extension PartitionLead {
     /// A message that expires this soon may be expired before the next leader orders its turn.
     private static let handoverMilliseconds: UInt64 = 2_000
 
-    mutating func drainIfIdle(by deadline: Instant) {
-        // A drain in progress is more urgent, and its end is reported.
-        if case .draining(_, isDone: false) = self.phase { return }
-        self.drain(by: deadline, isLast: false)
-        self.sparesTurns = true
+    mutating func advanceHandover(over state: PartitionState, in context: LeadContext, into effects: inout Effects) {
+        let wouldLoseWork = self.handover.sparesTurns && self.wouldLoseWork(over: state, at: context.wall)
+        let duties = self.handover.duties(at: context.now, wouldLoseWork: wouldLoseWork)
+        guard !duties.isEmpty else { return }
+        if duties.contains(.decline) { effects.put(.declined) }
+        // A released grant counts against no message.
+        if duties.contains(.releaseLocal) {
+            self.releaseActivations(into: &effects) { [host = self.host] in $0.running != nil && $0.host == host }
+        }
+        guard duties.contains(.drain) else { return }
+        for path in self.activations.values.filter({ self.isUnused($0) }).sorted() {
+            self.release(path, into: &effects)
+        }
+        if duties.contains(.releaseRunning) { self.releaseActivations(into: &effects, where: \.isTiedToLeader) }
+        guard !self.activations.values.contains(where: { self.slots[$0]?.activation?.isTiedToLeader == true }),
+            !self.gathered.contains(where: { $0.actor != nil }),
+            !self.proposals.values.contains(where: { $0.contains { $0.actor != nil } })
+        else { return }
+        self.handover.step(.idle)
+        effects.put(.drained)
     }
 
-    /// Returns true once the drain can go on without ending a turn. At the deadline it gives the drain up.
-    mutating func awaitTurns(over state: PartitionState, in context: LeadContext, into effects: inout Effects) -> Bool {
-        guard case .draining(let deadline, isDone: false) = self.phase,
-            self.wouldLoseWork(over: state, at: context.wall)
-        else { return true }
-        if deadline <= context.now {
-            self.resume()
-            effects.put(.declined)
+    private mutating func releaseActivations(into effects: inout Effects, where isReleased: (Activation) -> Bool) {
+        for path in self.activations.values.sorted() where self.slots[path]?.activation.map(isReleased) == true {
+            self.release(path, into: &effects)
         }
-        return false
+    }
+
+    private func isUnused(_ path: ActorPath) -> Bool {
+        guard case .live(let activation) = self.slots[path]?.phase, case .granted = activation.standing else {
+            return false
+        }
+        return activation.orders == 0 && activation.turns == 0 && !activation.kind.isMobile
     }
 
     public func wouldLoseWork(over state: PartitionState, at wall: UInt64) -> Bool {
@@ -33,4 +49,9 @@ extension PartitionLead {
                 || message.envelope.message.isExpired(at: wall + Self.handoverMilliseconds)
         }
     }
+}
+
+extension Activation {
+    /// Its running turn would be lost with this leader. The turn of a mobile actor goes on under the next one.
+    fileprivate var isTiedToLeader: Bool { self.running != nil && !self.kind.isMobile }
 }

@@ -11,7 +11,8 @@ struct RecoveryCursor: Sendable {
 extension PartitionLead {
     /// The no-op of this term is applied: the state holds all that was ever acknowledged.
     mutating func begin(over state: PartitionState, in context: LeadContext, into effects: inout Effects) {
-        self.phase = .serving
+        self.isLeading = true
+        self.handover.step(.resume)
         self.term = context.term
         self.inherited = state.totals.applied
         self.proposedAt = context.now
@@ -67,7 +68,7 @@ extension PartitionLead {
         for path in self.erasures.keys.sorted() {
             self.endErasure(of: path, with: .elsewhere(context.leader?.node), into: &effects)
         }
-        if case .draining(_, isDone: false) = self.phase { effects.put(.drained) }
+        if self.handover.isDraining { effects.put(.drained) }
         let (questions, tally) = (self.questions.successor, self.tally)
         self = PartitionLead(
             partition: self.partition, placement: self.placement, host: self.host, kinds: self.kinds,
@@ -89,66 +90,6 @@ extension PartitionLead {
             retryAfter: self.limits.leaderPause)
     }
 
-    // MARK: Draining
-
-    mutating func drain(by deadline: Instant, isLast: Bool) {
-        self.phase = .draining(by: deadline, isDone: false)
-        self.sparesTurns = false
-        if isLast { self.endsAt = deadline }
-    }
-
-    mutating func resume() {
-        self.phase = .serving
-        self.sparesTurns = false
-    }
-
-    mutating func reportDrained(at now: Instant, into effects: inout Effects) {
-        self.releaseLast(at: now, into: &effects)
-        guard case .draining(let deadline, isDone: false) = self.phase else { return }
-        // Under these grants nothing will be run, and no message is to blame for that.
-        for path in self.activations.values.filter({ self.isUnused($0) }).sorted() {
-            self.release(path, into: &effects)
-        }
-        if deadline <= now {
-            for path in self.activations.values.sorted() where self.hasTurnHere(path) {
-                self.release(path, into: &effects)
-            }
-            // What is under way to the log comes to its end by itself.
-            self.phase = .draining(by: .distantFuture, isDone: false)
-        }
-        guard !self.activations.values.contains(where: { self.hasTurnHere($0) }),
-            !self.gathered.contains(where: \.isTurn),
-            !self.proposals.values.contains(where: { $0.contains(where: \.isTurn) })
-        else { return }
-        self.phase = .draining(by: deadline, isDone: true)
-        effects.put(.drained)
-    }
-
-    private func isUnused(_ path: ActorPath) -> Bool {
-        guard case .live(let activation) = self.slots[path]?.phase, case .granted = activation.standing else {
-            return false
-        }
-        return activation.orders == 0 && activation.turns == 0 && !activation.kind.isMobile
-    }
-
-    /// A turn that would be lost with this leader: others go on under the next.
-    private func hasTurnHere(_ path: ActorPath) -> Bool {
-        guard let activation = self.slots[path]?.activation, activation.running != nil else { return false }
-        return !activation.kind.isMobile
-    }
-
-    /// Nobody took over, and the programs that this node runs end with it. Released, their grants count against no message.
-    private mutating func releaseLast(at now: Instant, into effects: inout Effects) {
-        guard let end = self.endsAt, end <= now else { return }
-        self.endsAt = nil
-        for path in self.activations.values.sorted() {
-            guard let activation = self.slots[path]?.activation, activation.running != nil,
-                activation.host == self.host
-            else { continue }
-            self.release(path, into: &effects)
-        }
-    }
-
     // MARK: Time
 
     public var nextWake: Instant {
@@ -165,8 +106,7 @@ extension PartitionLead {
         soonest.lower(to: self.tickAt)
         if self.hasGathered { soonest.lower(to: self.refusedUntil) }
         soonest.lower(to: self.waitsUntil)
-        if case .draining(let deadline, isDone: false) = self.phase { soonest.lower(to: deadline) }
-        soonest.lower(to: self.endsAt)
+        soonest.lower(to: self.handover.nextWake)
         return soonest
     }
 
@@ -219,9 +159,4 @@ extension Instant {
     mutating func lower(to other: Instant?) {
         if let other, other < self { self = other }
     }
-}
-
-extension LeadWork {
-    /// It rests on an activation, which ends with the leader.
-    fileprivate var isTurn: Bool { self.actor != nil }
 }

@@ -15,13 +15,6 @@ public struct PartitionLead: GroupLead {
     public typealias Output = PartitionOutput
     public typealias Effects = LeadEffects<PartitionOutput>
 
-    enum Phase: Sendable {
-        case following
-        case serving
-        /// No turn begins any more; those in flight end by themselves, or then.
-        case draining(by: Instant, isDone: Bool)
-    }
-
     let partition: Partition
     let placement: Placement
     let host: Host
@@ -30,11 +23,8 @@ public struct PartitionLead: GroupLead {
     let limits: LeadLimits
     var random: RandomSource
 
-    var phase = Phase.following
-    /// This node ends then.
-    var endsAt: Instant?
-    /// The drain in progress is given up rather than ending a turn.
-    var sparesTurns = false
+    var isLeading = false
+    var handover = Handover()
     var term: Term = 0
     /// The last entry of earlier leaders: what was granted up to here they granted.
     var inherited: LogIndex = 0
@@ -155,9 +145,9 @@ public struct PartitionLead: GroupLead {
             self.gather(.deadLetters(command, requester), for: requester, into: &effects)
         case .erase(let path, let requester): self.erase(path, for: requester, into: &effects)
         case .restart(let revisions, let endsActivations): self.restart(revisions, endingActivations: endsActivations)
-        case .drain(let deadline, let isLast): self.drain(by: deadline, isLast: isLast)
-        case .drainIfIdle(let deadline): self.drainIfIdle(by: deadline)
-        case .resume: self.resume()
+        case .drain(let deadline, let isLast): self.handover.step(.drain(by: deadline, isLast: isLast))
+        case .drainIfIdle(let deadline): self.handover.step(.drainIfIdle(by: deadline))
+        case .resume: self.handover.step(.resume)
         }
     }
 
@@ -184,8 +174,7 @@ public struct PartitionLead: GroupLead {
         self.gather(work)
     }
 
-    var isLeading: Bool { if case .following = self.phase { false } else { true } }
-    var mayBeginTurns: Bool { if case .serving = self.phase { true } else { false } }
+    var mayBeginTurns: Bool { self.isLeading && self.handover.isServing }
 }
 
 extension PartitionLead {
