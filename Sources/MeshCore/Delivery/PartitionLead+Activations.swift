@@ -44,7 +44,7 @@ extension PartitionLead {
         case .unstartable(let reason):
             self.stop(path, because: reason, at: context.now)
             self.slots[path]?.isUnstartable = true
-            for id in self.waiters.accepted(at: path) { self.tellOfObstacle(id, at: path, into: &effects) }
+            for id in self.callers.awaited(at: path) { self.tellOfObstacle(id, at: path, into: &effects) }
         }
     }
 
@@ -57,7 +57,7 @@ extension PartitionLead {
     /// The message waits, and whoever asked for its outcome does not.
     mutating func tellOfObstacle(_ id: MessageID, at path: ActorPath, into effects: inout Effects) {
         guard let slot = self.slots[path], slot.isUnstartable, let obstacle = slot.obstacle else { return }
-        self.reject(
+        self.callers.reject(
             id,
             MeshError(
                 .handlerFailed, "\(path) cannot run: \(obstacle)", hint: "the message waits and is tried again",
@@ -239,7 +239,7 @@ extension PartitionLead {
     /// that it did nothing.
     mutating func rejectEphemeral(_ arrival: Arrival, at path: ActorPath, into effects: inout Effects) {
         let isInline = self.slots[path]?.kind.isInline ?? false
-        self.reject(
+        self.callers.reject(
             arrival.id,
             MeshError(
                 .unavailable, "the turn of \(path) came to nothing, and with it an ephemeral message",
@@ -264,10 +264,10 @@ extension PartitionLead {
         let arrival = Arrival(
             letter: arrival.letter, session: arrival.session, isRetry: arrival.isRetry || isRetry)
         if isEphemeral {
-            self.ephemeralBytes += arrival.byteCount
+            self.intake.enterSlot(arrival, isEphemeral: true)
             self.slots[path]?.ephemerals.prepend(arrival)
         } else {
-            self.arrivalBytes += arrival.byteCount
+            self.intake.enterSlot(arrival, isEphemeral: false)
             self.slots[path]?.giveBack(arrival)
             self.list(path)
         }

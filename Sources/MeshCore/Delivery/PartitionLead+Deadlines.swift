@@ -9,12 +9,12 @@ extension PartitionLead {
     ) -> MailboxOffset? {
         while let arrival = slot.ephemerals.first, arrival.letter.envelope.message.isExpired(at: context.wall) {
             _ = slot.ephemerals.popFirst()
-            self.ephemeralBytes -= arrival.byteCount
-            self.reject(arrival.id, self.expired(path, accepted: .no), into: &effects)
+            self.intake.leaveSlot(arrival, isEphemeral: true)
+            self.callers.reject(arrival.id, self.expired(path, accepted: .no), into: &effects)
         }
         while let arrival = slot.arrivals.first, arrival.letter.envelope.message.isExpired(at: context.wall) {
             slot.takeArrival()
-            self.arrivalBytes -= arrival.byteCount
+            self.intake.leaveSlot(arrival, isEphemeral: false)
             self.refuse(arrival, self.expired(path, accepted: .no), into: &effects)
         }
         while let next = slot.tail.next(in: record) {
@@ -42,21 +42,10 @@ extension PartitionLead {
 
     /// A message has expired untried, and the next one under its key is the first.
     mutating func freed(_ key: Fingerprint, of id: MessageID, by failure: PendingFailure, into effects: inout Effects) {
-        self.sendBackRepetitions(of: id, at: failure.path, into: &effects)
+        self.callers.sendBackRepetitions(of: id, at: failure.path, into: &effects)
         // That may be a copy of the same, which its router has brought to this leader meanwhile: it will run, and be answered.
-        let isBroughtAgain = self.keysUnderWay[key] != nil && self.waiters.accepted(id) != .yes
-        if !isBroughtAgain { self.finish(id, .failed(failure.error), into: &effects) }
-    }
-
-    /// Whoever repeated a call has a deadline of his own: his router brings his message again.
-    private mutating func sendBackRepetitions(of id: MessageID, at path: ActorPath, into effects: inout Effects) {
-        guard self.limits.flaw != .repetitionExpiresWithFirst else { return }
-        for waiter in self.waiters.takeRepetitions(of: id) {
-            let error = MeshError(
-                .unavailable, "the first message to \(path) under this idempotency key expired before its turn",
-                hint: "send it again under the same key", retryAfter: self.limits.leaderPause)
-            effects.put(.answer(waiter.requester, .outcome(id, .failed(error))))
-        }
+        let isBroughtAgain = self.intake.has(key) && self.callers.acceptance(of: id) != .yes
+        if !isBroughtAgain { self.callers.finish(id, .failed(failure.error), into: &effects) }
     }
 
     private func expired(_ path: ActorPath, accepted: MeshError.Accepted) -> MeshError {

@@ -4,8 +4,7 @@ extension PartitionLead: CustomStringConvertible {
         guard self.isLeading else { return "leads nobody" }
         var text = "\(self.handover), term \(self.term), \(self.proposals.count) entries in flight"
         text += ", \(self.gathered.count) commands gathered, \(self.capacity), \(self.questions.readCount) reads"
-        text += ", ready \(self.ring.count)"
-        if let confirming { text += ", confirming \(confirming) for \(self.awaitingRound.count)" }
+        text += ", ready \(self.ring.count), \(self.rounds)"
         for path in self.slots.paths { text += "; \(path): \(self.slots[path].map { "\($0)" } ?? "")" }
         text += self.outbox.description
         return text

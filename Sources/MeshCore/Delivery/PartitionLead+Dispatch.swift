@@ -79,8 +79,8 @@ extension PartitionLead {
     ) {
         guard let slot = self.slots[path] else { return }
         while let arrival = slot.ephemerals.popFirst() {
-            self.ephemeralBytes -= arrival.byteCount
-            self.reject(arrival.id, error, into: &effects)
+            self.intake.leaveSlot(arrival, isEphemeral: true)
+            self.callers.reject(arrival.id, error, into: &effects)
         }
         switch slot.phase {
         case .placing(let id, let until) where until <= now: self.notPlaced(path, id, at: now)
@@ -125,7 +125,10 @@ extension PartitionLead {
         }
         if !slot.kind.isInline {
             guard self.capacity.admitsHostedTurn(of: path) else { return }
-            guard self.mayAct(slot, in: context) else { return self.awaitRound(path) }
+            guard self.mayAct(slot, in: context) else {
+                self.rounds.add(path)
+                return
+            }
         }
         let messageTry = self.messageTry(of: source, slot.kind, at: path, over: state)
         self.run(source, as: messageTry, at: path, activation, in: context, into: &effects)
@@ -183,13 +186,13 @@ extension PartitionLead {
             slot.ranEphemeral = false
         case .arrival(let arrival):
             slot.takeArrival()
-            self.arrivalBytes -= arrival.byteCount
+            self.intake.leaveSlot(arrival, isEphemeral: false)
         case .ephemeral(let arrival):
             _ = slot.ephemerals.popFirst()
-            self.ephemeralBytes -= arrival.byteCount
+            self.intake.leaveSlot(arrival, isEphemeral: true)
             slot.ranEphemeral = true
             // From now on nobody knows what it has done, whatever becomes of this leader.
-            if !kind.isInline { self.waiters.note(.unknown, of: arrival.id) }
+            if !kind.isInline { self.callers.mayTakeEffect(arrival.id) }
         }
         effects.put(.run(self.order(source, at: path, activation), on: activation.host))
         // One on its way to another node may get lost.
@@ -225,7 +228,7 @@ extension PartitionLead {
             let record = state.actor(path)
             while let arrival = slot.arrivals.first, !slot.kind.isInline || !self.isHeld(arrival, slot, record) {
                 slot.takeArrival()
-                self.arrivalBytes -= arrival.byteCount
+                self.intake.leaveSlot(arrival, isEphemeral: false)
                 slot.enqueuing += arrival.messageCount
                 self.gather(.enqueue(arrival, failure: nil))
             }
@@ -245,7 +248,7 @@ extension PartitionLead {
     /// Whoever waits for a reply has it sooner if the log of the one that goes gets no entry for it. Whoever wants a place in the
     /// mailbox must not wait for that, nor must others for want of room.
     private func isLeftToHeir(_ slot: LeadSlot) -> Bool {
-        self.arrivalBytes <= self.limits.arrivalBytesMax / 2
+        self.intake.arrivalBytes <= self.limits.arrivalBytesMax / 2
             && slot.arrivals.allSatisfy { $0.letter.envelope.kind == .ask }
     }
 

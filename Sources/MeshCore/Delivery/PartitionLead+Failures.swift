@@ -8,7 +8,7 @@ extension PartitionLead {
         slot.failures += 1
         if case .ephemeral(let arrival) = source {
             self.noteIfUnheard(error, about: source, at: path, into: &effects)
-            return self.reject(arrival.id, error, into: &effects)
+            return self.callers.reject(arrival.id, error, into: &effects)
         }
         // Whatever the handler says of it: the turn that answers so consumes the message, and a client that believed otherwise
         // would use its place in the session for another.
@@ -132,7 +132,7 @@ extension PartitionLead {
             if case .expired(wasTried: false) = failure.disposition, let key = message.envelope.message.idempotency {
                 self.freed(key, of: id, by: failure, into: &effects)
             } else {
-                self.finish(id, .failed(failure.error), into: &effects)
+                self.callers.finish(id, .failed(failure.error), into: &effects)
             }
         case .notQueued: self.slots[path]?.tailGivesUp(message.offset)
         case .retrying, .staleToken, .tooManyRetries: self.giveBack(message, at: path)

@@ -120,7 +120,7 @@ extension PartitionLead {
     private mutating func command(of work: LeadWork, in number: UInt64) -> (LeadWork, PartitionCommand)? {
         switch work {
         case .enqueue(let arrival, _):
-            self.waiters.note(.unknown, of: arrival.id)
+            self.callers.mayTakeEffect(arrival.id)
             return (work, .enqueue(arrival.enqueue))
         case .turn(let turn): return self.command(of: turn, in: number)
         case .grant(let path, let grant): return (work, .grant(path, grant))

@@ -78,14 +78,14 @@ extension PartitionLead {
         let path = arrival.letter.path
         let slot = self.slots.find(path)
         slot?.enqueuing -= arrival.messageCount
-        self.settle(arrival)
+        self.intake.settle(arrival)
         if case .accepted = outcome, arrival.isBatch {
             self.tally.accepted += UInt64(arrival.messageCount)
-            self.accepted(arrival.id, into: &effects)
+            self.callers.accept(arrival.id, into: &effects)
         } else if case .accepted(let offset) = outcome {
             self.tally.accepted += 1
             let message = self.waiting(arrival, at: offset)
-            self.accepted(arrival.id, into: &effects)
+            self.callers.accept(arrival.id, into: &effects)
             if let failure {
                 slot?.unapplied += 1
                 self.withTail(of: path) { $0.take(message) }
@@ -108,72 +108,13 @@ extension PartitionLead {
             offset: offset, envelope: envelope, byteCount: UInt32(envelope.encodedByteCount), isFresh: !arrival.isRetry)
     }
 
-    /// Answers the requesters of a message that this request did not add to a mailbox.
-    mutating func answer(
+    /// Answers the callers of a message that this request did not add to a mailbox.
+    private mutating func answer(
         _ id: MessageID, at path: ActorPath, _ outcome: EnqueueOutcome, over state: PartitionState,
         into effects: inout Effects
     ) {
-        switch outcome {
-        case .accepted: break
-        case .delayed:
-            self.tally.accepted += 1
-            self.accepted(id, into: &effects)
-        case .duplicate(let original, .unknown) where self.mayWait(original, at: path, over: state):
-            // One of those that wait may be it; if none is, its requesters hear so at their deadline.
-            self.waiters.accept(id) { effects.put(.answer($0, .accepted(original))) }
-            self.waiters.redirect(id, to: original, at: path)
-        case .duplicate(let original, .waiting):
-            self.waiters.accept(id) { effects.put(.answer($0, .accepted(original))) }
-            self.waiters.redirect(id, to: original, at: path)
-        case .duplicate(let original, .finished(let outcome)):
-            for waiter in self.waiters.finish(id) {
-                effects.put(
-                    .answer(waiter.requester, waiter.wantsOutcome ? .outcome(original, outcome) : .accepted(original)))
-            }
-        case .duplicate(let original, .unknown):
-            let lost = MeshError(
-                .unavailable, "the message was accepted before; its outcome was not kept", accepted: .yes)
-            for waiter in self.waiters.finish(id) {
-                effects.put(
-                    .answer(
-                        waiter.requester,
-                        waiter.wantsOutcome ? .outcome(original, .failed(lost)) : .accepted(original)))
-            }
-        case .conflict:
-            self.reject(
-                id,
-                MeshError(
-                    .conflict, "this idempotency key was used at \(path) with another body",
-                    hint: "use a new key for a new message"),
-                into: &effects)
-        case .sessionExpired: self.answerAll(id, .sessionExpired(id), into: &effects)
-        case .outOfOrder(let expected): self.answerAll(id, .outOfOrder(id, expected: expected), into: &effects)
-        case .keyTableFull:
-            self.reject(
-                id,
-                MeshError(
-                    .overloaded, "\(self.partition) has reached its limit of idempotency keys",
-                    hint: "send without a key, or wait until older ones expire",
-                    retryAfter: self.limits.overloadPause * 60),
-                into: &effects)
-        }
-    }
-
-    /// Nobody remembers how it ended, and its actor has messages or turns left.
-    private func mayWait(_ id: MessageID, at path: ActorPath, over state: PartitionState) -> Bool {
-        guard state.outcome(of: id) == nil else { return false }
-        return state.actor(path)?.isBusy ?? false
-    }
-
-    private mutating func answerAll(_ id: MessageID, _ answer: PartitionAnswer, into effects: inout Effects) {
-        for waiter in self.waiters.finish(id) { effects.put(.answer(waiter.requester, answer)) }
-    }
-
-    /// The arrival is no longer under way.
-    mutating func settle(_ arrival: Arrival) {
-        self.messagesUnderWay -= arrival.messageCount
-        guard let key = arrival.letter.envelope.message.idempotency, let count = self.keysUnderWay[key] else { return }
-        self.keysUnderWay[key] = count > 1 ? count - 1 : nil
+        if case .delayed = outcome { self.tally.accepted += 1 }
+        self.callers.answer(id, at: path, outcome, over: state, into: &effects)
     }
 
     private mutating func applied(
@@ -185,7 +126,7 @@ extension PartitionLead {
         let slot = self.slots.find(path)
         slot?.unapplied -= 1
         if case .waiting(let message) = pending.source { slot?.tailGivesUp(message.offset) }
-        if case .arrival(let arrival) = pending.source { self.settle(arrival) }
+        if case .arrival(let arrival) = pending.source { self.intake.settle(arrival) }
         switch outcome {
         case .applied(let applied):
             slot?.failures = 0
@@ -202,7 +143,7 @@ extension PartitionLead {
             // One that was queued before was counted then.
             if case .arrival = pending.source { self.tally.accepted += 1 }
             self.tally.ended(pending.outcome)
-            self.finish(id, pending.outcome, into: &effects)
+            self.callers.finish(id, pending.outcome, into: &effects)
             if !applied.events.isEmpty { effects.put(.events(path, applied.events)) }
             if !pending.turn.outbox.isEmpty {
                 self.stepOutbox(.sent(pending.turn, applied.outbox), over: state, at: now, into: &effects)
@@ -226,7 +167,7 @@ extension PartitionLead {
         case (.arrival(let arrival), .accepted(let offset)?):
             self.tally.accepted += 1
             let message = self.waiting(arrival, at: offset)
-            self.accepted(arrival.id, into: &effects)
+            self.callers.accept(arrival.id, into: &effects)
             self.withTail(of: path) { $0.keep(message, countMax: limit.count, bytesMax: limit.bytes) }
         case (.arrival(let arrival), let enqueued?):
             self.answer(arrival.id, at: path, enqueued, over: state, into: &effects)
@@ -244,7 +185,9 @@ extension PartitionLead {
     mutating func refused(
         _ number: UInt64, _ rejection: Raft.Rejection, in context: LeadContext, into effects: inout Effects
     ) {
-        if self.confirming == number { return self.unconfirmed(number, at: context.now, into: &effects) }
+        if let (round, paths) = self.rounds.end(number) {
+            return self.unconfirmed(round, of: paths, at: context.now, into: &effects)
+        }
         guard let works = self.takeProposal(number, isApplied: false, at: context.now) else { return }
         if rejection != .tooLarge { self.refusedUntil = context.now + self.limits.leaderPause }
         for work in works {

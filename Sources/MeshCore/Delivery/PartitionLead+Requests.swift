@@ -9,7 +9,7 @@ extension PartitionLead {
         let id = request.letter.envelope.message.id
         let slot: LeadSlot
         do throws(MeshError) {
-            if try self.joinsFirst(request, at: context.now, into: &effects) { return }
+            if try self.callers.join(request, at: context.now, into: &effects) { return }
             if self.isAnswered(request, by: state, into: &effects) { return }
             if let refusal { throw refusal }
             guard !request.letter.envelope.message.isExpired(at: context.wall) else {
@@ -21,41 +21,17 @@ extension PartitionLead {
             self.tally.refused[error.code, default: 0] += 1
             // Where messages wait, the slot knows how far they are: without it nobody would come back to them.
             if state.actor(request.letter.path)?.isBusy != true { self.disposeIfIdle(request.letter.path) }
-            return self.refuse(request, error, at: context.now, into: &effects)
+            self.callers.refuse(request, error, at: context.now, into: &effects)
+            return self.lookUpRefused(into: &effects)
         }
-        self.addWaiter(of: request, accepted: .no, at: context.now)
+        self.callers.add(request, accepted: .no, at: context.now)
         self.take(request, slot)
-        if self.limits.flaw == .acknowledgedBeforeCommit { self.accepted(id, into: &effects) }
+        if self.limits.flaw == .acknowledgedBeforeCommit { self.callers.accept(id, into: &effects) }
         if case .ephemeral = request.delivery, request.letter.envelope.kind != .ask {
             // In hand is all that was asked for.
-            self.accepted(id, into: &effects)
+            self.callers.accept(id, into: &effects)
         }
         self.ring.add(request.letter.path, class: Int(request.letter.envelope.priority.rawValue))
-    }
-
-    mutating func addWaiter(of request: MessageRequest, accepted: MeshError.Accepted, at now: Instant) {
-        let waiter = Waiters.Waiter(
-            requester: request.requester, wantsOutcome: request.letter.envelope.kind == .ask,
-            until: now + min(request.waitLimit, self.limits.waitLimit))
-        self.waiters.add(waiter, for: request.letter.envelope.message.id, at: request.letter.path, accepted: accepted)
-    }
-
-    /// The same message is under way: one of them is enough, and both requesters hear of it.
-    private mutating func joinsFirst(
-        _ request: MessageRequest, at now: Instant, into effects: inout Effects
-    ) throws(MeshError) -> Bool {
-        let id = request.letter.envelope.message.id
-        guard let accepted = self.waiters.accepted(id) else { return false }
-        let wantsOutcome = request.letter.envelope.kind == .ask
-        if accepted == .yes { effects.put(.answer(request.requester, .accepted(id))) }
-        guard wantsOutcome || accepted != .yes else { return true }
-        guard self.waiters.count(of: id) < self.limits.waitersPerMessageMax else {
-            throw MeshError(
-                .overloaded, "\(self.limits.waitersPerMessageMax) requests wait for this message already",
-                accepted: accepted, retryAfter: self.limits.overloadPause)
-        }
-        self.addWaiter(of: request, accepted: accepted, at: now)
-        return true
     }
 
     /// Its outcome is known from an earlier try. It is committed, so nobody has to be asked whether it still holds.
@@ -78,14 +54,14 @@ extension PartitionLead {
         if request.letter.envelope.kind == .batch, request.delivery == .ephemeral || request.letter.notBefore != nil {
             throw MeshError(.invalidArgument, "a batch is durable, and enters its mailbox at once")
         }
-        guard self.waiters.count < self.limits.waitersMax else {
+        guard self.callers.count < self.limits.waitersMax else {
             throw MeshError(
                 .overloaded, "\(self.limits.waitersMax) requests wait for an answer of \(self.partition)",
                 retryAfter: pause)
         }
         if case .ephemeral = request.delivery {
             guard slot.ephemerals.count < self.limits.ephemeralPerActorMax,
-                self.ephemeralBytes + bytes <= self.limits.ephemeralBytesMax
+                self.intake.ephemeralBytes + bytes <= self.limits.ephemeralBytesMax
             else {
                 throw MeshError(
                     .overloaded, "the ephemeral messages waiting at \(path) have reached the memory limit",
@@ -116,8 +92,8 @@ extension PartitionLead {
         }
         let waiting = state.totals.waiting
         let waitingBytes = Int(clamping: state.totals.messageBytes + state.totals.timerBytes)
-        guard waiting + self.messagesUnderWay + count <= self.limits.messagesMax,
-            waitingBytes + self.arrivalBytes + self.gatheredBytes + bytes <= self.limits.messageBytesMax
+        guard waiting + self.intake.messageCount + count <= self.limits.messagesMax,
+            waitingBytes + self.intake.arrivalBytes + self.gatheredBytes + bytes <= self.limits.messageBytesMax
         else {
             throw MeshError(
                 .overloaded, "\(waiting) messages and timers wait in \(self.partition), which is its limit",
@@ -133,25 +109,24 @@ extension PartitionLead {
     /// Something more may be taken that is to be proposed; alone even what is larger than all the room, or it would be
     /// refused for ever.
     func hasRoom(for bytes: Int) -> Bool {
-        let taken = self.arrivalBytes + self.gatheredBytes
+        let taken = self.intake.arrivalBytes + self.gatheredBytes
         return taken == 0 || taken + bytes <= self.limits.arrivalBytesMax
     }
 
     private mutating func take(_ request: MessageRequest, _ slot: LeadSlot) {
         let key = request.delivery == .durable ? request.letter.envelope.message.idempotency : nil
         // Which of two with one key is the message is known when the first is applied.
-        let isRepeated = key.map { self.keysUnderWay[$0] != nil } ?? false
+        let isRepeated = key.map { self.intake.has($0) } ?? false
         let arrival = Arrival(
             letter: request.letter, session: request.session, isRetry: request.isRetry || isRepeated)
         if case .ephemeral = request.delivery {
             self.tally.accepted += 1
-            self.ephemeralBytes += arrival.byteCount
+            self.intake.enterSlot(arrival, isEphemeral: true)
             slot.ephemerals.append(arrival)
             return
         }
-        if let key { self.keysUnderWay[key, default: 0] += 1 }
-        self.messagesUnderWay += arrival.messageCount
-        self.arrivalBytes += arrival.byteCount
+        self.intake.take(arrival)
+        self.intake.enterSlot(arrival, isEphemeral: false)
         slot.add(arrival)
         self.list(request.letter.path, slot)
     }
@@ -183,25 +158,20 @@ extension PartitionLead {
         self.slots[path] = nil
     }
 
-    // MARK: Answers
+    // MARK: Refusals
 
-    /// The message is committed, or in hand if it is ephemeral.
-    mutating func accepted(_ id: MessageID, into effects: inout Effects) {
-        self.waiters.accept(id) { effects.put(.answer($0, .accepted(id))) }
+    /// Refuses a message that was admitted, and does not get into the log.
+    mutating func refuse(_ arrival: Arrival, _ error: MeshError, into effects: inout Effects) {
+        self.intake.settle(arrival)
+        // Routers bring it to the next leader, and should not wait for this one's disk.
+        guard error.code != .unavailable else { return self.callers.reject(arrival.id, error, into: &effects) }
+        self.callers.rejectUnlessKnown(arrival.letter, error, into: &effects)
+        self.lookUpRefused(into: &effects)
     }
 
-    /// The end of a message.
-    mutating func finish(_ id: MessageID, _ outcome: Outcome, into effects: inout Effects) {
-        for waiter in self.waiters.finish(id) {
-            effects.put(.answer(waiter.requester, waiter.wantsOutcome ? .outcome(id, outcome) : .accepted(id)))
-        }
-    }
-
-    /// The message is in no mailbox, and none of its effects is anywhere.
-    mutating func reject(_ id: MessageID, _ error: MeshError, into effects: inout Effects) {
-        for waiter in self.waiters.finish(id) {
-            effects.put(.answer(waiter.requester, .outcome(id, .failed(error))))
-        }
+    mutating func lookUpRefused(into effects: inout Effects) {
+        guard let refused = self.callers.nextLookup(beside: self.intake) else { return }
+        self.questions.read(RefusedRequest.reads(for: refused), for: .keys(refused), into: &effects)
     }
 
     /// This replica does not lead: whoever asks is told who may.

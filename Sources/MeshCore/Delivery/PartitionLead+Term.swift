@@ -52,11 +52,7 @@ extension PartitionLead {
             guard let activation = self.slots[path]?.activation, !activation.kind.isMobile else { continue }
             effects.put(.release(activation.id, path, on: activation.host))
         }
-        for id in self.waiters.messages {
-            let path = self.waiters.path(of: id)
-            let error = self.deposed(path, self.waiters.accepted(id) ?? .unknown)
-            self.reject(id, error, into: &effects)
-        }
+        self.callers.resign(into: &effects)
         for work in self.proposals.keys.sorted().flatMap({ self.proposals[$0] ?? [] }) + self.gathered {
             switch work {
             case .session(let requester), .deadLetters(_, let requester):
@@ -77,19 +73,6 @@ extension PartitionLead {
         self.tally = tally
     }
 
-    private func deposed(_ path: ActorPath?, _ accepted: MeshError.Accepted) -> MeshError {
-        let place = path.map { "\($0)" } ?? "\(self.partition)"
-        let hint =
-            switch accepted {
-            case .no: "send it again"
-            case .yes: "ask for its outcome under the same message id"
-            case .unknown: "send it again under the same session number or idempotency key"
-            }
-        return MeshError(
-            .unavailable, "the leader for \(place) has changed", hint: hint, accepted: accepted,
-            retryAfter: self.limits.leaderPause)
-    }
-
     // MARK: Time
 
     public var nextWake: Instant {
@@ -97,7 +80,7 @@ extension PartitionLead {
         if self.recovering != nil || self.isReadyForMore { return Instant(nanoseconds: 0) }
         // Asked after every step, so it makes no list of them.
         var soonest = Instant.distantFuture
-        soonest.lower(to: self.waiters.nextDue)
+        soonest.lower(to: self.callers.nextWake)
         soonest.lower(to: self.pauses.nextDue)
         soonest.lower(to: self.idle.nextDue)
         soonest.lower(to: self.hosts.nextWake)
@@ -113,13 +96,7 @@ extension PartitionLead {
     mutating func wake(over state: PartitionState, in context: LeadContext, into effects: inout Effects) {
         guard self.isLeading else { return }
         let now = context.now
-        for (id, path, requester, accepted) in self.waiters.expire(at: now) {
-            // One that is not in the log yet may get there after this answer.
-            let error = MeshError(
-                .deadlineExceeded, "no outcome of the message to \(path) before the deadline\(self.reason(path))",
-                accepted: accepted == .no ? .unknown : accepted)
-            effects.put(.answer(requester, .outcome(id, .failed(error))))
-        }
+        self.callers.expire(at: now, obstacle: { [slots = self.slots] in slots[$0]?.obstacle }, into: &effects)
         while let path = self.pauses.popDue(at: now) {
             self.lineUp(path, over: state)
         }
@@ -129,8 +106,6 @@ extension PartitionLead {
         self.tickIfDue(over: state, in: context, into: &effects)
         if self.mayFireTimers { self.stepTimers(.wake(agreedWall: context.agreedWall), at: now, into: &effects) }
     }
-
-    private func reason(_ path: ActorPath) -> String { self.slots[path]?.obstacle.map { ": \($0)" } ?? "" }
 
     // MARK: Reads
 
@@ -149,7 +124,9 @@ extension PartitionLead {
         case .timers:
             self.stepTimers(
                 .read(answers.first ?? [], coalesces: self.kinds.usesExtensions), at: context.now, into: &effects)
-        case .keys(let refused): self.lookedUp(refused, answers, over: state, into: &effects)
+        case .keys(let refused):
+            self.callers.lookedUp(refused, answers, over: state, beside: self.intake, into: &effects)
+            self.lookUpRefused(into: &effects)
         case nil: break
         }
     }

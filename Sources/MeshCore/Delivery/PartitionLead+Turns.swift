@@ -1,5 +1,3 @@
-internal import DequeModule
-
 // What becomes of a turn that was run: a proposal, or a reply that leaves no trace.
 extension PartitionLead {
     mutating func reported(
@@ -150,8 +148,10 @@ extension PartitionLead {
             return Letter(letter.path, envelope, notBefore: letter.notBefore)
         }
         if let reply = self.reply(to: envelope, from: path, outcome) { letters.append(reply) }
-        self.waiters.note(.unknown, of: envelope.message.id)
-        if self.limits.flaw == .answeredBeforeCommit { self.finish(envelope.message.id, outcome, into: &effects) }
+        self.callers.mayTakeEffect(envelope.message.id)
+        if self.limits.flaw == .answeredBeforeCommit {
+            self.callers.finish(envelope.message.id, outcome, into: &effects)
+        }
         self.gather(
             PendingTurn(
                 activation: activation.id, source: source, outcome: outcome, recorded: recorded,
@@ -211,101 +211,6 @@ extension PartitionLead {
             self.failed(.crashed, error, source, at: path, over: state, in: context, into: &effects)
         case .arrival(let arrival): self.rerun(arrival, isEphemeral: false, at: path, isRetry: true)
         }
-    }
-
-    // MARK: Turns that only read
-
-    private mutating func hold(
-        _ arrival: Arrival, isEphemeral: Bool, _ outcome: Outcome, at path: ActorPath, _ activation: Activation,
-        in context: LeadContext, into effects: inout Effects
-    ) {
-        // The read waits for the turns before it.
-        if activation.turns > self.slots[path]?.applied ?? 0 { self.deferredUntil = nil }
-        let round = self.mayActNow(in: context) ? nil : self.nextRound
-        if let round { self.awaitingRound.append((round, path)) }
-        self.slots[path]?.reads.append(
-            LeadSlot.PendingRead(
-                arrival: arrival, isEphemeral: isEphemeral, reply: outcome, turn: activation.turns, round: round))
-        self.serveReads(of: path, into: &effects)
-    }
-
-    /// In the order in which they were run.
-    mutating func serveReads(of path: ActorPath, into effects: inout Effects) {
-        while let read = self.slots[path]?.reads.first, read.round == nil,
-            read.turn <= self.slots[path]?.applied ?? 0
-        {
-            _ = self.slots[path]?.reads.popFirst()
-            if !read.isEphemeral {
-                self.settle(read.arrival)
-                self.tally.accepted += 1
-            }
-            self.tally.ended(read.reply)
-            self.finish(read.arrival.id, read.reply, into: &effects)
-        }
-    }
-
-    private func mayActNow(in context: LeadContext) -> Bool {
-        if self.limits.flaw == .readsUnconfirmed { return true }
-        return context.leaseEnd.map { $0 > context.now } ?? false
-    }
-
-    /// Whether the next turn may touch what is outside of the mesh.
-    func mayAct(_ slot: LeadSlot, in context: LeadContext) -> Bool {
-        slot.confirmedAt == context.now || self.mayActNow(in: context)
-    }
-
-    mutating func awaitRound(_ path: ActorPath) { self.awaitingRound.append((self.nextRound, path)) }
-
-    /// One round at a time; whoever comes meanwhile needs the next, for it must begin after they came.
-    mutating func askForRound(into effects: inout Effects) {
-        guard self.confirming == nil, self.awaitingRound.last?.round == self.nextRound else { return }
-        let number = self.questions.number()
-        self.confirming = number
-        self.nextRound += 1
-        effects.confirm(number)
-    }
-
-    mutating func confirmed(_ number: UInt64, in context: LeadContext, into effects: inout Effects) {
-        guard self.confirming == number else { return }
-        self.confirming = nil
-        let round = self.nextRound - 1
-        let confirmed = self.awaitingRound.prefix { $0.round <= round }.map(\.path)
-        self.awaitingRound.removeFirst(confirmed.count)
-        for path in confirmed {
-            self.slots[path]?.confirm(round, at: context.now)
-            self.serveReads(of: path, into: &effects)
-            self.ring.add(path, class: 1)
-        }
-    }
-
-    /// Nobody confirms it now: what only reads is refused, what would touch the outside waits for the next round.
-    mutating func unconfirmed(_ number: UInt64, at now: Instant, into effects: inout Effects) {
-        guard self.confirming == number else { return }
-        self.confirming = nil
-        let round = self.nextRound - 1
-        let refused = self.awaitingRound.prefix { $0.round <= round }.map(\.path)
-        self.awaitingRound.removeFirst(refused.count)
-        for path in refused {
-            let isInline = self.slots[path]?.kind.isInline ?? false
-            for read in self.slots[path]?.reads ?? [] where read.round ?? .max <= round {
-                if !read.isEphemeral { self.settle(read.arrival) }
-                self.reject(
-                    read.arrival.id,
-                    MeshError(
-                        .unavailable, "no quorum of \(self.partition) confirms its leader",
-                        accepted: isInline ? .no : .unknown, retryAfter: self.limits.leaderPause),
-                    into: &effects)
-            }
-            self.slots[path]?.reads.removeAll { $0.round ?? .max <= round }
-            self.pause(path, until: now + self.limits.leaderPause)
-        }
-    }
-}
-
-extension LeadSlot {
-    fileprivate func confirm(_ round: UInt64, at now: Instant) {
-        self.confirmedAt = now
-        for place in self.reads.indices where self.reads[place].round ?? .max <= round { self.reads[place].round = nil }
     }
 }
 

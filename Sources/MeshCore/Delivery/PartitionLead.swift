@@ -39,7 +39,7 @@ public struct PartitionLead: GroupLead {
     var activations: [ActivationID: ActorPath] = [:]
     var placements: [ActivationID: ActorPath] = [:]
     var questions = LeadQuestions()
-    var waiters = Waiters()
+    var callers: Callers
     var erasures: [ActorPath: Erasure] = [:]
 
     /// What is to be proposed, in order, and what was proposed and is not applied.
@@ -57,23 +57,11 @@ public struct PartitionLead: GroupLead {
     var appliedAt = Instant(nanoseconds: 0)
     /// Actors with arrivals that are queued through the log unless they run before the end of the driver's turn.
     var listed: [ActorPath] = []
-    /// Their keys are about to be looked up; those of others are being.
-    var refused: [RefusedRequest] = []
-    var isLookingUp = false
-    /// Requests and keys on their way to the log, so that a repetition does not run beside its original.
-    var keysUnderWay: [Fingerprint: Int] = [:]
-
-    var arrivalBytes = 0
-    var ephemeralBytes = 0
+    var intake = Intake()
     var tailBytes = 0
-    var messagesUnderWay = 0
     var capacity: LeadCapacity
 
-    /// Rounds that confirm this leader: the one asked for, the next one, and who waits for them.
-    var confirming: UInt64?
-    var nextRound: UInt64 = 1
-    var awaitingRound: [(round: UInt64, path: ActorPath)] = []
-
+    var rounds = LeaderRounds()
     var pauses = DeadlineQueue<ActorPath>()
     var idle = DeadlineQueue<ActorPath>()
     var hosts: HostWatch
@@ -93,6 +81,7 @@ public struct PartitionLead: GroupLead {
         self.schedules = schedules
         self.limits = limits
         self.pace = EntryPace(limits: limits)
+        self.callers = Callers(of: partition, limits: limits)
         self.capacity = LeadCapacity(limits: limits)
         self.hosts = HostWatch(on: host.node, limits: limits)
         self.outbox = Outbox(of: partition, limits: limits)

@@ -1,0 +1,31 @@
+/// Counts the messages that the lead has taken from clients, and that the log has not applied yet.
+struct Intake: Sendable {
+    private(set) var messageCount = 0
+    /// The size of the durable messages that wait in slots, and of the ephemeral ones.
+    private(set) var arrivalBytes = 0
+    private(set) var ephemeralBytes = 0
+    private var keys: [Fingerprint: Int] = [:]
+
+    /// Whether a message with this idempotency key is on its way to the log. A repeat must not run beside it.
+    func has(_ key: Fingerprint) -> Bool { self.keys[key] != nil }
+
+    mutating func take(_ arrival: Arrival) {
+        self.messageCount += arrival.messageCount
+        if let key = arrival.letter.envelope.message.idempotency { self.keys[key, default: 0] += 1 }
+    }
+
+    /// The message was applied or refused.
+    mutating func settle(_ arrival: Arrival) {
+        self.messageCount -= arrival.messageCount
+        guard let key = arrival.letter.envelope.message.idempotency, let count = self.keys[key] else { return }
+        self.keys[key] = count > 1 ? count - 1 : nil
+    }
+
+    mutating func enterSlot(_ arrival: Arrival, isEphemeral: Bool) {
+        if isEphemeral { self.ephemeralBytes += arrival.byteCount } else { self.arrivalBytes += arrival.byteCount }
+    }
+
+    mutating func leaveSlot(_ arrival: Arrival, isEphemeral: Bool) {
+        if isEphemeral { self.ephemeralBytes -= arrival.byteCount } else { self.arrivalBytes -= arrival.byteCount }
+    }
+}

@@ -1,0 +1,83 @@
+internal import DequeModule
+
+// Turns that only read. Their replies wait until what they saw is committed, and this leader is confirmed.
+extension PartitionLead {
+    mutating func hold(
+        _ arrival: Arrival, isEphemeral: Bool, _ outcome: Outcome, at path: ActorPath, _ activation: Activation,
+        in context: LeadContext, into effects: inout Effects
+    ) {
+        // The read waits for the turns before it.
+        if activation.turns > self.slots[path]?.applied ?? 0 { self.deferredUntil = nil }
+        let round = self.mayActNow(in: context) ? nil : self.rounds.add(path)
+        self.slots[path]?.reads.append(
+            LeadSlot.PendingRead(
+                arrival: arrival, isEphemeral: isEphemeral, reply: outcome, turn: activation.turns, round: round))
+        self.serveReads(of: path, into: &effects)
+    }
+
+    /// In the order in which they were run.
+    mutating func serveReads(of path: ActorPath, into effects: inout Effects) {
+        while let read = self.slots[path]?.reads.first, read.round == nil,
+            read.turn <= self.slots[path]?.applied ?? 0
+        {
+            _ = self.slots[path]?.reads.popFirst()
+            if !read.isEphemeral {
+                self.intake.settle(read.arrival)
+                self.tally.accepted += 1
+            }
+            self.tally.ended(read.reply)
+            self.callers.finish(read.arrival.id, read.reply, into: &effects)
+        }
+    }
+
+    private func mayActNow(in context: LeadContext) -> Bool {
+        if self.limits.flaw == .readsUnconfirmed { return true }
+        return context.leaseEnd.map { $0 > context.now } ?? false
+    }
+
+    /// Whether the next turn may touch what is outside of the mesh.
+    func mayAct(_ slot: LeadSlot, in context: LeadContext) -> Bool {
+        slot.confirmedAt == context.now || self.mayActNow(in: context)
+    }
+
+    mutating func askForRound(into effects: inout Effects) {
+        guard self.rounds.isDue else { return }
+        let number = self.questions.number()
+        self.rounds.begin(as: number)
+        effects.confirm(number)
+    }
+
+    mutating func confirmed(_ number: UInt64, in context: LeadContext, into effects: inout Effects) {
+        guard let (round, confirmed) = self.rounds.end(number) else { return }
+        for path in confirmed {
+            self.slots[path]?.confirm(round, at: context.now)
+            self.serveReads(of: path, into: &effects)
+            self.ring.add(path, class: 1)
+        }
+    }
+
+    /// Nobody confirms it now: what only reads is refused, what would touch the outside waits for the next round.
+    mutating func unconfirmed(_ round: UInt64, of refused: [ActorPath], at now: Instant, into effects: inout Effects) {
+        for path in refused {
+            let isInline = self.slots[path]?.kind.isInline ?? false
+            for read in self.slots[path]?.reads ?? [] where read.round ?? .max <= round {
+                if !read.isEphemeral { self.intake.settle(read.arrival) }
+                self.callers.reject(
+                    read.arrival.id,
+                    MeshError(
+                        .unavailable, "no quorum of \(self.partition) confirms its leader",
+                        accepted: isInline ? .no : .unknown, retryAfter: self.limits.leaderPause),
+                    into: &effects)
+            }
+            self.slots[path]?.reads.removeAll { $0.round ?? .max <= round }
+            self.pause(path, until: now + self.limits.leaderPause)
+        }
+    }
+}
+
+extension LeadSlot {
+    fileprivate func confirm(_ round: UInt64, at now: Instant) {
+        self.confirmedAt = now
+        for place in self.reads.indices where self.reads[place].round ?? .max <= round { self.reads[place].round = nil }
+    }
+}
