@@ -165,7 +165,7 @@ extension PartitionLead {
         if case .waiting(let message) = source { head = message.offset }
         self.slots[path]?.phase = .granting(activation)
         self.slots[path]?.unapplied += 1
-        self.gather(.grant(path, self.grantProposal(for: activation, head: head)))
+        self.entries.gather(.grant(path, self.grantProposal(for: activation, head: head)))
     }
 
     mutating func granted(
@@ -371,7 +371,7 @@ extension PartitionLead {
     mutating func release(_ path: ActorPath, into effects: inout Effects) {
         guard let activation = self.slots[path]?.activation else { return }
         if case .granted(let token) = activation.standing {
-            self.gather(.release(Release(path: path, token: token, hasState: activation.keys > 0)))
+            self.entries.gather(.release(Release(path: path, token: token, hasState: activation.keys > 0)))
             self.slots[path]?.unapplied += 1
         }
         self.end(path, into: &effects)

@@ -2,8 +2,8 @@ extension PartitionLead: CustomStringConvertible {
     /// For people who look for what is wrong: what it waits for, and each actor that has something to wait for.
     public var description: String {
         guard self.isLeading else { return "leads nobody" }
-        var text = "\(self.handover), term \(self.term), \(self.proposals.count) entries in flight"
-        text += ", \(self.gathered.count) commands gathered, \(self.capacity), \(self.questions.readCount) reads"
+        var text = "\(self.handover), term \(self.term), \(self.entries)"
+        text += ", \(self.capacity), \(self.questions.readCount) reads"
         text += ", ready \(self.ring.count), \(self.rounds)"
         for path in self.slots.paths { text += "; \(path): \(self.slots[path].map { "\($0)" } ?? "")" }
         text += self.outbox.description

@@ -18,8 +18,8 @@ extension PartitionLead {
         self.timers.plan(in: context, mayFire: self.mayFireTimers)
         self.advanceHandover(over: state, in: context, into: &effects)
         // An entry that is under way is as good as a tick.
-        let mayTick = self.proposals.isEmpty && self.gathered.isEmpty && self.needsTick(state)
-        self.tickAt = mayTick ? self.proposedAt + self.limits.tickInterval : nil
+        let mayTick = self.entries.isEmpty && self.needsTick(state)
+        self.tickAt = mayTick ? self.entries.proposedAt + self.limits.tickInterval : nil
     }
 
     /// Whether turns could begin now that a step has left for the next one.
@@ -230,7 +230,7 @@ extension PartitionLead {
                 slot.takeArrival()
                 self.intake.leaveSlot(arrival, isEphemeral: false)
                 slot.enqueuing += arrival.messageCount
-                self.gather(.enqueue(arrival, failure: nil))
+                self.entries.gather(.enqueue(arrival, failure: nil))
             }
             if !slot.arrivals.isEmpty { self.list(path, slot) }
             self.readNext(of: path, slot, record, at: now, into: &effects)

@@ -106,7 +106,7 @@ extension PartitionLead {
         for entry in entries {
             let timer = try PartitionKeys.timer(of: entry.key, path: path)
             self.slots[path]?.unapplied += 1
-            self.gather(.timer(TimerFired(path: path, timer: timer, occurrence: 0, effect: .discard)))
+            self.entries.gather(.timer(TimerFired(path: path, timer: timer, occurrence: 0, effect: .discard)))
         }
         let bytes = entries.reduce(0) { $0 + $1.key.count + $1.value.count }
         if entries.count < Erasure.pageCount, bytes < Erasure.pageBytes {
@@ -145,7 +145,7 @@ extension PartitionLead {
         let grant = Grant(host: self.host.node, boot: self.host.boot, expects: record?.token)
         let changes = values.map { StateChange(key: PartitionKeys.stateKey(of: $0.key, path: path), value: nil) }
         self.slots[path]?.unapplied += 1
-        self.gather(
+        self.entries.gather(
             .erasure(
                 Turn(
                     path: path, fence: .granted(grant), number: 1, basis: .version(record?.version ?? 0),
@@ -159,7 +159,7 @@ extension PartitionLead {
             return self.ring.add(path, class: 1)
         }
         self.erasures[path]?.stage = .done
-        self.gather(.release(Release(path: path, token: applied.token, hasState: false)))
+        self.entries.gather(.release(Release(path: path, token: applied.token, hasState: false)))
     }
 
     mutating func endErasure(of path: ActorPath, with answer: PartitionAnswer, into effects: inout Effects) {

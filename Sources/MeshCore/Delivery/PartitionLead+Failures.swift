@@ -64,12 +64,12 @@ extension PartitionLead {
         case .waiting(let message):
             self.slots[path]?.failing += 1
             self.slots[path]?.unapplied += 1
-            self.gather(.failure(failure, message))
+            self.entries.gather(.failure(failure, message))
         case .arrival(let arrival):
             // Its message is to be kept, so it has to be in the log first.
             self.slots[path]?.failing += 1
             self.slots[path]?.enqueuing += 1
-            self.gather(.enqueue(arrival, failure: failure))
+            self.entries.gather(.enqueue(arrival, failure: failure))
         case .ephemeral: break
         }
     }
@@ -81,7 +81,7 @@ extension PartitionLead {
         self.withTail(of: path) { _ = $0.take(message.offset) }
         self.slots[path]?.failing += 1
         self.slots[path]?.unapplied += 1
-        self.gather(
+        self.entries.gather(
             .failure(
                 PendingFailure(path: path, activation: nil, error: error, disposition: disposition, pause: .zero),
                 message))

@@ -18,8 +18,7 @@ extension PartitionLead {
         }
         if duties.contains(.releaseRunning) { self.releaseActivations(into: &effects, where: \.isTiedToLeader) }
         guard !self.activations.values.contains(where: { self.slots[$0]?.activation?.isTiedToLeader == true }),
-            !self.gathered.contains(where: { $0.actor != nil }),
-            !self.proposals.values.contains(where: { $0.contains { $0.actor != nil } })
+            !self.entries.works.contains(where: { $0.actor != nil })
         else { return }
         self.handover.step(.idle)
         effects.put(.drained)

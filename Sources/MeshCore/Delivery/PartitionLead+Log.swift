@@ -1,56 +1,13 @@
-internal import DequeModule
-
-// From the lead to the log: what is gathered is proposed as one entry.
+// From the lead to the log: the gathered commands are proposed as one entry.
 extension PartitionLead {
-    mutating func gather(_ work: LeadWork) {
-        self.gathered.append(work)
-        self.gatheredBytes += work.byteCount
-        self.deferredUntil = nil
-    }
-
-    /// An entry costs every replica a write and a sync, so a turn that nobody waits for shares the next one.
-    mutating func gather(_ turn: PendingTurn, isDeferrable: Bool, at now: Instant) {
-        let until = self.gathered.isEmpty ? now + self.limits.gatheringMax : self.deferredUntil
-        self.gather(.turn(turn))
-        guard isDeferrable else { return }
-        self.deferredUntil = until
-        self.tally.deferred += 1
-    }
-
-    public var hasGathered: Bool {
-        guard self.listed.isEmpty else { return true }
-        return !self.gathered.isEmpty && self.mayPropose
-    }
-
-    private var mayPropose: Bool {
-        (self.pace.isDue(gathered: self.gathered.count) || self.gatheredBytes >= self.limits.entryBytesMax)
-            && self.proposals.count < self.limits.entriesInFlightMax && self.deferredUntil == nil
-    }
-
-    /// When what is gathered has waited for more long enough; nil if it does not wait.
-    var waitsUntil: Instant? {
-        guard !self.gathered.isEmpty, !self.mayPropose, self.proposals.count < self.limits.entriesInFlightMax else {
-            return nil
-        }
-        return self.deferredUntil ?? self.pace.waitsUntil
-    }
-
-    /// An entry is not on its way any more.
-    mutating func takeProposal(_ number: UInt64, isApplied: Bool, at now: Instant) -> [LeadWork]? {
-        guard let works = self.proposals.removeValue(forKey: number) else { return nil }
-        self.pace.ended(
-            number, with: works.count, of: works.count(where: \.isSent), isApplied: isApplied,
-            isLast: self.proposals.isEmpty, gathered: self.gathered.count, at: now)
-        return works
-    }
+    public var hasGathered: Bool { !self.listed.isEmpty || self.entries.isDue }
 
     /// Ends a turn of the driver's loop.
     public mutating func flush(over state: PartitionState, in context: LeadContext, into effects: inout Effects) {
         guard self.isLeading else { return }
         self.gatherListed(over: state, at: context.now, into: &effects)
-        if let until = self.refusedUntil, context.now < until { return }
-        self.refusedUntil = nil
-        while !self.gathered.isEmpty, self.mayPropose {
+        guard self.entries.resume(at: context.now) else { return }
+        while self.entries.isDue {
             guard self.proposeEntry(in: context, into: &effects) else { return }
         }
     }
@@ -59,54 +16,41 @@ extension PartitionLead {
     private mutating func proposeEntry(in context: LeadContext, into effects: inout Effects) -> Bool {
         let number = self.questions.number()
         var works: [LeadWork] = []
-        let capacity = min(self.gatheredBytes, self.limits.entryBytesMax)
-        let most = self.pace.share(gathered: self.gathered.count).upperBound
+        let capacity = min(self.entries.gatheredBytes, self.limits.entryBytesMax)
+        let most = self.entries.share
         var entry = CommandBatchEncoder(self.header(in: context), capacity: capacity)
-        while let work = self.gathered.first, works.count < most {
+        while let work = self.entries.first, works.count < most {
             guard entry.byteCount + work.byteCount <= self.limits.entryBytesMax || works.isEmpty else { break }
             guard let (proposed, command) = self.command(of: work, in: number) else {
                 guard self.isObsolete(work) else { break }
-                self.gathered.removeFirst()
-                self.gatheredBytes -= work.byteCount
+                self.entries.removeFirst()
                 self.undo(work, nil, at: context.now, into: &effects)
                 continue
             }
-            self.gathered.removeFirst()
-            self.gatheredBytes -= work.byteCount
+            self.entries.removeFirst()
             entry.append(command)
             works.append(proposed)
         }
         guard !works.isEmpty else { return false }
-        self.propose(number, works, entry.finish(), in: context, into: &effects)
+        self.entries.proposed(works, as: number, at: context.now)
+        effects.propose(number, entry.finish())
         return true
     }
 
     private func header(in context: LeadContext) -> CommandBatch {
         CommandBatch(
-            incarnation: context.incarnation, elapsed: UInt32(clamping: self.elapsed(at: context.now)),
+            incarnation: context.incarnation, elapsed: UInt32(clamping: self.entries.elapsed(at: context.now)),
             wallClock: context.wall, commands: [])
-    }
-
-    /// Milliseconds since the last entry was proposed.
-    private func elapsed(at now: Instant) -> Int64 { (now - self.proposedAt).nanoseconds / 1_000_000 }
-
-    private mutating func propose(
-        _ number: UInt64, _ works: [LeadWork], _ payload: [UInt8], in context: LeadContext,
-        into effects: inout Effects
-    ) {
-        // What is cut off here counts for the next entry, so that log time does not fall behind.
-        self.proposedAt = self.proposedAt + .milliseconds(self.elapsed(at: context.now))
-        self.proposals[number] = works
-        self.pace.proposed(number, with: works.count, at: context.now)
-        effects.propose(number, payload)
     }
 
     /// Nobody has sent anything for a while, and there is something that waits for log time to pass.
     mutating func tickIfDue(over state: PartitionState, in context: LeadContext, into effects: inout Effects) {
-        guard self.needsTick(state), self.proposals.isEmpty, self.gathered.isEmpty,
-            context.now >= self.proposedAt + self.limits.tickInterval
+        guard self.needsTick(state), self.entries.isEmpty,
+            context.now >= self.entries.proposedAt + self.limits.tickInterval
         else { return }
-        self.propose(self.questions.number(), [], self.header(in: context).encoded(), in: context, into: &effects)
+        let number = self.questions.number()
+        effects.propose(number, self.header(in: context).encoded())
+        self.entries.proposed([], as: number, at: context.now)
     }
 
     func needsTick(_ state: PartitionState) -> Bool {
@@ -175,7 +119,7 @@ extension PartitionLead {
     /// grants; and if it is not, neither are the turns that name them.
     mutating func appended(_ number: UInt64, at position: LogPosition, in context: LeadContext) {
         let token = FencingToken(incarnation: context.incarnation, index: position.index)
-        for case .turn(let turn) in self.proposals[number] ?? [] {
+        for case .turn(let turn) in self.entries.works(of: number) {
             guard self.activation(of: turn)?.standing == .riding(number) else { continue }
             self.slots[turn.turn.path]?.activation?.standing = .proposed(token)
             self.ring.add(turn.turn.path, class: 1)

@@ -12,7 +12,7 @@ extension PartitionLead {
             case .read(let read, let page): self.questions.read([page], for: .outbox(read), into: &effects)
             case .deliver(let delivery, let destination, let isUnheard):
                 effects.put(.deliver(delivery, to: destination, isUnheard: isUnheard))
-            case .acknowledge(let ack): self.gather(.acknowledge(ack))
+            case .acknowledge(let ack): self.entries.gather(.acknowledge(ack))
             case .resume(let sender): self.ring.add(sender, class: 1)
             }
         }
@@ -52,7 +52,7 @@ extension PartitionLead {
         guard self.hasRoom(for: LeadWork.delivery(delivery, route).byteCount) else {
             return self.later(delivery, to: route, into: &effects)
         }
-        self.gather(.delivery(delivery, route))
+        self.entries.gather(.delivery(delivery, route))
     }
 
     /// A delivery was applied.

@@ -6,7 +6,7 @@ extension PartitionLead {
     ) {
         guard self.isLeading else { return }
         self.appliedAt = context.now
-        if let proposal, let works = self.takeProposal(proposal, isApplied: true, at: context.now) {
+        if let proposal, let works = self.entries.ended(proposal, isApplied: true, at: context.now) {
             guard case .commands(let outcomes) = outcome.result, outcomes.count == works.count else {
                 preconditionFailure("the state refuses the entry \(outcome.index) of its leader: \(outcome.result)")
             }
@@ -89,7 +89,7 @@ extension PartitionLead {
             if let failure {
                 slot?.unapplied += 1
                 self.withTail(of: path) { $0.take(message) }
-                self.gather(.failure(failure, message))
+                self.entries.gather(.failure(failure, message))
             } else {
                 let limit = self.tailLimit
                 self.withTail(of: path) { $0.keep(message, countMax: limit.count, bytesMax: limit.bytes) }
@@ -188,8 +188,8 @@ extension PartitionLead {
         if let (round, paths) = self.rounds.end(number) {
             return self.unconfirmed(round, of: paths, at: context.now, into: &effects)
         }
-        guard let works = self.takeProposal(number, isApplied: false, at: context.now) else { return }
-        if rejection != .tooLarge { self.refusedUntil = context.now + self.limits.leaderPause }
+        guard let works = self.entries.ended(number, isApplied: false, at: context.now) else { return }
+        if rejection != .tooLarge { self.entries.pause(until: context.now + self.limits.leaderPause) }
         for work in works {
             self.undo(work, rejection, at: context.now, into: &effects)
             // What the log refuses now it would refuse again at once.
@@ -199,7 +199,7 @@ extension PartitionLead {
 
     /// Another leader's entry is where this one was: what it was for is void since this one resigned.
     mutating func unresolved(_ number: UInt64, at now: Instant, into effects: inout Effects) {
-        for work in self.takeProposal(number, isApplied: false, at: now) ?? [] {
+        for work in self.entries.ended(number, isApplied: false, at: now) ?? [] {
             self.undo(work, .notLeader(nil), at: now, into: &effects)
         }
     }

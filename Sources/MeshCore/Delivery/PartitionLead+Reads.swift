@@ -7,7 +7,7 @@ extension PartitionLead {
         in context: LeadContext, into effects: inout Effects
     ) {
         // The read waits for the turns before it.
-        if activation.turns > self.slots[path]?.applied ?? 0 { self.deferredUntil = nil }
+        if activation.turns > self.slots[path]?.applied ?? 0 { self.entries.stopDeferring() }
         let round = self.mayActNow(in: context) ? nil : self.rounds.add(path)
         self.slots[path]?.reads.append(
             LeadSlot.PendingRead(

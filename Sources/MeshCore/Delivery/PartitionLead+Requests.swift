@@ -93,7 +93,7 @@ extension PartitionLead {
         let waiting = state.totals.waiting
         let waitingBytes = Int(clamping: state.totals.messageBytes + state.totals.timerBytes)
         guard waiting + self.intake.messageCount + count <= self.limits.messagesMax,
-            waitingBytes + self.intake.arrivalBytes + self.gatheredBytes + bytes <= self.limits.messageBytesMax
+            waitingBytes + self.intake.arrivalBytes + self.entries.gatheredBytes + bytes <= self.limits.messageBytesMax
         else {
             throw MeshError(
                 .overloaded, "\(waiting) messages and timers wait in \(self.partition), which is its limit",
@@ -109,7 +109,7 @@ extension PartitionLead {
     /// Something more may be taken that is to be proposed; alone even what is larger than all the room, or it would be
     /// refused for ever.
     func hasRoom(for bytes: Int) -> Bool {
-        let taken = self.intake.arrivalBytes + self.gatheredBytes
+        let taken = self.intake.arrivalBytes + self.entries.gatheredBytes
         return taken == 0 || taken + bytes <= self.limits.arrivalBytesMax
     }
 

@@ -15,7 +15,7 @@ extension PartitionLead {
         self.handover.step(.resume)
         self.term = context.term
         self.inherited = state.totals.applied
-        self.proposedAt = context.now
+        self.entries.beginTerm(at: context.now)
         self.appliedAt = context.now
         self.recovering = RecoveryCursor(paths: state.busyActors[...], isInherited: true)
         self.stepOutbox(.began, over: state, at: context.now, into: &effects)
@@ -53,7 +53,7 @@ extension PartitionLead {
             effects.put(.release(activation.id, path, on: activation.host))
         }
         self.callers.resign(into: &effects)
-        for work in self.proposals.keys.sorted().flatMap({ self.proposals[$0] ?? [] }) + self.gathered {
+        for work in self.entries.works {
             switch work {
             case .session(let requester), .deadLetters(_, let requester):
                 effects.put(.answer(requester, .elsewhere(context.leader?.node)))
@@ -87,8 +87,8 @@ extension PartitionLead {
         soonest.lower(to: self.outbox.nextWake)
         soonest.lower(to: self.timers.nextWake)
         soonest.lower(to: self.tickAt)
-        if self.hasGathered { soonest.lower(to: self.refusedUntil) }
-        soonest.lower(to: self.waitsUntil)
+        if self.hasGathered { soonest.lower(to: self.entries.refusedUntil) }
+        soonest.lower(to: self.entries.waitsUntil)
         soonest.lower(to: self.handover.nextWake)
         return soonest
     }

@@ -8,7 +8,7 @@ extension PartitionLead {
         for effect in wanted {
             switch effect {
             case .read(let read): self.questions.read([read], for: .timers, into: &effects)
-            case .propose(let fired): self.gather(.timer(fired))
+            case .propose(let fired): self.entries.gather(.timer(fired))
             }
         }
     }

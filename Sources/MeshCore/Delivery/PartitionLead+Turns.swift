@@ -152,15 +152,16 @@ extension PartitionLead {
         if self.limits.flaw == .answeredBeforeCommit {
             self.callers.finish(envelope.message.id, outcome, into: &effects)
         }
-        self.gather(
-            PendingTurn(
-                activation: activation.id, source: source, outcome: outcome, recorded: recorded,
-                turn: Turn(
-                    path: path, fence: .thisEntry, number: activation.turns, basis: .version(version),
-                    consumed: consumed, changes: result.changes,
-                    outbox: letters.map { OutgoingLetter(to: self.placement.partition(of: $0.path), $0) },
-                    timers: result.timers, events: result.events)),
-            isDeferrable: result.isDeferrable && letters.isEmpty, at: context.now)
+        let turn = Turn(
+            path: path, fence: .thisEntry, number: activation.turns, basis: .version(version), consumed: consumed,
+            changes: result.changes,
+            outbox: letters.map { OutgoingLetter(to: self.placement.partition(of: $0.path), $0) },
+            timers: result.timers, events: result.events)
+        let work = LeadWork.turn(
+            PendingTurn(activation: activation.id, source: source, outcome: outcome, recorded: recorded, turn: turn))
+        guard result.isDeferrable, letters.isEmpty else { return self.entries.gather(work) }
+        self.entries.gatherDeferred(work, at: context.now)
+        self.tally.deferred += 1
     }
 
     /// Whether a long reply goes into the log, so that a repeated request gets it. It must fit into its turn's entry.

@@ -1,5 +1,3 @@
-internal import DequeModule
-
 /// What the leader of a partition knows and does beside the replicated state: it admits messages, has turns run, and
 /// answers.
 ///
@@ -7,8 +5,9 @@ internal import DequeModule
 /// (an acceptance, a reply, a message to another actor) leaves only after the entry that it rests on was applied, and
 /// what is run before that is a guess which the state checks (`Turn.fence`, `Turn.basis`).
 ///
-/// The files beside this one hold one topic each, in the order of a message's life: requests, refusals, dispatch,
-/// deadlines, activations, turns, failures, the log, the outbox, timers, and the term of a leader.
+/// Each of its parts keeps its own state: `Callers`, `EntryQueue`, `Outbox`, `TimerWatch`, `HostWatch`, `Handover` and a
+/// few smaller ones. The lead itself keeps the actors' slots and connects the parts. Its files follow a message's life:
+/// requests, dispatch, deadlines, activations, turns, failures, the log, and the outcomes of entries.
 public struct PartitionLead: GroupLead {
     public typealias State = PartitionState
     public typealias Request = PartitionRequest
@@ -24,51 +23,43 @@ public struct PartitionLead: GroupLead {
     var random: RandomSource
 
     var isLeading = false
-    var handover = Handover()
     var term: Term = 0
-    /// The last entry of earlier leaders: what was granted up to here they granted.
+    /// The last entry of earlier leaders. They made the grants up to this index.
     var inherited: LogIndex = 0
-    public internal(set) var tally = LeadTally()
-
-    var slots = PathTable<LeadSlot>()
-    var ring = ReadyRing(weights: [16, 4, 1])
-    /// Actors with messages that the state knows of from before this leader's term, not looked at yet.
-    var recovering: RecoveryCursor?
-    /// Those of them that had no definition then: they are looked at again when definitions change.
-    var inheritedOrphans: Set<ActorPath> = []
-    var activations: [ActivationID: ActorPath] = [:]
-    var placements: [ActivationID: ActorPath] = [:]
-    var questions = LeadQuestions()
-    var callers: Callers
-    var erasures: [ActorPath: Erasure] = [:]
-
-    /// What is to be proposed, in order, and what was proposed and is not applied.
-    var gathered: Deque<LeadWork> = []
-    var gatheredBytes = 0
-    var proposals: [UInt64: [LeadWork]] = [:]
-    var pace: EntryPace
-    /// All that is gathered is deferrable, and waits until then for an entry that it can share.
-    var deferredUntil: Instant?
-    /// The log has refused an entry: it would refuse the next one, too.
-    var refusedUntil: Instant?
-    /// When the last entry was proposed: log time goes on by what has passed since.
-    var proposedAt = Instant(nanoseconds: 0)
     /// When the last entry was applied.
     var appliedAt = Instant(nanoseconds: 0)
-    /// Actors with arrivals that are queued through the log unless they run before the end of the driver's turn.
-    var listed: [ActorPath] = []
-    var intake = Intake()
-    var tailBytes = 0
-    var capacity: LeadCapacity
+    /// When an entry is due without any command, so that log time passes.
+    var tickAt: Instant?
+    public internal(set) var tally = LeadTally()
 
+    // The parts.
+    var callers: Callers
+    var intake = Intake()
+    var capacity: LeadCapacity
+    var entries: EntryQueue
+    var questions = LeadQuestions()
     var rounds = LeaderRounds()
-    var pauses = DeadlineQueue<ActorPath>()
-    var idle = DeadlineQueue<ActorPath>()
     var hosts: HostWatch
     var outbox: Outbox
     var timers: TimerWatch
-    /// When an entry is due though nobody sends anything.
-    var tickAt: Instant?
+    var handover = Handover()
+
+    // The actors.
+    var slots = PathTable<LeadSlot>()
+    /// The size of the message bodies in all slots.
+    var tailBytes = 0
+    var activations: [ActivationID: ActorPath] = [:]
+    var placements: [ActivationID: ActorPath] = [:]
+    var erasures: [ActorPath: Erasure] = [:]
+    var ring = ReadyRing(weights: [16, 4, 1])
+    /// Actors whose arrivals are queued through the log, unless they run before the end of the driver's turn.
+    var listed: [ActorPath] = []
+    var pauses = DeadlineQueue<ActorPath>()
+    var idle = DeadlineQueue<ActorPath>()
+    /// Actors that had messages when this term began, and are not in the ring yet.
+    var recovering: RecoveryCursor?
+    /// Those of them that had no definition. They are looked at again when definitions change.
+    var inheritedOrphans: Set<ActorPath> = []
 
     public init(
         partition: Partition, placement: Placement, host: Host, kinds: any ActorKinds, schedules: any TimerSchedules,
@@ -80,7 +71,7 @@ public struct PartitionLead: GroupLead {
         self.kinds = kinds
         self.schedules = schedules
         self.limits = limits
-        self.pace = EntryPace(limits: limits)
+        self.entries = EntryQueue(limits: limits)
         self.callers = Callers(of: partition, limits: limits)
         self.capacity = LeadCapacity(limits: limits)
         self.hosts = HostWatch(on: host.node, limits: limits)
@@ -93,8 +84,7 @@ public struct PartitionLead: GroupLead {
         _ input: LeadInput<EntryOutcome, PartitionRequest>, over state: PartitionState, in context: LeadContext,
         into effects: inout Effects
     ) {
-        self.pace.look(gathered: self.gathered.count, at: context.now)
-        if let until = self.deferredUntil, until <= context.now { self.deferredUntil = nil }
+        self.entries.passTime(to: context.now)
         switch input {
         case .request(let request): self.receive(request, over: state, in: context, into: &effects)
         case .ready: self.begin(over: state, in: context, into: &effects)
@@ -160,7 +150,7 @@ public struct PartitionLead: GroupLead {
                             .overloaded, "\(self.partition) has too many uncommitted writes",
                             retryAfter: self.limits.overloadPause))))
         }
-        self.gather(work)
+        self.entries.gather(work)
     }
 
     var mayBeginTurns: Bool { self.isLeading && self.handover.isServing }
