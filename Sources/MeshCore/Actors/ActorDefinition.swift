@@ -33,7 +33,7 @@ public struct ActorDefinition: Hashable, Sendable {
         case named(kind: String, spec: [UInt8])
     }
 
-    public static let mailboxLimitDefault = 10_000
+    public static let mailboxLimitDefault = ActorKind.mailboxLimitDefault
 
     /// `metadata.name`: `[a-z0-9]([a-z0-9-]*[a-z0-9])?`, at most 63 bytes, unique per mesh. A definition of another
     /// kind than Actor has a prefixed key instead, such as `agent/nlp.summarizer`.

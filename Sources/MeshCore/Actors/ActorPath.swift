@@ -115,3 +115,19 @@ private func nibble(_ byte: UInt8) -> UInt8? {
     default: nil
     }
 }
+
+extension WireWriter {
+    public mutating func write(_ path: ActorPath) { self.write(text: path.description) }
+}
+
+extension WireReader {
+    public mutating func actorPath() throws(WireError) -> ActorPath {
+        let start = self.offset
+        let text = try self.text(limit: ActorPath.bytesMax)
+        // Only the canonical spelling, so that what is read is written the same.
+        guard let path = try? ActorPath(text), path.description == text else {
+            throw WireError(.invalidValue, at: start)
+        }
+        return path
+    }
+}

@@ -62,3 +62,9 @@ extension WireReader {
         Fingerprint(high: try self.read(), low: try self.read())
     }
 }
+
+extension MessageID: Comparable {
+    public static func < (left: MessageID, right: MessageID) -> Bool {
+        (left.high, left.low) < (right.high, right.low)
+    }
+}

@@ -99,3 +99,11 @@ extension ReplicaID: CustomStringConvertible {
 extension LogPosition: CustomStringConvertible {
     public var description: String { "\(self.index)@\(self.term)" }
 }
+
+extension GroupID: WordHashable {
+    @inlinable public var hashWord: UInt64 { UInt64(self.number) }
+}
+
+extension ReplicaID: WordHashable {
+    @inlinable public var hashWord: UInt64 { self.node.hashWord &+ self.addedAt }
+}

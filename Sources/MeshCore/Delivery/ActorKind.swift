@@ -22,10 +22,11 @@ public struct ActorKind: Hashable, Sendable {
     /// errors nor long replies under keys.
     public var isSystem = false
 
+    public static let mailboxLimitDefault = 10_000
     public static let noTurnLimit = Duration.seconds(366 * 86_400)
 
     public init(
-        isInline: Bool, mailboxLimit: Int = ActorDefinition.mailboxLimitDefault, turnLimit: Duration = .seconds(30),
+        isInline: Bool, mailboxLimit: Int = Self.mailboxLimitDefault, turnLimit: Duration = .seconds(30),
         retry: RetryPolicy = .standard, isPlaced: Bool = false, isMobile: Bool = false, revision: UInt64 = 0,
         idleAfter: Duration? = nil, pool: ActivationPool? = nil
     ) {

@@ -31,6 +31,6 @@ struct MailboxGauge {
 
     private func limit(of path: ActorPath) -> Int {
         let kind = self.slots[path]?.kind ?? (try? self.kinds.kind(of: path))
-        return kind?.mailboxLimit ?? ActorDefinition.mailboxLimitDefault
+        return kind?.mailboxLimit ?? ActorKind.mailboxLimitDefault
     }
 }

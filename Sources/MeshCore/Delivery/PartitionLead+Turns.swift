@@ -109,7 +109,7 @@ extension PartitionLead {
                 + "\(TimerChange.scheduleBytesMax)"
         }
         let armed = Int(clamping: state.actor(path)?.timerCount ?? 0)
-        let limit = self.slots[path]?.kind.mailboxLimit ?? ActorDefinition.mailboxLimitDefault
+        let limit = self.slots[path]?.kind.mailboxLimit ?? ActorKind.mailboxLimitDefault
         guard armed >= limit,
             result.timers.contains(where: \.isSet)
                 || result.letters.contains(where: { $0.path == path && $0.notBefore != nil })

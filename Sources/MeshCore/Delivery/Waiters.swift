@@ -148,9 +148,3 @@ struct Waiters {
     /// All messages somebody waits for, in a fixed order.
     var messages: [MessageID] { self.entries.keys.sorted() }
 }
-
-extension MessageID: Comparable {
-    public static func < (left: MessageID, right: MessageID) -> Bool {
-        (left.high, left.low) < (right.high, right.low)
-    }
-}

@@ -21,18 +21,6 @@ extension NodeID: WordHashable {
     @inlinable public var hashWord: UInt64 { self.high &* 0x94D0_49BB_1331_11EB &+ self.low }
 }
 
-extension GroupID: WordHashable {
-    @inlinable public var hashWord: UInt64 { UInt64(self.number) }
-}
-
 extension Partition: WordHashable {
     @inlinable public var hashWord: UInt64 { UInt64(self.index) }
-}
-
-extension ReplicaID: WordHashable {
-    @inlinable public var hashWord: UInt64 { self.node.hashWord &+ self.addedAt }
-}
-
-extension SessionID: WordHashable {
-    @inlinable public var hashWord: UInt64 { self.incarnation.id &+ self.index << 16 &+ UInt64(self.command) }
 }

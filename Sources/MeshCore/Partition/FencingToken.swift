@@ -62,3 +62,7 @@ extension WireReader {
         SessionID(incarnation: try self.groupIncarnation(), index: try self.read(), command: try self.read())
     }
 }
+
+extension SessionID: WordHashable {
+    @inlinable public var hashWord: UInt64 { self.incarnation.id &+ self.index << 16 &+ UInt64(self.command) }
+}

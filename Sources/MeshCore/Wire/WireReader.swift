@@ -50,6 +50,24 @@ public struct WireReader: ~Copyable, ~Escapable {
         return try self.text(count)
     }
 
+    /// A byte that is 0 or 1.
+    public mutating func flag() throws(WireError) -> Bool {
+        let start = self.offset
+        switch try self.read(UInt8.self) {
+        case 0: return false
+        case 1: return true
+        default: throw WireError(.invalidValue, at: start)
+        }
+    }
+
+    /// A 16-bit count of at most `limit`.
+    public mutating func count(limit: Int) throws(WireError) -> Int {
+        let start = self.offset
+        let count = Int(try self.read(UInt16.self))
+        guard count <= limit else { throw WireError(.tooLong, at: start) }
+        return count
+    }
+
     public mutating func end() throws(WireError) {
         guard self.isAtEnd else { throw WireError(.trailingBytes, at: self.offset) }
     }

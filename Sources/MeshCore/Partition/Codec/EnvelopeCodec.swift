@@ -33,8 +33,6 @@ extension Envelope {
 }
 
 extension WireWriter {
-    public mutating func write(_ path: ActorPath) { self.write(text: path.description) }
-
     mutating func write(_ envelope: Envelope) { self.write(envelope, body: envelope.message.body) }
 
     mutating func write(_ envelope: Envelope, body: some Collection<UInt8>) {
@@ -67,16 +65,6 @@ extension WireWriter {
 }
 
 extension WireReader {
-    public mutating func actorPath() throws(WireError) -> ActorPath {
-        let start = self.offset
-        let text = try self.text(limit: ActorPath.bytesMax)
-        // Only the canonical spelling, so that what is read is written the same.
-        guard let path = try? ActorPath(text), path.description == text else {
-            throw WireError(.invalidValue, at: start)
-        }
-        return path
-    }
-
     mutating func envelope() throws(WireError) -> Envelope {
         let start = self.offset
         guard let kind = Envelope.Kind(rawValue: try self.read()) else { throw WireError(.unknownKind, at: start) }
@@ -126,21 +114,4 @@ extension WireReader {
 
     mutating func optional() throws(WireError) -> UInt64? { try self.flag() ? try self.read(UInt64.self) : nil }
 
-    /// A byte that is 0 or 1.
-    mutating func flag() throws(WireError) -> Bool {
-        let start = self.offset
-        switch try self.read(UInt8.self) {
-        case 0: return false
-        case 1: return true
-        default: throw WireError(.invalidValue, at: start)
-        }
-    }
-
-    /// A 16-bit count of at most `limit`.
-    mutating func count(limit: Int) throws(WireError) -> Int {
-        let start = self.offset
-        let count = Int(try self.read(UInt16.self))
-        guard count <= limit else { throw WireError(.tooLong, at: start) }
-        return count
-    }
 }
