@@ -82,6 +82,9 @@ let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "sw
 /// only the scripts that build tests in release set the variable.
 let testing = Context.environment["MESHNODE_TESTABLE"] == "1" ? ["-enable-testing"] : []
 
+/// The state machines of the mesh, and what they share.
+let core = ["MeshCore", "MeshMembership", "MeshCapabilities", "MeshRaft", "MeshMailboxes", "MeshPlacement"]
+
 /// Above the engine, inlining across modules would only lengthen the build.
 let notInlined: Set = [
     "MeshAgents", "MeshAstromesh", "MeshChannels", "MeshDaemon", "MeshGateway", "MeshKnowledge", "MeshModels",
@@ -89,16 +92,30 @@ let notInlined: Set = [
     "MeshSandbox", "MeshServices", "MeshServing", "MeshWorkspaces",
 ]
 
+/// The targets in each folder of Sources, lowest layer first. Tests has the same folders.
+let layers: KeyValuePairs<String, [String]> = [
+    "Base": ["MeshCore", "MeshSupport", "MeshClient"],
+    "Cluster": core.dropFirst() + ["MeshAPI", "MeshTransport", "MeshStorage", "MeshRuntime"],
+    "Engine": ["MeshDocuments", "MeshWorkers", "MeshRuns", "MeshStore", "MeshWorkspaces", "MeshEngine"],
+    "Models": ["MeshModels", "MeshServing"],
+    "Agents": ["MeshSandbox", "MeshServices", "MeshKnowledge", "MeshAstromesh", "MeshAgents", "MeshChannels"],
+    "SDK": ["MeshActors", "Mesh"],
+]
+
+/// The path of a target below Sources or Tests.
+func place(of name: String) -> String { layers.first { $0.value.contains(name) }.map { "\($0.key)/\(name)" } ?? name }
+
 func module(
     _ name: String, _ dependencies: [Target.Dependency] = [], path: String? = nil, exclude: [String] = [],
     resources: [Resource]? = nil
 ) -> Target {
     let flags = testing + (notInlined.contains(name) ? [] : ["-cross-module-optimization"])
     // Unoptimized, the JSON coder, the core and large manifests would take most of the time of the process tests.
-    let isOptimized = ["MeshAPI", "MeshCore", "MeshWorkspaces"].contains(name)
+    let isOptimized = (core + ["MeshAPI", "MeshWorkspaces"]).contains(name)
     let optimized: [SwiftSetting] = isOptimized ? [.unsafeFlags(["-O"], .when(configuration: .debug))] : []
     return .target(
-        name: name, dependencies: dependencies, path: path, exclude: exclude, resources: resources,
+        name: name, dependencies: dependencies, path: path ?? "Sources/" + place(of: name), exclude: exclude,
+        resources: resources,
         swiftSettings: settings + optimized + [.unsafeFlags(flags, .when(configuration: .release))],
         linkerSettings: ["MeshGateway", "MeshSandbox", "MeshWorkspaces"].contains(name) ? libcrypto : [])
 }
@@ -116,7 +133,8 @@ func program(
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     // What is tested is optimized, as users get it; to optimize the tests as well would only take long.
     .testTarget(
-        name: name + "Tests", dependencies: dependencies, swiftSettings: settings + [.unsafeFlags(["-Onone"])])
+        name: name + "Tests", dependencies: dependencies, path: "Tests/\(place(of: name))Tests",
+        swiftSettings: settings + [.unsafeFlags(["-Onone"])])
 }
 
 let sandboxScripts: [Resource] =
@@ -238,35 +256,43 @@ let package = Package(
     ],
     targets: [
         .systemLibrary(
-            name: "CSodium", path: "Sources/C/CSodium", pkgConfig: "libsodium", providers: [.apt(["libsodium-dev"])]),
-        .systemLibrary(name: "CLZ4", path: "Sources/C/CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
+            name: "CSodium", path: "Sources/Base/C/CSodium", pkgConfig: "libsodium",
+            providers: [.apt(["libsodium-dev"])]),
         .systemLibrary(
-            name: "CLZ4Frame", path: "Sources/C/CLZ4Frame", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
+            name: "CLZ4", path: "Sources/Base/C/CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
         .systemLibrary(
-            name: "CYAML", path: "Sources/C/CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
+            name: "CLZ4Frame", path: "Sources/Base/C/CLZ4Frame", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
         .systemLibrary(
-            name: "CPCRE2", path: "Sources/C/CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
-        .systemLibrary(name: "CLibcrypto", path: "Sources/C/CLibcrypto", providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(name: "CEditLine", path: "Sources/C/CEditLine", providers: [.apt(["libedit-dev"])]),
+            name: "CYAML", path: "Sources/Base/C/CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(
-            name: "CRocksDB", path: "Sources/C/CRocksDB", pkgConfig: "rocksdb", providers: [.apt(["librocksdb-dev"])]),
+            name: "CPCRE2", path: "Sources/Base/C/CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
+        .systemLibrary(name: "CLibcrypto", path: "Sources/Base/C/CLibcrypto", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CEditLine", path: "Sources/Base/C/CEditLine", providers: [.apt(["libedit-dev"])]),
+        .systemLibrary(
+            name: "CRocksDB", path: "Sources/Base/C/CRocksDB", pkgConfig: "rocksdb",
+            providers: [.apt(["librocksdb-dev"])]),
         // Types of NVIDIA's management library, which is opened at run time.
-        .systemLibrary(name: "CNVML", path: "Sources/C/CNVML"),
+        .systemLibrary(name: "CNVML", path: "Sources/Base/C/CNVML"),
         // What of Linux Swift's Glibc module does not show: sendmmsg for batches of datagrams, adjtimex.
-        .target(name: "CDatagrams", path: "Sources/C/CDatagrams"),
+        .target(name: "CDatagrams", path: "Sources/Base/C/CDatagrams"),
         // The OpenAPI document, the dashboard's files and the project templates, as C strings.
-        .target(name: "COpenAPI", path: "Sources/C/COpenAPI", exclude: ["openapi.yaml"]),
-        .target(name: "CDashboard", path: "Sources/C/CDashboard"),
-        .target(name: "CTemplates", path: "Sources/C/CTemplates"),
+        .target(name: "COpenAPI", path: "Sources/Base/C/COpenAPI", exclude: ["openapi.yaml"]),
+        .target(name: "CDashboard", path: "Sources/Base/C/CDashboard"),
+        .target(name: "CTemplates", path: "Sources/Base/C/CTemplates"),
         // Counts allocations, for meshbench.
-        .target(name: "CMallocCounter", path: "Sources/C/CMallocCounter"),
+        .target(name: "CMallocCounter", path: "Sources/Base/C/CMallocCounter"),
 
         module("MeshCore", collections),
+        module("MeshMembership", ["MeshCore"] + collections),
+        module("MeshCapabilities", ["MeshMembership"]),
+        module("MeshRaft", ["MeshCore"] + collections),
+        module("MeshMailboxes", ["MeshRaft"] + collections),
+        module("MeshPlacement", ["MeshCapabilities", "MeshMailboxes"]),
         module("MeshSupport"),
         module("MeshClient", ["MeshSupport", httpClient, http1, tls, webSocket] + nio),
-        module("MeshTransport", ["MeshCore", "CDatagrams", "CSodium", "CLZ4", logging, metrics] + nio),
-        module("MeshStorage", ["MeshCore", "CRocksDB", logging, metrics] + collections),
-        module("MeshAPI", ["MeshCore", logging] + collections),
+        module("MeshTransport", ["MeshMembership", "CDatagrams", "CSodium", "CLZ4", logging, metrics] + nio),
+        module("MeshStorage", ["MeshRaft", "CRocksDB", logging, metrics] + collections),
+        module("MeshAPI", ["MeshPlacement", logging] + collections),
         module("MeshDocuments", ["MeshAPI", "MeshCore", "CYAML", "CPCRE2"]),
         module("MeshRuntime", ["MeshAPI", "MeshCore", logging, metrics] + collections),
         module("MeshWorkers", ["MeshAPI", "MeshCore", logging, subprocess, systemPackage] + collections),
@@ -325,6 +351,11 @@ let package = Package(
         module("MeshSimulation", ["MeshAPI", "MeshCore", "MeshRuntime"] + collections, path: "Tests/MeshSimulation"),
 
         tests("MeshCore", ["MeshCore"]),
+        tests("MeshMembership", ["MeshMembership"]),
+        tests("MeshCapabilities", ["MeshCapabilities"]),
+        tests("MeshRaft", ["MeshRaft"]),
+        tests("MeshMailboxes", ["MeshMailboxes"]),
+        tests("MeshPlacement", ["MeshPlacement"]),
         tests("MeshEngine", ["MeshEngine"]),
         tests("MeshSupport", ["MeshSupport"]),
         tests("MeshAPI", ["MeshAPI", "MeshCore"]),

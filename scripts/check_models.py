@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-LIST = "Sources/MeshModels/Providers/SuggestedModels.swift"
+LIST = "Sources/Models/MeshModels/Providers/SuggestedModels.swift"
 PLACES = (
     *("README.md", "docs", "cluster", "scripts/demos", "Sources/meshnode", "Sources/MeshGateway/Dashboard"),
     *(":!docs/changelog.md", ":!cluster/sdk/*/tests/*"),

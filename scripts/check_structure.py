@@ -25,7 +25,7 @@ TUPLE_TOKEN = re.compile(r"[][(){},]|\bawait\b")
 
 
 def problems() -> Iterator[str]:
-    for path in sorted((SOURCES / "MeshEngine").rglob("*.swift")):
+    for path in sorted((SOURCES / "Engine/MeshEngine").rglob("*.swift")):
         name = path.relative_to(SOURCES)
         if "Legacy" not in name.parts and (found := FOREIGN.search(path.read_text())):
             yield f"{name} names {found[0]}; move that code to a module above the engine"

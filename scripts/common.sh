@@ -99,7 +99,7 @@ biome_format() { "$MESHNODE_BIOME" format --config-path .biome.jsonc "$@" cluste
 sdk_pythons=(3.10 3.15)
 
 # Tests that only compute, some of them for many seconds.
-computations='^(MeshCore|MeshSimulation)Tests\.'
+computations='^Mesh(Core|Membership|Capabilities|Raft|Mailboxes|Placement|Simulation)Tests\.'
 # These simulate hundreds of runs, and one run of a cluster takes 10 s in debug. `scripts/stress unit` runs them.
 too_slow='MutationTests|ClusterSimulationTests|HungDiskTests'
 

@@ -3,6 +3,7 @@ internal import HummingbirdCore
 public import Logging
 public import MeshAPI
 public import MeshCore
+public import MeshPlacement
 internal import NIOCore
 internal import NIOPosix
 internal import Synchronization

@@ -2,6 +2,7 @@ import Logging
 import MeshAPI
 import MeshCore
 import MeshGateway
+import MeshMembership
 import NIOCore
 import Synchronization
 import Testing

@@ -1,7 +1,6 @@
 import HTTPTypes
 import HummingbirdCore
 import MeshAPI
-import MeshCore
 import Testing
 
 @testable import MeshGateway

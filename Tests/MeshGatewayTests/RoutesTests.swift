@@ -2,6 +2,9 @@ import Foundation
 import MeshAPI
 import MeshCore
 import MeshGateway
+import MeshMailboxes
+import MeshMembership
+import MeshPlacement
 import Testing
 
 @Suite("Routes over real sockets", .timeLimit(.minutes(10)))

@@ -1,6 +1,8 @@
 import MeshAPI
 import MeshCore
 import MeshGateway
+import MeshMailboxes
+import MeshPlacement
 import Synchronization
 
 /// A node that answers what its test says and keeps what it was asked.

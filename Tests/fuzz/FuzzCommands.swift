@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMailboxes
+import MeshRaft
 
 /// The payload of a log entry, as a leader that lies or is damaged could append it: read and written it is the same, and
 /// every replica makes the same of it, however it was batched.

@@ -1,5 +1,9 @@
+import MeshCapabilities
 import MeshCore
 import MeshDocuments
+import MeshMailboxes
+import MeshMembership
+import MeshPlacement
 
 /// Text that people and other programs write: definitions, configuration, tokens, paths.
 @Sendable func fuzzDocuments(_ bytes: [UInt8]) {

@@ -1,5 +1,8 @@
 import MeshAPI
 import MeshCore
+import MeshMailboxes
+import MeshPlacement
+import MeshRaft
 import NIOCore
 
 @testable import MeshRuntime

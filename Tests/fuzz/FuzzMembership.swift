@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMembership
 
 private let memberCount = 4
 

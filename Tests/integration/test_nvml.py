@@ -12,7 +12,7 @@ import real_model
 from support import ROOT, MeshCase
 
 FOLDER = Path(__file__).with_name("gpus")
-OURS = (ROOT / "Sources/C/CNVML/nvml.h").read_text()
+OURS = (ROOT / "Sources/Base/C/CNVML/nvml.h").read_text()
 # The comment above each function type names the functions that have it.
 FUNCTIONS = {
     name: kind

@@ -23,7 +23,7 @@ from meshlocal import wait_until
 from serving_support import QUESTION, ServingCase, text_of
 from support import ROOT
 
-SERVER = ROOT / "Sources/MeshServing/Replicas/onnx_chat_server.py"
+SERVER = ROOT / "Sources/Models/MeshServing/Replicas/onnx_chat_server.py"
 MESSAGES = [{"role": "user", "content": QUESTION}]
 ANSWER = "The capital of France is Paris."
 COUNTING = "1, 2, 3, 4, 5, 6,"

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// A mesh of memberships in virtual time, run until all know all, and a ping in it of a wanted size.
 struct BenchMesh {

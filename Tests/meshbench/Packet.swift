@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import CMallocCounter
 internal import CSodium
 internal import MeshCore
+internal import MeshMembership
 internal import MeshTransport
 
 /// `meshbench packet`: what one core makes of gossip, without the socket.

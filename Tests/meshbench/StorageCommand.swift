@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import Glibc
 internal import MeshCore
+internal import MeshRaft
 internal import MeshStorage
 
 /// `meshbench storage`: batches of log entries made durable by the storage of a node, one after the other, as a shard would

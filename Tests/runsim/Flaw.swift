@@ -1,6 +1,5 @@
 import ArgumentParser
 import MeshAPI
-import MeshCore
 import MeshRuns
 import MeshStore
 

@@ -1,5 +1,6 @@
 import MeshAPI
 import MeshCore
+import MeshMailboxes
 import MeshRuntime
 
 /// What `meshsim cluster` checks of partitions is assumed here: turns are atomic and run on one leader, messages between

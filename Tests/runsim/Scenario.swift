@@ -1,6 +1,7 @@
 import ArgumentParser
 import MeshAPI
 import MeshCore
+import MeshPlacement
 import MeshRuns
 
 @testable import MeshEngine

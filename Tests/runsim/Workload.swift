@@ -1,5 +1,6 @@
 import MeshAPI
 import MeshCore
+import MeshPlacement
 import MeshRuns
 import MeshStore
 

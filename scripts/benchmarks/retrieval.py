@@ -72,7 +72,7 @@ def load_model() -> Callable[[str], list[float]]:
     from huggingface_hub import hf_hub_download
 
     model, words = (hf_hub_download("Xenova/all-MiniLM-L6-v2", name) for name in ("onnx/model.onnx", "tokenizer.json"))
-    engine = runpy.run_path(str(HERE.parents[1] / "Sources/MeshServing/Replicas/onnx_server.py"))
+    engine = runpy.run_path(str(HERE.parents[1] / "Sources/Models/MeshServing/Replicas/onnx_server.py"))
     embedder = engine["Embedder"](argparse.Namespace(model=model, tokenizer=words, pooling="mean"))
     return functools.cache(lambda text: embedder.embed([embedder.tokenize(text)])[0].tolist())
 

@@ -16,7 +16,7 @@ PROCESSES, PYTHON_SDK, TYPESCRIPT_SDK = "Tests/processes", "cluster/sdk/python/t
 # The forms that scripts/test can run.
 ENTRY = re.compile(
     rf"{PROCESSES}/\w+/test_\w+\.py(::\w+){{0,2}}"
-    rf"|{PYTHON_SDK}/test_\w+\.py|{TYPESCRIPT_SDK}/[\w-]+\.test\.ts|Tests/\w+Tests"
+    rf"|{PYTHON_SDK}/test_\w+\.py|{TYPESCRIPT_SDK}/[\w-]+\.test\.ts|Tests/(\w+/)?\w+Tests"
 )
 NAMED_TEST = re.compile(r"`(test_\w+(?:\.py)?|[\w-]+\.test\.ts|[A-Z]\w*Tests)`")
 
@@ -75,7 +75,7 @@ def places(name: str) -> list[str]:
         files = [*(ROOT / PROCESSES).glob(f"*/{name}"), ROOT / PYTHON_SDK / name, ROOT / TYPESCRIPT_SDK / name]
     elif name.endswith("Tests"):
         declaration = re.compile(rf"\bstruct {name}\b")
-        sources = ROOT.glob("Tests/*Tests/**/*.swift")
+        sources = ROOT.glob("Tests/**/*Tests/**/*.swift")
         files = [file for file in sources if file.stem == name or declaration.search(file.read_text())]
     elif found := [test for test in process_tests() if test.endswith(f"::{name}")]:
         return found

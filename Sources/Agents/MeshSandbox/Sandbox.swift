@@ -1,6 +1,7 @@
 internal import MeshAPI
-package import MeshCore
 package import MeshDocuments
+internal import MeshMembership
+package import MeshPlacement
 internal import MeshRuns
 internal import MeshWorkspaces
 internal import Synchronization

@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshPlacement
 
 /// The texts of several definition files, which are applied together: all or none.
 public struct DefinitionFiles: Hashable, Sendable, Codable {

@@ -1,4 +1,4 @@
-public import MeshCore
+public import MeshPlacement
 
 /// A mesh that shows its whole table of definitions, with the deleted ones.
 public protocol DefinitionSource: MeshClient {

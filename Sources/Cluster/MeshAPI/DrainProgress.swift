@@ -1,4 +1,4 @@
-public import MeshCore
+public import MeshPlacement
 
 /// What an operator wants of the drain of a member.
 public enum DrainRequest: Hashable, Sendable {

@@ -1,4 +1,7 @@
+public import MeshCapabilities
 public import MeshCore
+public import MeshPlacement
+public import MeshRaft
 
 /// What a layer above the mesh can ask of the node that it runs on.
 public protocol MeshClient: Sendable {

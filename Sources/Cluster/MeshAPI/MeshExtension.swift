@@ -1,4 +1,7 @@
+public import MeshCapabilities
 public import MeshCore
+public import MeshMailboxes
+public import MeshPlacement
 
 /// Actors and services that a layer above the mesh adds to a node.
 public struct MeshExtension: Sendable {

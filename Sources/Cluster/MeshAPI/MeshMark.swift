@@ -1,4 +1,5 @@
-public import MeshCore
+internal import MeshCore
+public import MeshPlacement
 
 /// A fact about the whole mesh. Each is a hidden definition, so every node has it in memory, from its start or its join.
 public enum MeshMark: String, Sendable {

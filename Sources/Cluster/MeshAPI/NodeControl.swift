@@ -1,4 +1,6 @@
 public import MeshCore
+public import MeshMailboxes
+public import MeshPlacement
 
 /// What an API (HTTP, later gRPC, A2A, MCP) can ask of the node it belongs to. `meshnode` implements it.
 public protocol NodeControl: Sendable {

@@ -1,5 +1,6 @@
 internal import Glibc
 internal import MeshCore
+internal import MeshMailboxes
 
 /// The system's time, in milliseconds since 1970. It may be wrong, so a node uses it for its log only.
 @Sendable public func systemWallClock() -> UInt64 {

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Many short runs of bytes, end to end in one array: as an array each, they would take twice as much for headers and
 /// rounding as for themselves.
 struct ByteStore: Sendable {

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// A short description of everything a node believes about live members, kept up to date change by change.
 ///
 /// Members fall into 256 buckets by their ids; a bucket is the exclusive or of what is known of its members. Two

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// The last user events, and which events of each member were seen.
 ///
 /// Gossip misses a member now and then (each of N with probability e^-m, told m times by each): an exchange compares a

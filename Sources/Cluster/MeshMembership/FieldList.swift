@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// The dynamic fields of one member as they are kept: each as it is told, behind the stamp of its rumor. Thousands of
 /// members with a few fields each would take ten times as much as strings.
 struct FieldList: Sequence, Sendable {

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Base-2 logarithm in 16.16 fixed point, for `value` of at least 1.
 ///
 /// The standard library has no logarithm without Foundation, and integers give the same timeouts on every machine.

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What a node says about itself for the life of one boot; it travels in `alive`.
 public struct MemberDescription: Hashable, Sendable {
     /// Name, zone, version and tags together, encoded.

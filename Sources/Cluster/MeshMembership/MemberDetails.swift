@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// What a node keeps only of members to whom something happened: history and round trips.
 struct MemberDetails: Sendable {
     static let changesMax = 16

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// Who is in the mesh, as placement and the APIs see it. Cheap to ask: a snapshot, never a wait.
 public protocol MemberDirectory: Sendable {
     var localID: NodeID { get }

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// What one node keeps of one member, in as few bytes as it can: a mesh of 5,000 simulated on one machine holds 25
 /// million of these. Whatever few members have (history, capabilities, a suspicion) is kept elsewhere.
 struct MemberRecord: Sendable {

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// All members a node knows, in dense storage: an index names a member until it is removed.
 ///
 /// The index from ids is an open-addressing table of 32-bit slots (linear probing, deletion by shifting back; Knuth

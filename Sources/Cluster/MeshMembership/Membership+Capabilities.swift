@@ -1,3 +1,5 @@
+public import MeshCore
+
 extension Membership {
     /// Says what does not fit in capability records, before they are advertised.
     public static func validate(capabilities: [Label]) throws(MeshError) {

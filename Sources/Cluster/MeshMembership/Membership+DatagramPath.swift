@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// What probes have shown of the way of datagrams to one member and back.
 struct DatagramPath: Sendable {
     /// So many in a row are no accident: a packet is lost now and then on any path.

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 extension Membership {
     /// Tells a named payload to every member, this node included. The caller has validated it.
     mutating func raise(name: String, payload: [UInt8], at now: Instant, into effects: inout Effects) {

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// A stream to a member broke and its host refused the next: half of the proof that the process is gone. The other
 /// half is a probe that fails both directly and through others. Each half alone has innocent explanations.
 struct Evidence: Sendable {

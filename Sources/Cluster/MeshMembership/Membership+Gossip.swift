@@ -1,3 +1,5 @@
+internal import MeshCore
+
 extension Membership {
     /// Tells a few random members, live or dead only recently, what is owed to the mesh.
     mutating func gossip(at now: Instant, into effects: inout Effects) {

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 extension Membership {
     /// How long the dead are contacted now and then, and remembered.
     static let deadTimeout = Duration.seconds(24 * 3600)

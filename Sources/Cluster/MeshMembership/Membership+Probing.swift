@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// One question to one member, from its ping to the verdict at the end of the protocol period.
 struct Probe: Sendable {
     var sequence: UInt32

@@ -1,3 +1,5 @@
+public import MeshCore
+
 extension Membership {
     /// A frame of a delta is closed when it has grown to this. One member and the events come on top: far below
     /// `PeerFrame.bytesMax`.

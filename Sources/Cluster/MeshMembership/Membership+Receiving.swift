@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// Who sent what is being read, and how it came.
 struct Origin: Sendable {
     var id: NodeID

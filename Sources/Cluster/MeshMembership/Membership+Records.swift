@@ -1,3 +1,5 @@
+internal import MeshCore
+
 extension Membership {
     /// What a member says of itself, first hand or told on.
     mutating func merge(

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// A ping made on behalf of another node.
 struct Relay: Sendable {
     var origin: Origin

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 extension Membership {
     /// Begins a datagram at the end of the effects' bytes, which move into the writer until `close`.
     ///

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 extension Membership {
     /// Raises or confirms an accusation against a live member.
     mutating func suspect(

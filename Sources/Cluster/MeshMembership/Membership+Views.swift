@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What others ask of the membership. `members` is for people; the rest is cheap.
 extension Membership {
     /// Everyone this node knows, itself included, ordered by id.

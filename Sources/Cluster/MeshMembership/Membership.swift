@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// The membership of one node: SWIM (Das et al. 2002) with Lifeguard (Dadgar et al. 2018) and hard evidence.
 ///
 /// A value. Time and bytes come in as arguments, everything that should happen goes out as effects, and the random

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// The three members with which this node keeps a stream open, so that somebody sees it when one of them is killed:
 /// those of highest rendezvous score (Thaler and Ravishankar 1998), so that a change of membership moves few streams.
 struct Neighbours: Sendable {

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// The streams to this node that are open, and what their handshakes proved.
 ///
 /// Whoever holds a key of the mesh can write that another member has started again somewhere else. Only the member itself

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Whom to probe next: every live member once per round, in an order shuffled for each round (SWIM, 4.3), which
 /// bounds the time until a crash is first noticed. It doubles as the pool from which random members are drawn.
 ///

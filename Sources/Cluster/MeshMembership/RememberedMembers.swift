@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Members of an earlier boot: addresses to try, not beliefs. Each is tried with growing pauses for a day, so that a
 /// mesh that went down as a whole finds itself again whatever comes up first.
 struct RememberedMembers: Sendable {

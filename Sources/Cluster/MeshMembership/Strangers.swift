@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Nodes that talk to this one and are no members here yet, or not in this boot: where their streams can be answered, and
 /// which of their datagrams were seen.
 struct Strangers: Sendable {

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// An accusation that its subject has not refuted yet (Lifeguard, 4.2).
 ///
 /// It starts with the longest timeout, because the accuser may be the one that is ill, and loses it with every

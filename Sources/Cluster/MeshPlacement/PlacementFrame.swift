@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshRaft
+
 /// What the leader of a partition tells the leader of the meta group.
 public struct GroupReport: Hashable, Sendable {
     public var partition: Partition

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// The latest entry that a replica knows to be committed.
 ///
 /// Raft guarantees that every later leader holds it. A leader without it was elected with the vote of a node that had

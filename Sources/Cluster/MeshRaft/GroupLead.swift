@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// The volatile half of a group: what its leader knows beside the replicated state, and what followers answer.
 ///
 /// Each replica has one from its start to its end, for a request can reach any replica at any time. It decides, and the

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// The replicas of this node on its disk: logs and states in one database, with one fsync for all that waits.
 ///
 /// A shard hands over, once per turn of its loop, all that its groups want. Jobs of one group take effect in the order in

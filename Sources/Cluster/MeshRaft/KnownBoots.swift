@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// The boots of each node that this one has met, kept on its disk.
 ///
 /// A node that comes back from an old copy of its disk counts its boots on from there, so it shows an epoch that was

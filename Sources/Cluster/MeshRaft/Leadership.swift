@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// What only a leader has (Figure 3.1, "volatile state on leaders").
 struct Leadership: Sendable {
     struct Read: Sendable {

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// That a node leads a group of which another node has a replica.
 public struct LeaderClaim: Hashable, Sendable {
     public var group: GroupID

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// What a candidate has heard.
 struct Campaign: Sendable {
     /// The term campaigned for; the own one is below it during the pre-vote.

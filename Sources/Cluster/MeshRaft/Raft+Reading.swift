@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// Reads without an entry in the log (§6.4), by the leader's lease (§6.4.1) or a round of its own.
 extension Raft {
     /// When the latest message that a quorum has acknowledged was sent; nil if this is no leader or nobody answered.

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Messages from outside: refused by reason if they make no sense, never a trap.
 extension Raft {
     /// Terms above this never come about by elections.

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Changes of the replicas, one at a time through the log (Ongaro 2014, chapter 4).
 ///
 /// A dead voter is replaced in four steps: add a learner, let it catch up, remove the dead, promote the learner.

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// Forced recovery after a group has lost its quorum for good.
 extension Raft {
     /// Continues from this replica's log as the only voter of a new incarnation.
@@ -31,5 +33,5 @@ extension GroupIncarnation {
         withLoss ? (self.losses(in: counter) + 1) << 16 : counter + 1
     }
 
-    static func losses(in counter: UInt32) -> UInt32 { counter >> 16 }
+    package static func losses(in counter: UInt32) -> UInt32 { counter >> 16 }
 }

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Log replication (§3.5) in batches, pipelined (§10.2.1), with windows.
 extension Raft {
     // MARK: Leader

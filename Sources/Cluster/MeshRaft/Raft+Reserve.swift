@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Thrifty replication (Moraru, Andersen, Kaminsky, SOSP 2013), hedged (Dean, Barroso, *The Tail at Scale*, 2013).
 ///
 /// A few small entries go at once to as many followers as a quorum needs. The others are the reserve: they get them a moment later,

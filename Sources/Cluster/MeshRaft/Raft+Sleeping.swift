@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What other nodes' heartbeats and streams tell a group.
 public enum PeerInput: Hashable, Sendable {
     /// A follower's node renewed this group in answer to a heartbeat sent at `stamp`. `asleep`: as one of those that

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 public enum SnapshotInput: Sendable {
     /// The state as of `position` is open for reading; it is what the state machine had applied.
     case opened(to: ReplicaID, LogPosition)

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// How far a follower is, as its leader knows it.
 public struct FollowerStatus: Hashable, Sendable {
     public var id: ReplicaID

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// A message that waits for a write.
 struct HeldMessage: Sendable {
     var write: UInt64

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// One replica of one group: Raft (Ongaro, *Consensus: Bridging Theory and Practice*, 2014).
 ///
 /// A value. Messages, time and what the disk did come in, effects go out; the driver calls `step(.wake)` no later than

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What replicas of a group say to each other.
 ///
 /// Every message names the group's incarnation and both replicas in full: what was meant for an earlier replica of the

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// Times, windows and limits of a group; the same for all its replicas.
 public struct RaftSettings: Sendable {
     /// L: for so long after a heartbeat a voter grants nobody a vote. The leader's lease leans on it.

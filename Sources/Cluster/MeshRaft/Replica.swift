@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// A leader's reign; at most one leader per term (Ongaro 2014, §3.3).
 public typealias Term = UInt64
 /// A place in the log; the first entry has index 1.

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// The replicas of a group: a configuration in the words of Raft (Ongaro 2014, chapter 4).
 public struct ReplicaSet: Hashable, Sendable {
     public static let replicasMax = 15

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What a group replicates: a deterministic state machine (Schneider 1990) over committed entries.
 ///
 /// At its start, and after a snapshot, it is given what it wants in memory (`resident`). Then the driver calls, for each

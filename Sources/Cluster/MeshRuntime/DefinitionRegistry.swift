@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshPlacement
 
 /// The definitions of the mesh, as this node knows them. The log of the meta group says what holds.
 protocol DefinitionRegistry: Sendable {

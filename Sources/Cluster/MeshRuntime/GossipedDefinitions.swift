@@ -1,6 +1,8 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMembership
+internal import MeshPlacement
 internal import Synchronization
 
 /// What the log of the meta group says of definitions, on its way to all members: each keeps all of them, tells the others what was

@@ -1,5 +1,6 @@
 internal import MeshAPI
 public import MeshCore
+internal import MeshPlacement
 internal import Synchronization
 
 /// Tells other members whether this node's definitions are current, and its time.

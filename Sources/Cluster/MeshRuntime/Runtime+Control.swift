@@ -1,5 +1,7 @@
 public import MeshAPI
 public import MeshCore
+internal import MeshMembership
+public import MeshPlacement
 
 // What the APIs ask besides sending.
 

@@ -1,5 +1,7 @@
 public import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshMembership
 
 // What operators see of dead letters and do with them, wherever their partitions are led.
 

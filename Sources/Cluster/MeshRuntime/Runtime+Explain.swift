@@ -1,5 +1,8 @@
 public import MeshAPI
 public import MeshCore
+internal import MeshMailboxes
+internal import MeshMembership
+internal import MeshPlacement
 
 extension Runtime {
     public func explain(_ path: ActorPath) async -> ExplainView {

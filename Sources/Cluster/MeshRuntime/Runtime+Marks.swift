@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshPlacement
 
 // For a definition whose absence means something. Every running member that may lead gets it before it counts as applied.
 // One that was away gets it when it returns, and the planner lets it lead only ten seconds later.

@@ -1,5 +1,7 @@
 public import MeshAPI
 internal import MeshCore
+internal import MeshMembership
+internal import MeshPlacement
 
 extension Runtime {
     /// The status of each partition that this node leads.

@@ -1,5 +1,7 @@
 public import MeshAPI
 public import MeshCore
+internal import MeshMembership
+public import MeshPlacement
 internal import Synchronization
 
 // What operators want of the mesh; and nodes that give away what they have: for a time, because somebody says so, or for good,

@@ -1,6 +1,9 @@
 internal import Glibc
 public import MeshAPI
 public import MeshCore
+internal import MeshMailboxes
+internal import MeshMembership
+internal import MeshPlacement
 
 extension Runtime {
     /// Returns once the message is committed, or handed to the leader of its partition if it is ephemeral.

@@ -1,5 +1,6 @@
 public import MeshAPI
 internal import MeshCore
+internal import MeshMembership
 
 /// A member that wants to compare.
 struct DigestQuestion: Sendable {

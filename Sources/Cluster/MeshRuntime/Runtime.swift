@@ -1,6 +1,9 @@
 public import Logging
 public import MeshAPI
 public import MeshCore
+public import MeshMembership
+internal import MeshPlacement
+public import MeshRaft
 internal import Synchronization
 
 /// Virtual actors on this node, and the way of a message to an actor on any node.

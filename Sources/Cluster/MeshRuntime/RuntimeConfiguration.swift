@@ -1,6 +1,7 @@
 internal import Glibc
 internal import MeshAPI
 public import MeshCore
+public import MeshMailboxes
 
 /// The runtime's limits; those of partitions are in `LeadLimits` and `PartitionRules`.
 public struct RuntimeConfiguration: Sendable {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 internal import Synchronization
 
 /// What the thread for long work beside the writes does; made and used there.

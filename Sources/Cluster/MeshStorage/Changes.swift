@@ -1,5 +1,6 @@
 internal import Glibc
 internal import MeshCore
+internal import MeshRaft
 
 /// Changes of tables in their order, as the bytes that the journal keeps of them.
 ///

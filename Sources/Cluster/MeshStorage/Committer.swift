@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 internal import Synchronization
 
 /// What is written: all that waits becomes one record of the journal, then all who wait are told.

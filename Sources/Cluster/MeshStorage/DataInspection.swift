@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 
 /// Reads the database of a stopped node without changing a byte of it.
 public final class DataInspection {

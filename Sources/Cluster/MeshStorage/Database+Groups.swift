@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// Reading what lies of groups, with everything checked that can be.
 extension Database {

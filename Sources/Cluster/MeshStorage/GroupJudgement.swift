@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// What the second file says.
 enum FoundWatermark: Sendable {

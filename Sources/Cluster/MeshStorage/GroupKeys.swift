@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// Where things of a group lie: every key begins with the group's number, big-endian, so that a group is a range.
 enum GroupKeys {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 internal import Synchronization
 
 /// The threads that read beside the one that writes: one for short questions, one for what reads much (entries of old logs,

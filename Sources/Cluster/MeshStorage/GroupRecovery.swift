@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// What was found of one group when the database was opened.
 enum FoundGroup: Sendable {

@@ -1,5 +1,6 @@
 internal import DequeModule
 internal import MeshCore
+internal import MeshRaft
 
 /// Turns the jobs of groups into changes of the database, in the order in which they come. The thread that writes owns it.
 ///

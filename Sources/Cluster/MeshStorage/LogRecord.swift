@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// An entry of a group's log on the disk: what it is, and two links of a hash chain.
 ///

@@ -1,5 +1,6 @@
 internal import DequeModule
 internal import MeshCore
+internal import MeshRaft
 
 /// The latest records of the journal, as long as entries of logs in them may be asked for and are in no table.
 ///

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// What the disk knows of a replica beside its log's entries and its state. The writer keeps it in memory and writes the
 /// fields that change.

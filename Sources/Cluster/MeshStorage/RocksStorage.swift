@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 internal import Synchronization
 
 /// The storage of a node: one RocksDB and its journal behind both ports, with group commit.

@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 
 /// Reads a snapshot as storage would, and keeps nothing.
 public struct SnapshotCheck {

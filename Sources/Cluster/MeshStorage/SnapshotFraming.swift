@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// A group's state as a stream of bytes, which chunks cut anywhere:
 ///

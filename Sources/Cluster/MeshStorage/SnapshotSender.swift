@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// A snapshot on its way out: an iterator over the group's keys at one moment of the database.
 ///

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// What the database held after some fsync, kept in a second file: whoever finds less has lost what it had promised.
 ///

@@ -1,4 +1,4 @@
-internal import MeshCore
+internal import MeshRaft
 internal import Synchronization
 
 /// Keeps the watermark's file behind the database, at most every 100 ms and on a thread of its own: it has an fsync of its

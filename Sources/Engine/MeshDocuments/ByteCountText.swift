@@ -1,4 +1,4 @@
-internal import MeshCore
+internal import MeshCapabilities
 
 /// Bytes as people write them: `64MiB`, `1.5GB`, Kubernetes' `512Mi` and `1G`, or a plain number.
 public struct ByteCountText: Sendable {

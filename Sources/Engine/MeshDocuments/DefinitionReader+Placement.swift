@@ -1,4 +1,4 @@
-public import MeshCore
+public import MeshCapabilities
 
 // `spec.requires` and `spec.prefers`: which members may host an actor, and which rather than others (docs/guides/placement.md).
 

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMailboxes
 
 // `spec.retry`: what becomes of messages whose turn failed (docs/reference/definitions.md).
 

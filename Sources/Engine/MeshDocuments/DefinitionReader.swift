@@ -1,5 +1,7 @@
 internal import MeshAPI
 public import MeshCore
+internal import MeshMembership
+public import MeshPlacement
 
 /// Documents to definitions: what `meshnode apply` sends.
 public enum DefinitionReader {

@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+package import MeshPlacement
 internal import MeshStore
 
 /// A handler in the daemon that needs no start, and so serves all actors of its kind.

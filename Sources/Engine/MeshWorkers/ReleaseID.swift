@@ -1,4 +1,5 @@
-package import MeshCore
+internal import MeshCore
+package import MeshPlacement
 
 /// One deployed version of a project, or one of that version's workers. It is stored as its `description`.
 package struct ReleaseID: Hashable, Sendable, LosslessStringConvertible {

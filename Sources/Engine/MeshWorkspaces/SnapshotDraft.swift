@@ -1,5 +1,6 @@
 internal import MeshAPI
 package import MeshCore
+internal import MeshPlacement
 package import MeshStore
 
 /// Changes to a snapshot, which `save` makes into the next one. It stores only the chunks that are new.

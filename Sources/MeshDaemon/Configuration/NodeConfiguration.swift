@@ -1,6 +1,8 @@
 public import Logging
-public import MeshCore
+internal import MeshCore
 public import MeshDocuments
+public import MeshMembership
+internal import MeshPlacement
 internal import MeshStorage
 
 /// Everything `meshnode start` was told, typed and checked; `settings` says where each value came from.

@@ -5,6 +5,8 @@ internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshMembership
+internal import MeshPlacement
 internal import MeshSandbox
 internal import MeshStorage
 

@@ -2,6 +2,9 @@ internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
 internal import MeshGateway
+internal import MeshMailboxes
+internal import MeshPlacement
+internal import MeshRaft
 internal import MeshRuntime
 internal import MeshStorage
 

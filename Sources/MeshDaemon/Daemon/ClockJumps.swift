@@ -1,6 +1,7 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMembership
 internal import MeshRuntime
 internal import Synchronization
 

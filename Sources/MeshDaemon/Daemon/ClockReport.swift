@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMembership
 internal import MeshRuntime
 
 /// Wrong clocks as members advertise them, so that `status` shows them on every node.

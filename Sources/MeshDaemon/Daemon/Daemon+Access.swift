@@ -1,6 +1,5 @@
 internal import Logging
 internal import MeshAPI
-internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
 internal import MeshModels

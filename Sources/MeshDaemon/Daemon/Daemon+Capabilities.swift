@@ -1,6 +1,7 @@
 internal import Logging
 internal import MeshCore
 internal import MeshEngine
+internal import MeshMembership
 internal import MeshRuntime
 internal import MeshTransport
 

@@ -1,5 +1,6 @@
 internal import Logging
 internal import MeshCore
+internal import MeshMembership
 internal import MeshRuntime
 internal import MeshTransport
 

@@ -2,6 +2,8 @@ internal import Logging
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshMembership
+internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshTransport
 internal import MeshWorkers

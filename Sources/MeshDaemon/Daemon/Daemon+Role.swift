@@ -1,6 +1,8 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMembership
+internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshTransport
 

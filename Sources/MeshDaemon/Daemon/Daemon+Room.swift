@@ -5,6 +5,8 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshKnowledge
+internal import MeshMembership
+internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshServing
 internal import MeshStorage

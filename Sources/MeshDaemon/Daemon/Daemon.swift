@@ -8,7 +8,9 @@ internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshPlacement
 internal import MeshProtocols
+internal import MeshRaft
 internal import MeshRuntime
 internal import MeshServing
 internal import MeshStorage

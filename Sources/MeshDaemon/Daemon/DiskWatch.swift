@@ -1,6 +1,8 @@
 internal import Glibc
 internal import Logging
 internal import MeshCore
+internal import MeshMembership
+internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshStorage
 internal import MeshTransport

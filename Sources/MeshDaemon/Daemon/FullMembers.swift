@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 internal import Synchronization
 
 /// The other members whose replicas are about to fill their disks.

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 internal import MeshRuntime
 internal import MeshTransport
 

@@ -1,5 +1,7 @@
 internal import Logging
 internal import MeshCore
+internal import MeshMembership
+internal import MeshPlacement
 internal import MeshTransport
 
 /// Who is in the mesh, written down for the next start.

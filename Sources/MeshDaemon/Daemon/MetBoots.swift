@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 internal import MeshRuntime
 internal import MeshStorage
 internal import MeshTransport

@@ -1,6 +1,6 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshEngine
+internal import MeshMembership
 internal import MeshRuntime
 
 // What operators want of the mesh, and a node that gives away what it has.

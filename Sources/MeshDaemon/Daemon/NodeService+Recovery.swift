@@ -2,6 +2,8 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
+internal import MeshMembership
+internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshTransport
 

@@ -2,6 +2,8 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshMembership
+internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshServing
 internal import MeshTransport

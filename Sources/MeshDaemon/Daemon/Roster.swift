@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMembership
 internal import MeshRuntime
 
 /// Who belongs to the mesh, and who of them is missing.

@@ -1,6 +1,7 @@
 internal import MeshAgents
-internal import MeshCore
+internal import MeshCapabilities
 internal import MeshEngine
+internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshStore
 

@@ -1,9 +1,10 @@
 internal import MeshAPI
 internal import MeshAgents
-internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshMembership
 internal import MeshModels
+internal import MeshPlacement
 internal import MeshRuntime
 internal import Synchronization
 

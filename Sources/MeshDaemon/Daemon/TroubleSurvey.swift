@@ -4,6 +4,7 @@ internal import MeshChannels
 internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshMembership
 internal import MeshRuntime
 internal import MeshServices
 internal import MeshSupport

@@ -1,6 +1,6 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshEngine
+internal import MeshPlacement
 
 extension ActorDefinition {
     /// A question waits in vain for a key whose name is misspelled. A team learns nothing of other teams' keys.

@@ -1,6 +1,6 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshEngine
+internal import MeshPlacement
 
 extension ActorDefinition {
     /// The copies of an agent's sessions wait in vain for a node whose name is misspelled.

@@ -5,6 +5,7 @@ internal import MeshAgents
 internal import MeshAstromesh
 package import MeshCore
 internal import MeshDocuments
+package import MeshPlacement
 internal import MeshRuntime
 
 /// Finds the definition files below a directory: `*.yaml`, `*.yml` and `*.json`, depth first and sorted by name.

@@ -3,6 +3,8 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshMailboxes
+internal import MeshPlacement
 internal import MeshRuntime
 
 /// Stores the contracts of workers. A declared schedule is a `kind: Schedule` of the agent's name, which follows the contract.

@@ -5,6 +5,7 @@ internal import MeshDocuments
 internal import MeshEngine
 internal import MeshGateway
 internal import MeshKnowledge
+internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshServing
 
@@ -42,7 +43,7 @@ struct MeshDefinitions: Sendable {
         // What a project has dropped and someone applies by hand must not be collected.
         let keys = Set(definitions.map(\.name))
         for var project in projects where !keys.isDisjoint(with: project.leftovers) {
-            guard !project.isCollecting else { throw MeshCore.DefinitionTable.changedMeanwhile }
+            guard !project.isCollecting else { throw MeshPlacement.DefinitionTable.changedMeanwhile }
             project.leftovers.removeAll(where: keys.contains)
             let record = [try project.definition()]
             _ = try await self.runtime.apply(record, expecting: seen.digest(around: record))

@@ -1,7 +1,7 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshEngine
 internal import MeshModels
+internal import MeshPlacement
 
 extension ActorDefinition {
     /// A Slack channel reads a variable in place of a token that it was not given. If that is not set, the app is silent.

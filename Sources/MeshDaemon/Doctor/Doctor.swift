@@ -1,6 +1,7 @@
 package import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshMembership
 internal import MeshRuntime
 internal import MeshServing
 internal import MeshTransport

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// Decides which facts are told, and which stay as they were told last: what a member says goes to every other member,
 /// so a number that trembles must not be told at every tremor.

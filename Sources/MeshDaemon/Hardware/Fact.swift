@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshCore
+internal import MeshMembership
 
 /// One capability as it was read, under its key (`docs/reference/capabilities.md`).
 struct Fact: Hashable, Sendable {

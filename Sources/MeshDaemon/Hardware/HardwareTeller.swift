@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// Turns readings into what is advertised, and keeps what is wrong with them.
 struct HardwareTeller: Sendable {

@@ -1,5 +1,5 @@
 package import MeshAPI
-internal import MeshCore
+internal import MeshMembership
 
 /// What a daemon on this machine would advertise, read once and without a daemon.
 package struct MachineReading: Encodable {

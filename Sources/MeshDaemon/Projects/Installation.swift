@@ -2,6 +2,8 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
 internal import MeshGateway
+internal import MeshMembership
+internal import MeshPlacement
 internal import MeshStorage
 internal import MeshWorkers
 internal import MeshWorkspaces

@@ -3,6 +3,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshServing
 internal import MeshWorkers
@@ -122,7 +123,7 @@ struct ProjectCollector {
         return plan
     }
 
-    private func garbage(of project: Project, in table: MeshCore.DefinitionTable) async throws
+    private func garbage(of project: Project, in table: MeshPlacement.DefinitionTable) async throws
         -> (versions: [Project.Version], keys: [String])
     {
         let abandoned = project.versions.filter { $0.deployed == nil && !$0.isStaged }

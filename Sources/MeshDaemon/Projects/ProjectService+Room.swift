@@ -1,6 +1,5 @@
 internal import FoundationEssentials
 internal import MeshAPI
-internal import MeshCore
 internal import MeshEngine
 internal import MeshRuntime
 internal import MeshWorkers

@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshServices
 internal import MeshStore
@@ -144,7 +145,7 @@ struct ProjectService: ProjectControl {
     }
 
     /// False if one of them has changed since `table` was read.
-    func write(_ project: Project, with others: [ActorDefinition] = [], seenIn table: MeshCore.DefinitionTable)
+    func write(_ project: Project, with others: [ActorDefinition] = [], seenIn table: MeshPlacement.DefinitionTable)
         async throws -> Bool
     {
         let all = [try project.definition()] + others
@@ -182,7 +183,7 @@ struct ProjectService: ProjectControl {
 }
 
 extension MeshError {
-    var isChangedMeanwhile: Bool { self.message.contains(MeshCore.DefinitionTable.changedMeanwhile.message) }
+    var isChangedMeanwhile: Bool { self.message.contains(MeshPlacement.DefinitionTable.changedMeanwhile.message) }
     var isTemporary: Bool { [.unavailable, .overloaded, .deadlineExceeded].contains(self.code) }
 
     static func unreadableVariables(of project: String) -> MeshError {

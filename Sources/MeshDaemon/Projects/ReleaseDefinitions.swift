@@ -1,6 +1,7 @@
 internal import MeshAPI
-package import MeshCore
 internal import MeshEngine
+internal import MeshMembership
+package import MeshPlacement
 internal import MeshWorkers
 
 /// The definitions of a project's files, changed so that their programs run in the directory of one version.

@@ -1,7 +1,7 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshPlacement
 internal import MeshServices
 internal import MeshWorkers
 internal import MeshWorkspaces

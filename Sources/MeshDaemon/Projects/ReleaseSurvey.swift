@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshWorkers
 
 /// Asks every member how far it is with a version.

@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshServing
 internal import MeshWorkers
@@ -51,7 +52,7 @@ extension ProjectService {
 /// One look at a version that is to become the current one.
 private struct Rollout {
     let service: ProjectService
-    let table: MeshCore.DefinitionTable
+    let table: MeshPlacement.DefinitionTable
     let project: Project
     let version: Project.Version
     let plan: ReleasePlan
@@ -143,7 +144,7 @@ private struct Rollout {
         for (index, worker) in self.plan.source.workers.enumerated() {
             let name = self.project.release(self.version.name, worker: index).description
             guard let view = views.first(where: { $0.name == name }) else {
-                throw MeshCore.DefinitionTable.changedMeanwhile
+                throw MeshPlacement.DefinitionTable.changedMeanwhile
             }
             if let failure = view.failures.first(where: { $0.at >= self.change.began }) {
                 return SwitchProgress(.failed, ["\(worker.name) on \(failure.node): \(failure.reason)"])

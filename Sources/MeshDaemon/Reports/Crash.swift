@@ -2,6 +2,7 @@ internal import Glibc
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMembership
 
 /// What `CrashHandler` has recorded of a crash.
 struct Crash: Encodable {

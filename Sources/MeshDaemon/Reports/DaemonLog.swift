@@ -1,6 +1,6 @@
 internal import Logging
 internal import MeshAPI
-internal import MeshCore
+internal import MeshMembership
 
 /// The daemon's own log lines, without any text that a user, a model, a program or a definition may have supplied.
 ///

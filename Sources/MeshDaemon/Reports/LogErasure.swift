@@ -1,8 +1,8 @@
 internal import MeshAPI
 internal import MeshAgents
-internal import MeshCore
 internal import MeshEngine
 internal import MeshKnowledge
+internal import MeshMembership
 internal import MeshRuntime
 internal import MeshTransport
 internal import Synchronization

@@ -1,6 +1,8 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshMailboxes
+internal import MeshPlacement
 internal import MeshRuns
 internal import MeshRuntime
 internal import MeshServices

@@ -1,6 +1,6 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshEngine
+internal import MeshMembership
 internal import MeshModels
 internal import MeshRuntime
 internal import MeshServing

@@ -1,5 +1,8 @@
 internal import MeshAPI
+internal import MeshCapabilities
 internal import MeshCore
+internal import MeshMembership
+internal import MeshPlacement
 internal import MeshServing
 internal import MeshTransport
 internal import MeshWorkers

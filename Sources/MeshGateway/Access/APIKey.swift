@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 public import MeshEngine
+internal import MeshPlacement
 public import MeshRuns
 
 /// The body of `POST /v1/apikeys`.

@@ -1,6 +1,7 @@
 public import MeshAPI
-public import MeshCore
+internal import MeshCore
 internal import MeshEngine
+public import MeshPlacement
 
 /// The mesh's API keys. Each is a definition of its own kind, so every node has all of them in memory.
 public struct APIKeys: Sendable {

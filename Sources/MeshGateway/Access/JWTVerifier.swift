@@ -2,6 +2,7 @@ public import Logging
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshPlacement
 
 /// Checks the JWTs of one issuer, and reads the caller from their claims.
 public struct JWTVerifier: Sendable {

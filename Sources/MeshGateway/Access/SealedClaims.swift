@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshServices
 
 /// Claims that a node gives a client to keep. The mesh's key encrypts them, so any node can read them and nobody can change them.

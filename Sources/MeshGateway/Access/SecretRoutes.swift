@@ -2,8 +2,9 @@ internal import HTTPTypes
 internal import HummingbirdCore
 package import MeshAPI
 internal import MeshAgents
-package import MeshCore
+internal import MeshCore
 internal import MeshEngine
+package import MeshPlacement
 internal import MeshServices
 
 /// What anyone may know of a stored secret.

@@ -3,6 +3,7 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
 internal import MeshKnowledge
+internal import MeshPlacement
 
 /// The definitions as one caller lists, applies and deletes them. With a namespace, it has only that namespace's.
 struct CallerDefinitions {

@@ -5,6 +5,7 @@ internal import Logging
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshMembership
 
 /// The node's events and log lines.
 struct EventRoutes: RouteGroup {

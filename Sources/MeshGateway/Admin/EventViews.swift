@@ -2,6 +2,7 @@ internal import FoundationEssentials
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMembership
 
 // How events are written: one JSON object each, the same on a stream, in a list, and in the output of the CLI.
 

@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshMailboxes
 internal import NIOCore
 
 /// Messages to actors. The path reaches `ActorPath` as it was received, with its percent-encoding.

@@ -5,7 +5,7 @@ internal import MeshAPI
 internal import MeshDocuments
 internal import Synchronization
 
-/// Serves Sources/C/COpenAPI/openapi.yaml as JSON.
+/// Serves Sources/Base/C/COpenAPI/openapi.yaml as JSON.
 ///
 /// Each operation gets the access level of its route as `x-access`. The routes and query parameters that the document
 /// lacks are listed in `x-undocumented`, which a test requires to be absent.

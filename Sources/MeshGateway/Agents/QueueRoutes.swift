@@ -1,7 +1,6 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-internal import MeshCore
 public import MeshEngine
 
 /// Pauses and resumes the queues of agents.

@@ -3,6 +3,7 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshPlacement
 internal import MeshWorkers
 
 /// Checks the texts of agents and flows for one caller, exactly as applying them would.

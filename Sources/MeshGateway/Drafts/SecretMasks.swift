@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshPlacement
 internal import MeshRuns
 
 /// Hides the credentials that applied agents and flows have written out, and puts them back into an edited text.

@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshCore
+internal import MeshMailboxes
 
 /// `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110, 5.6.7), for dates from 1970 on.
 public func httpDate(secondsSince1970 seconds: Int) -> String {

@@ -1,8 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-public import MeshCore
+internal import MeshCore
 public import MeshEngine
+public import MeshPlacement
 internal import MeshServices
 
 /// The bases of an agent. Its callers read them like any workspace, and its admins change them.

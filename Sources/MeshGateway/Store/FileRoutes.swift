@@ -1,6 +1,5 @@
 internal import HTTPTypes
 internal import HummingbirdCore
-internal import MeshCore
 public import MeshEngine
 internal import MeshServices
 internal import NIOCore

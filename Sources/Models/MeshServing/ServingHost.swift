@@ -1,4 +1,4 @@
-public import MeshCore
+public import MeshMembership
 public import MeshWorkers
 
 /// What serving needs from the daemon besides the mesh.

@@ -1,5 +1,7 @@
 internal import MeshAPI
-public import MeshCore
+internal import MeshCapabilities
+internal import MeshCore
+public import MeshPlacement
 
 extension ServingService {
     /// Every model and worker.

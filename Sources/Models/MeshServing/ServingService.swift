@@ -3,6 +3,7 @@ public import Logging
 public import MeshAPI
 internal import MeshCore
 public import MeshModels
+internal import MeshPlacement
 internal import MeshRuns
 internal import MeshWorkers
 internal import NIOCore

@@ -4,6 +4,7 @@ internal import MeshClient
 internal import MeshCore
 internal import MeshDaemon
 internal import MeshEngine
+internal import MeshPlacement
 internal import MeshServing
 
 /// The definitions of a mesh, for looking them up by the words of a command line, as kubectl does.

@@ -1,9 +1,9 @@
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshClient
-internal import MeshCore
 internal import MeshDaemon
 internal import MeshGateway
+internal import MeshPlacement
 internal import NIOSSL
 
 // The nodes that the options and the environment of a command name.

@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshClient
-internal import MeshCore
 internal import MeshDaemon
 
 // Where `--data` is the body, it is easily taken for the data directory, which it names in all other commands.

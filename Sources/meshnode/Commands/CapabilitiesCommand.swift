@@ -1,7 +1,6 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
-internal import MeshCore
 internal import MeshDaemon
 internal import MeshSupport
 

@@ -2,7 +2,6 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshClient
-internal import MeshCore
 
 /// Which node a command talks to; for every command but `start`.
 struct ClientOptions: ParsableArguments {

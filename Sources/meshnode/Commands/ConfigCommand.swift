@@ -1,5 +1,4 @@
 internal import ArgumentParser
-internal import MeshCore
 internal import MeshDaemon
 
 struct ConfigCommand: ParsableCommand {

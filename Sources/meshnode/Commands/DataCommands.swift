@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshCore
 internal import MeshDaemon
+internal import MeshRaft
 internal import MeshStorage
 
 /// What lies on the disk of a stopped node.

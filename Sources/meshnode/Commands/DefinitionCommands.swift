@@ -3,7 +3,6 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshClient
-internal import MeshCore
 internal import MeshDaemon
 internal import MeshDocuments
 internal import MeshSupport

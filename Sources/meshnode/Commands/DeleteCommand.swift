@@ -3,6 +3,7 @@ internal import MeshAPI
 internal import MeshClient
 internal import MeshCore
 internal import MeshDaemon
+internal import MeshPlacement
 internal import MeshSupport
 
 struct DeleteCommand: DataDirectoryCommand {

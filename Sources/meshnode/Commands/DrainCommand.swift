@@ -2,8 +2,8 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshClient
-internal import MeshCore
 internal import MeshDocuments
+internal import MeshRaft
 internal import MeshSupport
 
 struct DrainCommand: DataDirectoryCommand {

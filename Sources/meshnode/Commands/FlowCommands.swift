@@ -1,10 +1,10 @@
 internal import ArgumentParser
 internal import MeshAPI
 internal import MeshAgents
-internal import MeshCore
 internal import MeshDaemon
 internal import MeshDocuments
 internal import MeshEngine
+internal import MeshPlacement
 internal import MeshRuns
 
 struct FlowCommand: AsyncParsableCommand {

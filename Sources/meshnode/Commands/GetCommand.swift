@@ -1,6 +1,5 @@
 internal import ArgumentParser
 internal import MeshAPI
-internal import MeshCore
 
 struct KindOption: ParsableArguments {
     @Option(help: ArgumentHelp("The kind of the definitions, such as Actor or Agent.", valueName: "KIND"))

@@ -2,8 +2,9 @@ public import ArgumentParser
 internal import FoundationEssentials
 public import MeshAPI
 internal import MeshClient
-public import MeshCore
+internal import MeshCore
 internal import MeshDocuments
+public import MeshMailboxes
 
 /// What `send` and `call` have in common: a path, a body and how to deliver it.
 struct MessageOptions: ParsableArguments {

@@ -1,6 +1,5 @@
 internal import ArgumentParser
 internal import FoundationEssentials
-internal import MeshCore
 internal import MeshDaemon
 internal import MeshDocuments
 

@@ -3,6 +3,8 @@ internal import MeshAPI
 internal import MeshClient
 internal import MeshCore
 internal import MeshEngine
+internal import MeshMailboxes
+internal import MeshPlacement
 internal import MeshServices
 internal import MeshSupport
 

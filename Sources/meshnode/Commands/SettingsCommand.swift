@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import MeshAPI
 internal import MeshCore
+internal import MeshPlacement
 
 struct SettingsCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(

@@ -1,7 +1,7 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshDaemon
 internal import MeshDocuments
+internal import MeshPlacement
 internal import MeshServing
 internal import MeshWorkspaces
 

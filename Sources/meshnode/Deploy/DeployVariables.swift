@@ -1,6 +1,5 @@
 internal import FoundationEssentials
 internal import MeshAPI
-internal import MeshCore
 
 /// The file that `--env-file` names. It gets a value of the shell only on request, or if it has no other.
 struct DeployVariables {

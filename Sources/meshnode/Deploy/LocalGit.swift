@@ -1,6 +1,6 @@
 internal import FoundationEssentials
-internal import MeshCore
 internal import MeshDaemon
+internal import MeshPlacement
 internal import MeshWorkers
 internal import MeshWorkspaces
 

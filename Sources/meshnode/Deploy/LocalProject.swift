@@ -1,11 +1,11 @@
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshAgents
-internal import MeshCore
 internal import MeshDaemon
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshGateway
+internal import MeshPlacement
 internal import MeshWorkspaces
 
 /// What `meshnode dev` would run in a directory, read for a deploy.

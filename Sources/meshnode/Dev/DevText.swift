@@ -3,6 +3,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshDaemon
+internal import MeshPlacement
 
 /// What `meshnode dev` prints.
 enum DevText {

@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 
 // The report for CI servers and for spreadsheets.
 extension EvalReport {

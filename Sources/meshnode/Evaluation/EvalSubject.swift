@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshClient
-internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
 

@@ -2,7 +2,6 @@ internal import ArgumentParser
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshClient
-internal import MeshCore
 internal import MeshSupport
 
 struct RunsCasesCommand: DataDirectoryCommand {

@@ -1,6 +1,6 @@
 internal import Logging
 internal import MeshAPI
-internal import MeshCore
+internal import MeshMembership
 
 /// An event as the node tells it; what does not belong to its type is not there.
 struct EventRecord: Codable {

@@ -1,5 +1,4 @@
 import MeshAPI
-import MeshCore
 import Testing
 
 @testable import MeshAgents

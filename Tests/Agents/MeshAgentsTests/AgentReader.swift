@@ -1,5 +1,5 @@
 import MeshAPI
-import MeshCore
+import MeshCapabilities
 import MeshDocuments
 
 @testable import MeshAgents

@@ -1,5 +1,4 @@
 import MeshAPI
-import MeshCore
 import MeshModels
 import MeshRuns
 import Testing

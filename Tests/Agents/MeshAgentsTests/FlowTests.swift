@@ -1,5 +1,4 @@
 import MeshAPI
-import MeshCore
 import MeshDocuments
 import MeshRuns
 import Synchronization

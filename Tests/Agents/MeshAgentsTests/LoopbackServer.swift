@@ -1,1 +1,1 @@
-../MeshModelsTests/LoopbackServer.swift
+../../Models/MeshModelsTests/LoopbackServer.swift

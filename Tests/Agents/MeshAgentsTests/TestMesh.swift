@@ -1,6 +1,8 @@
 import Logging
 import MeshAPI
+import MeshCapabilities
 import MeshCore
+import MeshPlacement
 import MeshRuns
 import Synchronization
 import Testing

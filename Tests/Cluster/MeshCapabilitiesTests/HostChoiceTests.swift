@@ -1,4 +1,6 @@
+import MeshCapabilities
 import MeshCore
+import MeshMembership
 import Testing
 
 private func candidate(
@@ -70,8 +72,8 @@ private func choice(
                 == "no member qualifies. n5: gpu.memory.free is 5GiB, at least 24GiB needed. "
                 + "n4: gpu.memory.free is 4GiB, at least 24GiB needed. "
                 + "n3: gpu.memory.free is 3GiB, at least 24GiB needed. 2 more likewise")
-        #expect(try MeshCoreTests.choice([], requires: "has(zone)").missing == "there is no member")
-        let dead = try MeshCoreTests.choice([candidate(1, obstacle: .disowned("no room"))])
+        #expect(try MeshCapabilitiesTests.choice([], requires: "has(zone)").missing == "there is no member")
+        let dead = try MeshCapabilitiesTests.choice([candidate(1, obstacle: .disowned("no room"))])
         #expect(dead.missing == "no member qualifies. n1: it gave the actor back: no room")
     }
 

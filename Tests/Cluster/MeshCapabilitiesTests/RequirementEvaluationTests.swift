@@ -1,4 +1,5 @@
-import MeshCore
+import MeshCapabilities
+import MeshMembership
 import Testing
 
 private let host = MemberFacts(

@@ -1,3 +1,4 @@
+import MeshCapabilities
 import MeshCore
 import Testing
 

@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMembership
 import Testing
 
 @Suite("Membership codec")

@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMembership
 import Testing
 
 /// One node, and datagrams written by hand as a peer would write them.

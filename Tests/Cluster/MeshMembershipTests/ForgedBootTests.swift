@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMembership
 import Testing
 
 /// One member with a key writes in another's name, by malice or because it was restored from a snapshot.

@@ -1,4 +1,4 @@
-import MeshCore
+import MeshMembership
 import Testing
 
 @Suite("Rumor queue")

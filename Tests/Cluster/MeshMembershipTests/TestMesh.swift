@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMembership
 
 /// A few memberships that exchange their effects in virtual time: every packet arrives after one millisecond.
 struct TestMesh {

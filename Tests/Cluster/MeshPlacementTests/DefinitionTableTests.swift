@@ -1,4 +1,8 @@
+import MeshCapabilities
 import MeshCore
+import MeshMailboxes
+import MeshMembership
+import MeshPlacement
 import Testing
 
 private let here = NodeID(high: 0, low: 1)

@@ -1,4 +1,6 @@
 import MeshCore
+import MeshPlacement
+import MeshRaft
 import Testing
 
 private func node(_ number: Int) -> NodeID { NodeID(high: UInt64(number), low: 1) }

@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMailboxes
+import MeshPlacement
 import Testing
 
 @Suite("Named definitions")

@@ -1,4 +1,6 @@
 import MeshCore
+import MeshPlacement
+import MeshRaft
 import Testing
 
 /// A cluster on paper, in which plans are carried out one round after the other: late, in part, and twice.

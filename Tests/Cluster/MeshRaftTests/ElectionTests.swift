@@ -1,4 +1,4 @@
-import MeshCore
+import MeshRaft
 import Testing
 
 @Suite("An election")

@@ -1,4 +1,5 @@
 import MeshCore
+import MeshRaft
 import Testing
 
 @Suite("Heartbeats between nodes")

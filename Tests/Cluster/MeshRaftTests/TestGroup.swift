@@ -1,4 +1,5 @@
 import MeshCore
+import MeshRaft
 
 /// A few replicas of one group, stepped by hand: messages are carried in order, disks sync at once unless told not to.
 struct TestGroup {

@@ -1,5 +1,7 @@
 import MeshAPI
 import MeshCore
+import MeshMailboxes
+import MeshPlacement
 import MeshRuntime
 import Synchronization
 import Testing

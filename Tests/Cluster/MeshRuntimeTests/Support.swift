@@ -1,6 +1,9 @@
 import Foundation
 import MeshAPI
 import MeshCore
+import MeshMailboxes
+import MeshMembership
+import MeshPlacement
 import MeshRuntime
 import Synchronization
 import Testing

@@ -2,6 +2,8 @@ import Foundation
 import Logging
 import MeshAPI
 import MeshCore
+import MeshMailboxes
+import MeshPlacement
 import MeshRuntime
 import MeshStorage
 import Synchronization

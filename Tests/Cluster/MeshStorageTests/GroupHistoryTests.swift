@@ -1,6 +1,7 @@
 import Foundation
 import Glibc
 import MeshCore
+import MeshRaft
 import MeshStorage
 import Synchronization
 import Testing

@@ -1,4 +1,5 @@
 import MeshCore
+import MeshRaft
 import MeshStorage
 
 /// What a disk should hold of one group, and random jobs that change it.

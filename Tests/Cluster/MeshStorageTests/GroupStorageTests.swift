@@ -1,5 +1,6 @@
 import Glibc
 import MeshCore
+import MeshRaft
 import MeshStorage
 import Testing
 

@@ -1,5 +1,6 @@
 import Foundation
 import MeshCore
+import MeshRaft
 import MeshStorage
 import Synchronization
 

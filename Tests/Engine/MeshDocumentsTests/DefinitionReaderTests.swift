@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMembership
+import MeshPlacement
 import Testing
 
 @testable import MeshDocuments

@@ -1,4 +1,6 @@
+import MeshCapabilities
 import MeshCore
+import MeshPlacement
 import Testing
 
 @testable import MeshDocuments

@@ -3,6 +3,9 @@ import Glibc
 import Logging
 import MeshAPI
 import MeshCore
+import MeshMailboxes
+import MeshMembership
+import MeshPlacement
 import Testing
 
 @testable import MeshWorkers

@@ -1,5 +1,6 @@
 import MeshAPI
 import MeshCore
+import MeshMailboxes
 import MeshWorkers
 import Testing
 

@@ -1,6 +1,7 @@
 import Logging
 import MeshAPI
 import MeshCore
+import MeshPlacement
 import MeshWorkers
 import Synchronization
 import Testing

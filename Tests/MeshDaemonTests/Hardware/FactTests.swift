@@ -1,6 +1,6 @@
 import MeshAPI
-import MeshCore
 import MeshDocuments
+import MeshMembership
 import Testing
 
 @testable import MeshDaemon

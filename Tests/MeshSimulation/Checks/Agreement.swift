@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// All live nodes agree, and what they agree on is so: the running nodes are alive in their present boot, with the
 /// incarnation, address, tags and capabilities that each gives itself, and nobody else is.

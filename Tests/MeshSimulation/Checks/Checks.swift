@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// Every invariant, each a type of its own, and the first one that broke.
 public struct Checks: Sendable {

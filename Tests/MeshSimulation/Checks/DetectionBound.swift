@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// A crash is known by every live node within a bound.
 ///

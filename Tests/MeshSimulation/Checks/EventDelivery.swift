@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// No process hears a user event twice, and in a healthy run nobody misses one: what gossip loses, push/pull brings.
 ///

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// In a healthy net no running member is ever called dead; elsewhere such verdicts are counted.
 ///

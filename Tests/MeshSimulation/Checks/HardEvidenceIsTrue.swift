@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// Hard evidence is what it says: no running boot is ever called dead because of it, whatever else goes wrong.
 struct HardEvidenceIsTrue: Sendable {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// What one process believes of a member never goes back in (boot epoch, incarnation).
 struct RecordOrder: Sendable {

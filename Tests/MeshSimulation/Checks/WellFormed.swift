@@ -1,4 +1,4 @@
-internal import MeshCore
+internal import MeshMembership
 
 /// Nodes understand each other: what one encodes another decodes, and a datagram fits where it must.
 struct WellFormed: Sendable {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMailboxes
 
 /// A client of the mesh: one operation at a time, at whatever node, asked again until its outcome is known, asking again
 /// could do it twice, or its timeout is over.

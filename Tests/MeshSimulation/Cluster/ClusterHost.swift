@@ -1,4 +1,8 @@
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshMembership
+internal import MeshPlacement
+internal import MeshRaft
 internal import MeshRuntime
 
 typealias ClusterHost = ReplicaHost<HostDisk, ClusterProcess>
@@ -78,7 +82,7 @@ final class ClusterProcess: PausableProcess {
 
     init(on machine: ClusterHost, at place: Int, _ setup: NodeSetup, random: inout RandomSource) {
         let (id, epoch, count) = (machine.disk.id, machine.disk.bootEpoch, setup.shards)
-        let host = MeshCore.Host(node: id, boot: epoch)
+        let host = MeshMailboxes.Host(node: id, boot: epoch)
         self.place = place
         self.life = machine.lives
         self.boot = Boot(epoch: epoch, nonce: random.next())
@@ -154,7 +158,7 @@ struct NodeSetup: Sendable {
         (self.settings.raft.buggify, self.limits.buggify, self.runtime.buggify) = (buggify, buggify, buggify)
     }
 
-    func makers(for host: MeshCore.Host) -> PartitionShard.Makers {
+    func makers(for host: MeshMailboxes.Host) -> PartitionShard.Makers {
         PartitionShard.Makers(
             state: { PartitionState(partition: $0.partition, rules: self.rules) },
             lead: { group, seed in

@@ -1,4 +1,6 @@
 public import MeshCore
+public import MeshMailboxes
+public import MeshRaft
 internal import MeshRuntime
 
 /// What a run of whole nodes is a function of.

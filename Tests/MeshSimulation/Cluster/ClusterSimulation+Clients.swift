@@ -1,5 +1,6 @@
 internal import HeapModule
 internal import MeshCore
+internal import MeshMailboxes
 internal import MeshRuntime
 
 /// Clients: what they want, whom they ask, and what they make of the answers.

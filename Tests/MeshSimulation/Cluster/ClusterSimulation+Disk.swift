@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 internal import MeshRuntime
 
 /// Jobs of all shards of a host, in the order in which they were handed over, with one fsync at a time.

@@ -1,4 +1,6 @@
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 internal import MeshRuntime
 
 /// What a daemon does around its shards: gives them turns, and does what these want.

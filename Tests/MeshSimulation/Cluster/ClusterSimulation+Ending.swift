@@ -1,4 +1,6 @@
 internal import MeshCore
+internal import MeshPlacement
+internal import MeshRaft
 internal import MeshRuntime
 
 /// The end of a run: what is left, what was processed, and whether what clients saw can have been.

@@ -1,4 +1,7 @@
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshPlacement
+internal import MeshRaft
 internal import MeshRuntime
 
 /// What befalls hosts, processes and disks.

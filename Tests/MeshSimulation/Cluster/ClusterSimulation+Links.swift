@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 internal import MeshRuntime
 
 /// Frames between hosts, as on the wire.

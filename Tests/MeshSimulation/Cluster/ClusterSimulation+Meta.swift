@@ -1,4 +1,7 @@
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshPlacement
+internal import MeshRaft
 internal import MeshRuntime
 
 /// The production meta group and `PlacementController`: who is admitted, where replicas go and who leads them is up to these.

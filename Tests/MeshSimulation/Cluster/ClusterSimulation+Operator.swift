@@ -1,4 +1,6 @@
 internal import MeshCore
+internal import MeshPlacement
+internal import MeshRaft
 internal import MeshRuntime
 
 /// An operator, who says to the meta group what is gone for good, drains nodes, moves replicas, and hands leadership over.

@@ -1,4 +1,8 @@
+internal import MeshCapabilities
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshPlacement
+internal import MeshRaft
 internal import MeshRuntime
 
 /// What nodes say to each other beside consensus, as on the wire.

@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 internal import MeshRuntime
 
 /// Actors that are programs: the production `ActivationPlacer` finds their hosts, where the production `Residences` keep them. Only

@@ -1,4 +1,6 @@
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 internal import MeshRuntime
 
 /// The production routers of a node, one for each shard: whoever has something for one steps it at once, as in the daemon.

@@ -1,4 +1,6 @@
 internal import MeshCore
+internal import MeshPlacement
+internal import MeshRaft
 internal import MeshRuntime
 
 /// The hosts that run with `--no-replicas` at times, and what the checks remember of them.

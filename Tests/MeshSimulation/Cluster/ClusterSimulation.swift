@@ -1,5 +1,6 @@
 internal import HeapModule
 internal import MeshCore
+internal import MeshRaft
 internal import MeshRuntime
 
 /// Whole nodes on one thread in virtual time: the production shards, partitions, meta group, routers, hosts and frames, with clocks,

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshPlacement
 internal import MeshRuntime
 
 /// What one node believes of the members. It stands in for SWIM, which has a simulation of its own, and errs as that does: it is

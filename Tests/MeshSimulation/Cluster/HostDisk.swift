@@ -1,5 +1,6 @@
 internal import DequeModule
 internal import MeshCore
+internal import MeshRaft
 
 /// The disk of a host with all its groups, as `GroupStorage` promises it: one write-ahead log in the order of the jobs, one
 /// fsync for all that waits.

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// The state of one group on a simulated disk: ordered bytes under bytes, with a hash over all of them.
 struct KeyValueStore: DiskMachine {

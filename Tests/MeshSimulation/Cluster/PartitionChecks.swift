@@ -1,4 +1,6 @@
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 
 /// The invariants of partitions that show in what they write, and in the end in what they hold.
 ///

@@ -1,5 +1,7 @@
 internal import MeshAPI
+internal import MeshCapabilities
 internal import MeshCore
+internal import MeshMailboxes
 internal import MeshRuntime
 
 /// Actors that pass a message on, from one to the next, and write down everything that they process, in order: what was

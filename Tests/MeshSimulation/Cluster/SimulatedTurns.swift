@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 internal import MeshRuntime
 
 /// What the actors of a node do with their messages, and how they fail.

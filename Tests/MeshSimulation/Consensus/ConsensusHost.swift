@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 typealias ConsensusHost = ReplicaHost<ConsensusDisk, ConsensusProcess>
 

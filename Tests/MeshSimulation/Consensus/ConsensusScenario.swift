@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 
 /// The kinds of trouble that a run of the consensus simulator can draw. The raw values are the names on the command
 /// line.

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// Clients that write and read registers, and an operator that repairs and rearranges.
 extension ConsensusSimulation {

@@ -1,5 +1,3 @@
-internal import MeshCore
-
 /// Group commit: one fsync at a time for everything that a host has written.
 extension ConsensusSimulation {
     mutating func sync(_ host: Int) {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// What a daemon does around its groups: feeds inputs, performs effects, decides nothing.
 extension ConsensusSimulation {

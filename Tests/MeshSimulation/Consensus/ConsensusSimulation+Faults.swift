@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// What befalls hosts, processes and disks.
 extension ConsensusSimulation: ReplicaSimulation {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// Messages and heartbeats between hosts, encoded as on the wire.
 extension ConsensusSimulation {

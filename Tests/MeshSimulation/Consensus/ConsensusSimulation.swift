@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// Groups of the production `Raft` values on one thread in virtual time.
 ///

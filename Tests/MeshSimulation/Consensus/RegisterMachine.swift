@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// What the simulated groups replicate: a few registers, each with the index of its last write.
 struct RegisterMachine: Hashable, DiskMachine {

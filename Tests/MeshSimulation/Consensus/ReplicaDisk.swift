@@ -1,5 +1,5 @@
 internal import DequeModule
-internal import MeshCore
+internal import MeshRaft
 
 /// What a replica had made durable when that was last written to a file beside its log.
 struct DiskWatermark: Sendable {

@@ -1,5 +1,5 @@
 internal import DequeModule
-internal import MeshCore
+internal import MeshRaft
 
 /// What a group's state looks like on a simulated disk.
 protocol DiskMachine: Sendable {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// What a disk holds of its node's starts, and of those of the others.
 protocol BootDisk: Sendable {

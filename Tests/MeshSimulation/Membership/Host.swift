@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// A machine: power, a clock, a disk, and at most one process.
 public struct Host {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// A mesh that has known itself for long, made without waiting for it.
 extension MembershipSimulation {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// What a daemon does around `Membership`: feeds inputs, performs effects, decides nothing.
 extension MembershipSimulation {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// What befalls hosts and processes.
 extension MembershipSimulation {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// The driver's side of streams: whom to dial, what to tell `Membership`.
 extension MembershipSimulation {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// A mesh of the production `Membership` values on one thread in virtual time.
 ///

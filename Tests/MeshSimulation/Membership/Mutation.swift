@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 
 /// A bug put in on purpose, to prove that the checks find it. For tests only; no command line reaches it.
 public enum Mutation: Hashable, Sendable {

@@ -1,4 +1,5 @@
-public import MeshCore
+internal import MeshCore
+public import MeshMembership
 
 /// What a run of the membership simulator is a function of.
 public struct Scenario: Sendable {

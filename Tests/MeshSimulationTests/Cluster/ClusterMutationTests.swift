@@ -1,4 +1,4 @@
-import MeshCore
+import MeshMailboxes
 import MeshSimulation
 import Testing
 

@@ -1,4 +1,5 @@
 import MeshCore
+import MeshRaft
 import MeshSimulation
 import Testing
 

@@ -1,4 +1,3 @@
-import MeshCore
 import MeshSimulation
 import Testing
 

@@ -1,4 +1,4 @@
-import MeshCore
+import MeshRaft
 import MeshSimulation
 import Testing
 

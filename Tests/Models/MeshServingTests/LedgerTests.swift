@@ -1,5 +1,7 @@
 import MeshAPI
 import MeshCore
+import MeshMailboxes
+import MeshMembership
 import Testing
 
 @testable import MeshServing

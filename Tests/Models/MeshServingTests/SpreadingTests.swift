@@ -1,4 +1,4 @@
-import MeshCore
+import MeshMembership
 import Testing
 
 @testable import MeshServing

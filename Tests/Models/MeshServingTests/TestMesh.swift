@@ -1,6 +1,9 @@
 import MeshAPI
+import MeshCapabilities
 import MeshCore
 import MeshDocuments
+import MeshMembership
+import MeshPlacement
 import Testing
 
 @testable import MeshServing

@@ -2,6 +2,7 @@ internal import Glibc
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshPlacement
 internal import MeshRuntime
 internal import MeshStorage
 internal import MeshTransport

@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import Glibc
 internal import MeshCore
+internal import MeshMailboxes
 internal import MeshRuntime
 internal import MeshTransport
 

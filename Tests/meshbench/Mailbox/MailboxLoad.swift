@@ -2,6 +2,7 @@ internal import CMallocCounter
 internal import Glibc
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
 internal import MeshRuntime
 
 /// Clients that each send one message after the other, and what it cost.

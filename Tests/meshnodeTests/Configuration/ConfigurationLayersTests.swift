@@ -3,6 +3,7 @@ import Logging
 import MeshAPI
 import MeshCore
 import MeshDocuments
+import MeshMembership
 import Testing
 
 @testable import MeshDaemon

@@ -227,7 +227,7 @@ class Observability(TracedCase):
 
     def test_the_openapi_document_has_exactly_the_routes_of_the_daemon(self):
         document = self.get("/openapi.json")
-        self.assertEqual(document.get("x-undocumented"), None, "add these to Sources/C/COpenAPI/openapi.yaml")
+        self.assertEqual(document.get("x-undocumented"), None, "add these to Sources/Base/C/COpenAPI/openapi.yaml")
         operations = {
             f"{method} {path}": operation
             for path, item in document["paths"].items()

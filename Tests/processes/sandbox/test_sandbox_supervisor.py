@@ -10,7 +10,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-SOURCE = Path(__file__).parents[3] / "Sources/MeshSandbox/Supervisor/sandbox_limits.py"
+SOURCE = Path(__file__).parents[3] / "Sources/Agents/MeshSandbox/Supervisor/sandbox_limits.py"
 
 
 class DeletedFiles(unittest.TestCase):

@@ -64,7 +64,7 @@ class QuickList(unittest.TestCase):
 
     def test_an_entry_must_exist(self):
         file = "Tests/processes/support/test_harness.py"
-        self.assertEqual(self.problems([file, f"{file}::Runner", "Tests/MeshCoreTests"]), "")
+        self.assertEqual(self.problems([file, f"{file}::Runner", "Tests/Base/MeshCoreTests"]), "")
         gone = "Tests/processes/support/test_gone.py"
         for entry in f"{file}::Gone", f"{file}::Runner::test_gone", gone, "Tests/GoneTests":
             self.assertIn(f"{entry} does not exist", self.problems([entry]))
@@ -74,7 +74,7 @@ class QuickList(unittest.TestCase):
         for name, entry in {
             "test_an_entry_must_exist": "Tests/processes/support/test_harness.py::QuickList",
             "test_undo.py": "cluster/sdk/python/tests/test_undo.py",
-            "ConversationTests": "Tests/MeshAgentsTests",
+            "ConversationTests": "Tests/Agents/MeshAgentsTests",
         }.items():
             self.assertIn(f"must include {entry}", self.problems([], f"`{name}`"))
             self.assertEqual(self.problems([entry], f"`{name}`"), "")

@@ -1,6 +1,7 @@
 import MeshAPI
 import MeshCore
 import MeshModels
+import MeshPlacement
 import MeshRuns
 
 @testable import MeshAgents

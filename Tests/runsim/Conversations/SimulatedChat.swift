@@ -1,5 +1,4 @@
 import MeshAPI
-import MeshCore
 import MeshRuns
 
 /// One execution of a worker's function that returns `ctx.chat` with `tools_of`, `history`, `steer` and two tools of its own.

@@ -1,5 +1,4 @@
 import MeshAPI
-import MeshCore
 import MeshRuns
 
 @testable import MeshEngine

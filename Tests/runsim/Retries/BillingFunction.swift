@@ -1,5 +1,4 @@
 import MeshAPI
-import MeshCore
 import MeshRuns
 
 /// The function of one of the agents `billing`, `batch` and `order`.

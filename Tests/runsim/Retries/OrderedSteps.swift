@@ -1,5 +1,4 @@
 import MeshAPI
-import MeshCore
 import MeshRuns
 
 /// The SDK's part of one execution. It hands out outcomes one at a time in the journal's order, and holds new requests

@@ -1,7 +1,7 @@
 package import MeshAPI
-package import MeshCore
 internal import MeshEngine
 internal import MeshModels
+package import MeshPlacement
 
 /// The parts of an applied definition that its team may keep, although only an admin may write them.
 ///

@@ -1,9 +1,11 @@
 package import MeshAPI
-package import MeshCore
+internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshKnowledge
+internal import MeshMembership
 internal import MeshModels
+package import MeshPlacement
 
 /// Finds and checks the `${secret:NAME}` in definitions.
 package enum SecretUses {

@@ -1,9 +1,9 @@
 internal import MeshAPI
 internal import MeshAstromesh
-package import MeshCore
 package import MeshEngine
 internal import MeshKnowledge
 internal import MeshModels
+package import MeshPlacement
 internal import MeshRuns
 
 /// Checks the definitions that a caller with a namespace applies, and makes them that namespace's.

@@ -1,10 +1,10 @@
 internal import MeshAPI
 internal import MeshAstromesh
-public import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshKnowledge
 internal import MeshModels
+public import MeshPlacement
 internal import MeshRuns
 
 extension AgentDefinitions {

@@ -4,6 +4,7 @@ public import MeshCore
 public import MeshDocuments
 public import MeshEngine
 internal import MeshKnowledge
+public import MeshPlacement
 
 /// Reads definition files that may contain agents, and checks the agents against each other.
 public enum AgentDefinitions {

@@ -1,9 +1,9 @@
 internal import MeshAPI
 internal import MeshAstromesh
-internal import MeshCore
 internal import MeshEngine
 internal import MeshKnowledge
 internal import MeshModels
+internal import MeshPlacement
 internal import MeshWorkers
 
 // What a definition refers to and cannot find. `known` has the mesh's definitions by their keys.

@@ -1,7 +1,7 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshEngine
 internal import MeshModels
+internal import MeshPlacement
 
 /// Tells `apply` where a limit on money meets a model without a price, whose calls count as free.
 ///

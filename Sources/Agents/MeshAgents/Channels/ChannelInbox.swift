@@ -1,8 +1,9 @@
 internal import MeshAPI
-package import MeshCore
+internal import MeshCore
 internal import MeshDocuments
 public import MeshEngine
 internal import MeshModels
+package import MeshPlacement
 internal import MeshRuns
 internal import MeshStore
 

@@ -2,6 +2,7 @@ internal import Logging
 package import MeshAPI
 package import MeshCore
 internal import MeshEngine
+package import MeshPlacement
 internal import Synchronization
 
 /// Why a channel gets no events, or cannot answer them.

@@ -3,6 +3,7 @@ internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
 internal import MeshModels
+internal import MeshPlacement
 internal import MeshRuns
 internal import MeshStore
 

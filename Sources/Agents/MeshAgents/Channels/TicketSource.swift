@@ -2,6 +2,7 @@ internal import MeshAPI
 package import MeshCore
 package import MeshEngine
 internal import MeshModels
+package import MeshPlacement
 internal import MeshRuns
 internal import MeshSandbox
 package import MeshStore

@@ -1,6 +1,5 @@
 internal import CSodium
 internal import MeshAPI
-internal import MeshCore
 
 /// The signatures in a request's headers, in the scheme of its sender. All but GitLab's token use HMAC-SHA256.
 package struct WebhookSignature {

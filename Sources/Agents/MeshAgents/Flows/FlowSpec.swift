@@ -1,8 +1,9 @@
 public import MeshAPI
 package import MeshAstromesh
-public import MeshCore
+internal import MeshCore
 public import MeshDocuments
 public import MeshEngine
+public import MeshPlacement
 public import MeshRuns
 
 /// A definition of `kind: Flow`, or Astromesh's `kind: Workflow`.

@@ -2,6 +2,7 @@ public import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 public import MeshKnowledge
+internal import MeshPlacement
 internal import MeshStore
 
 /// What needs an agent's definition, or the state of tools.

@@ -1,4 +1,4 @@
-package import MeshCore
+package import MeshPlacement
 
 extension ActorDefinition {
     /// Whether it is an agent with a tool that runs in the sandbox.

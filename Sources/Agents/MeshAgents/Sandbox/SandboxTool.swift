@@ -3,6 +3,7 @@ internal import MeshCore
 internal import MeshDocuments
 package import MeshEngine
 internal import MeshModels
+internal import MeshPlacement
 internal import MeshRuns
 internal import MeshSandbox
 internal import MeshWorkers

@@ -2,6 +2,7 @@ package import MeshAPI
 package import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
+package import MeshPlacement
 internal import MeshRuns
 internal import MeshStore
 package import MeshWorkspaces

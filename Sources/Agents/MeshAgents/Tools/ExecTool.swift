@@ -1,9 +1,10 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshKnowledge
+internal import MeshMembership
 package import MeshModels
+internal import MeshPlacement
 internal import MeshRuns
 package import MeshWorkers
 

@@ -1,9 +1,9 @@
 internal import FoundationEssentials
 internal import Glibc
 internal import MeshAPI
-internal import MeshCore
 internal import MeshKnowledge
 internal import MeshModels
+internal import MeshPlacement
 internal import MeshRuns
 internal import MeshServices
 internal import MeshWorkspaces

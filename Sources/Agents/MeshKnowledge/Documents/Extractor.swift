@@ -1,6 +1,8 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMembership
 internal import MeshModels
+internal import MeshPlacement
 internal import MeshSupport
 package import MeshWorkers
 internal import Synchronization

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
+internal import MeshPlacement
 package import MeshRuns
 internal import MeshStore
 

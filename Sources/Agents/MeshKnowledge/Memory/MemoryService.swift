@@ -1,5 +1,4 @@
 public import MeshAPI
-internal import MeshCore
 internal import MeshEngine
 public import MeshModels
 package import MeshStore

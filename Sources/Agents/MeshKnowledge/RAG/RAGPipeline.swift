@@ -2,6 +2,7 @@ public import MeshAPI
 package import MeshCore
 internal import MeshEngine
 internal import MeshModels
+internal import MeshPlacement
 internal import MeshRuns
 internal import MeshServices
 internal import MeshStore

@@ -1,7 +1,8 @@
 internal import MeshAPI
-public import MeshCore
+internal import MeshCore
 public import MeshDocuments
 package import MeshModels
+public import MeshPlacement
 internal import MeshRuns
 
 /// A definition of `kind: RAGPipeline`.

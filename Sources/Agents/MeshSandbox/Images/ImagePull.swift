@@ -1,7 +1,9 @@
 internal import Glibc
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMembership
 internal import MeshModels
+internal import MeshPlacement
 internal import MeshRuns
 internal import MeshSupport
 package import MeshWorkers

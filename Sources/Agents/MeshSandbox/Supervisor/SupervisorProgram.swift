@@ -1,5 +1,6 @@
 internal import MeshAPI
-internal import MeshCore
+internal import MeshMembership
+internal import MeshPlacement
 internal import MeshRuns
 
 /// The sandbox's supervisor as a command line. Its modules are arguments, so that it needs no file on the node.

@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 package import MeshEngine
 package import MeshRuns
 

@@ -1,7 +1,9 @@
 internal import Logging
 package import MeshAPI
+internal import MeshCapabilities
 internal import MeshCore
 package import MeshEngine
+internal import MeshMailboxes
 internal import MeshStore
 
 /// The actor that starts the runs of one schedule. It has no state, and a repeated request finds the run that it started.

@@ -1,6 +1,7 @@
-package import MeshCore
+internal import MeshCore
 internal import MeshDocuments
 package import MeshEngine
+package import MeshPlacement
 internal import MeshStore
 internal import MeshSupport
 

@@ -1,6 +1,7 @@
 internal import MeshAPI
-package import MeshCore
+internal import MeshCore
 package import MeshEngine
+package import MeshPlacement
 internal import MeshRuns
 internal import MeshStore
 package import MeshWorkspaces

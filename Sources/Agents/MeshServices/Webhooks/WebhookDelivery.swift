@@ -1,8 +1,10 @@
 internal import AsyncHTTPClient
 internal import Logging
 package import MeshAPI
+internal import MeshCapabilities
 internal import MeshCore
 package import MeshEngine
+internal import MeshMailboxes
 internal import MeshRuns
 internal import MeshStore
 internal import MeshSupport

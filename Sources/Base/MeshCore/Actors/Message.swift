@@ -40,7 +40,7 @@ extension Message {
     }
 
     /// The number of bytes that `encoded()` returns.
-    var encodedByteCount: Int {
+    package var encodedByteCount: Int {
         2 + 16 + (self.deadline == nil ? 0 : 8) + (self.idempotency == nil ? 0 : 16) + 2 + self.sender.utf8.count
             + 4 + self.body.count
     }
@@ -51,7 +51,7 @@ extension Message {
         try reader.end()
     }
 
-    func write(to writer: inout WireWriter, body: some Collection<UInt8>) {
+    public func write(to writer: inout WireWriter, body: some Collection<UInt8>) {
         writer.write(Self.formatVersion)
         writer.write((self.deadline == nil ? 0 : 1) | (self.idempotency == nil ? 0 : 2) as UInt8)
         writer.write(self.id)
@@ -61,7 +61,7 @@ extension Message {
         writer.write(bytes: body)
     }
 
-    static func read(from reader: inout WireReader) throws(WireError) -> Message {
+    package static func read(from reader: inout WireReader) throws(WireError) -> Message {
         let start = reader.offset
         guard try reader.read(UInt8.self) == Self.formatVersion else {
             throw WireError(.unsupportedVersion, at: start)

@@ -6,7 +6,7 @@ public enum Outcome: Hashable, Sendable {
 
 // On the wire and on disk: kind, then the reply, or code, message, hint, accepted, retry-after in milliseconds.
 extension Outcome {
-    static let textBytesMax = 4096
+    package static let textBytesMax = 4096
 
     public func write(to writer: inout WireWriter) {
         switch self {

@@ -18,7 +18,7 @@ public struct PathPattern: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    var isReserved: Bool { self.segments.first == .literal("meshnode") }
+    package var isReserved: Bool { self.segments.first == .literal("meshnode") }
 
     /// Number of literal segments before the first placeholder; the longest wins among patterns that match.
     public var literalPrefix: Int {
@@ -69,7 +69,7 @@ public struct PathPattern: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// What it matches, whatever its placeholders are called: patterns of one shape match the same paths.
-    var shape: [String?] {
+    package var shape: [String?] {
         self.segments.map { segment in
             if case .literal(let text) = segment { text } else { nil }
         }
@@ -84,7 +84,7 @@ public struct PathPattern: Hashable, Sendable, CustomStringConvertible {
     public func matches(_ path: ActorPath) -> Bool { self.matches(path.segments) }
 
     /// The segments of a path, for whoever tries several patterns on it.
-    func matches(_ parts: [Substring]) -> Bool {
+    package func matches(_ parts: [Substring]) -> Bool {
         guard parts.count == self.segments.count else { return false }
         return zip(parts, self.segments).allSatisfy { part, segment in
             if case .literal(let text) = segment { part == text } else { true }

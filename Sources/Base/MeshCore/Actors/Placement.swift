@@ -75,7 +75,7 @@ public struct Placement: Hashable, Sendable {
         }
     }
 
-    func score(_ partition: Partition, _ node: NodeID) -> UInt64 {
+    public func score(_ partition: Partition, _ node: NodeID) -> UInt64 {
         sipHash24(words: node.high, node.low, key: (self.key.0 ^ UInt64(partition.index), self.key.1))
     }
 }

@@ -19,7 +19,7 @@ extension Boot {
     /// Nobody misses so many starts of one node.
     public static let epochStepMax: UInt64 = 1 << 20
 
-    static func isPlausible(_ next: UInt64, after known: UInt64) -> Bool {
+    public static func isPlausible(_ next: UInt64, after known: UInt64) -> Bool {
         next <= known || next - known <= self.epochStepMax
     }
 }

@@ -1,4 +1,6 @@
 public import MeshCore
+public import MeshMailboxes
+public import MeshPlacement
 
 /// Runs the turns of one activation, one at a time.
 public protocol ActorHandler: Sendable {

@@ -1,4 +1,5 @@
 public import MeshCore
+internal import MeshMailboxes
 
 // What a turn shall send and which timers it sets, as JSON (docs/guides/actors.md, docs/reference/http.md).
 

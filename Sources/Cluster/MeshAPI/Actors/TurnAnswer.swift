@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshMailboxes
 
 /// What a turn answered: its reply, and what shall happen when it is committed. All of it does, or nothing.
 public struct TurnAnswer: Hashable, Sendable {

@@ -1,5 +1,5 @@
 public import Logging
-public import MeshCore
+public import MeshMembership
 
 /// The kinds of event that a reader can choose. The names are those of the API.
 public enum EventKind: String, Sendable, CaseIterable { case membership, definitions, user, logs }

@@ -1,4 +1,5 @@
-package import MeshCore
+internal import MeshCore
+package import MeshPlacement
 
 /// A secret in the table of definitions, which every node has in memory. A stored format.
 ///

@@ -1,5 +1,5 @@
 internal import Logging
-internal import MeshCore
+internal import MeshMembership
 
 /// A record of the log as a line, without its end: what the daemon writes and what `meshnode logs` shows.
 ///

@@ -1,7 +1,8 @@
 // What `meshnode deadletters` shows. The names are those of the JSON, which is snake_case.
 // swift-format-ignore-file: AlwaysUseLowerCamelCase
 
-public import MeshCore
+internal import MeshCore
+public import MeshMailboxes
 
 public struct DeadLetterView: Codable, Sendable {
     /// Partition and number, such as `17-3`.

@@ -2,6 +2,7 @@
 // swift-format-ignore-file: AlwaysUseLowerCamelCase
 
 public import MeshCore
+public import MeshPlacement
 
 public struct DrainView: Codable, Sendable {
     public var id: String

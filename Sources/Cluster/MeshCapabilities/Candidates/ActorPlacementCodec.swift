@@ -1,8 +1,10 @@
+package import MeshCore
+
 // The requirement, empty if there is none, then how many preferences, and for each its weight and its condition. Requirements
 // are canonical text, so that equal definitions are equal bytes.
 
 extension WireWriter {
-    mutating func write(_ placement: ActorPlacement) {
+    package mutating func write(_ placement: ActorPlacement) {
         self.write(text: placement.requires?.description ?? "")
         self.write(UInt8(placement.prefers.count))
         for preference in placement.prefers {
@@ -13,7 +15,7 @@ extension WireWriter {
 }
 
 extension WireReader {
-    mutating func actorPlacement() throws(WireError) -> ActorPlacement {
+    package mutating func actorPlacement() throws(WireError) -> ActorPlacement {
         var placement = ActorPlacement(requires: try self.requirement())
         let place = self.offset
         let count = Int(try self.read(UInt8.self))

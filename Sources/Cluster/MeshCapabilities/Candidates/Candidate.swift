@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshMembership
+
 /// A member as a host of an activation, as the leader that places it sees the member now.
 public struct Candidate: Sendable {
     /// Why nothing may begin there, whatever it advertises.

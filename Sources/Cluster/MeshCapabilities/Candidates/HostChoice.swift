@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// Where an activation goes, and what was thought of every member: what `explain` shows.
 public struct HostChoice: Hashable, Sendable {
     public struct Judgement: Hashable, Sendable {

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// One reason to place an activation on one member rather than on another.
 ///
 /// Whatever else will count (a model already loaded, the same prefix as before) is another criterion.

@@ -1,3 +1,6 @@
+internal import MeshCore
+public import MeshMembership
+
 /// What a member says of itself today and what is measured of it, under the names that requirements use.
 public struct MemberFacts: Sendable {
     public var name: String

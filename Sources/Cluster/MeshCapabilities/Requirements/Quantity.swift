@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// An exact amount: `24GiB`, `12.5%`, `20ms`, `1.5`.
 ///
 /// Requirements decide where actors run, and every member must decide alike, so a fraction is a fixed-point number and

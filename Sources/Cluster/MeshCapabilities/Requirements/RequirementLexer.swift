@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// One word of a requirement and where it stands.
 struct RequirementToken {
     enum Kind: Hashable {

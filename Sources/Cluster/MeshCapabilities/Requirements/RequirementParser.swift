@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Words to a requirement, by recursive descent:
 ///
 ///     any        = all { "||" all }

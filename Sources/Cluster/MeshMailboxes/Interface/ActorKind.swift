@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What a lead must know of the kind of an actor to run its turns.
 public struct ActorKind: Hashable, Sendable {
     /// Its turns are short, do not wait and touch nothing outside of the mesh, so they run where the leader runs, and before

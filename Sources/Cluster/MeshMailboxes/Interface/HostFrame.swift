@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What the leader of a partition and a host of its activations say to each other, on two nodes.
 ///
 /// Any of it may get lost: a leader asks again for a place that it hears nothing of, and for a turn (`check`); a host keeps its

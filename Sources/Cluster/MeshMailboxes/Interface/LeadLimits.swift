@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// Where the memory, the queues and the timeout of a lead end.
 public struct LeadLimits: Sendable {
     /// Messages waiting in the partition, those under way to the log included.

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What the lead of a partition has counted since its replica began here; it only goes up.
 public struct LeadTally: Hashable, Sendable {
     /// Messages taken into a mailbox, or in hand if they are ephemeral.

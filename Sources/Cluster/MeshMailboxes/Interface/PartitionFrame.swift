@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What one node says to another about a partition that either of them leads.
 ///
 /// The number of a request travels beside it, as the correlation of its frame, and comes back with the answer.

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What comes to a partition's lead from elsewhere in its node.
 public enum PartitionRequest: Sendable {
     case message(MessageRequest)

@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshRaft
+
 /// One life of a node, as a place where activations run.
 public struct Host: Hashable, Sendable {
     public var node: NodeID

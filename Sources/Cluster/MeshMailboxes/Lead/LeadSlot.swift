@@ -1,4 +1,5 @@
 internal import DequeModule
+internal import MeshCore
 
 /// A message that was taken from a client and is not in the log yet.
 ///

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Something to be committed, and what the lead has to remember until it is.
 enum LeadWork: Sendable {
     case enqueue(Arrival, failure: PendingFailure?)

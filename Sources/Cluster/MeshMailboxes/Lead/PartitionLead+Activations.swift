@@ -1,4 +1,6 @@
 internal import DequeModule
+internal import MeshCore
+internal import MeshRaft
 
 // The life of an activation: find a host, read the actor's state, have it granted, and end it.
 extension PartitionLead {

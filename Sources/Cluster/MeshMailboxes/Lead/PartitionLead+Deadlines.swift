@@ -1,4 +1,6 @@
 internal import DequeModule
+internal import MeshCore
+internal import MeshRaft
 
 // Messages whose deadline passes before their turn, and what becomes of their idempotency keys (docs/internals/partitions.md).
 extension PartitionLead {

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 extension PartitionLead: CustomStringConvertible {
     /// For people who look for what is wrong: what it waits for, and each actor that has something to wait for.
     public var description: String {

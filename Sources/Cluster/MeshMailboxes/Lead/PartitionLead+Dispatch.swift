@@ -1,4 +1,6 @@
 internal import DequeModule
+internal import MeshCore
+internal import MeshRaft
 
 // Which actor gets the next turn, and what that turn is about.
 extension PartitionLead {

@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 /// The deletion of one actor, which runs no turn meanwhile.
 ///
 /// It takes several log entries, because a mailbox may be larger than memory. The state goes last: after an interruption,

@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 // Turns that failed: tried again, given up, or answered with the error, as the policy of the kind says.
 extension PartitionLead {
     mutating func failed(

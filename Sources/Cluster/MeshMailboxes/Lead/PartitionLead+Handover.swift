@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 // Carries out the duties of the lead's `Handover`.
 extension PartitionLead {
     /// A message that expires this soon may be expired before the next leader orders its turn.

@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 // What hosts say of themselves and of the turns they run, and what their silence says.
 extension PartitionLead {
     mutating func disowned(_ id: ActivationID, into effects: inout Effects) {

@@ -1,3 +1,6 @@
+internal import MeshCore
+public import MeshRaft
+
 // From the lead to the log: the gathered commands are proposed as one entry.
 extension PartitionLead {
     public var hasGathered: Bool { !self.listed.isEmpty || self.entries.isDue }

@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 // Messages between partitions: the lead's connection to its `Outbox`, and the receiving side, which needs no state.
 extension PartitionLead {
     // MARK: Sending

@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 // From the log to the lead: what became of an entry is told to who waits for it.
 extension PartitionLead {
     mutating func applied(

@@ -1,4 +1,6 @@
 internal import DequeModule
+internal import MeshCore
+internal import MeshRaft
 
 // Turns that only read. Their replies wait until what they saw is committed, and this leader is confirmed.
 extension PartitionLead {

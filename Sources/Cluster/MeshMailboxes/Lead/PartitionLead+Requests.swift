@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 // Admission: what a request must fulfil before anything is done for it. Limits are checked here, against what is applied
 // and what is under way together, for applying an entry refuses nothing but duplicates and stale turns.
 extension PartitionLead {

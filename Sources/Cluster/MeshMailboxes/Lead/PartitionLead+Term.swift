@@ -1,4 +1,6 @@
 internal import DequeModule
+public import MeshCore
+internal import MeshRaft
 
 /// Actors with waiting messages when a leader begins, in the order in which it looks at them.
 struct RecoveryCursor: Sendable {

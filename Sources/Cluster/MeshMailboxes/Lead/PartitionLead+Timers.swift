@@ -1,3 +1,5 @@
+internal import MeshCore
+
 // Connects the lead to its `TimerWatch`.
 extension PartitionLead {
     var mayFireTimers: Bool { self.mayBeginTurns && !self.kinds.isPaused }

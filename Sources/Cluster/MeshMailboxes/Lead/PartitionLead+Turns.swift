@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 // What becomes of a turn that was run: a proposal, or a reply that leaves no trace.
 extension PartitionLead {
     mutating func reported(

@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshRaft
+
 /// What the leader of a partition knows and does beside the replicated state: it admits messages, has turns run, and
 /// answers.
 ///

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// How long to wait before another attempt.
 ///
 /// In whole milliseconds and thousandths, without floating point, so that whoever computes it gets the same.

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What becomes of a message whose turn failed: the first rule that matches the failure decides, and behind the rules of
 /// a definition stand those of `standard`.
 ///

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// A date of the Gregorian calendar, and seconds since 1970 in the time of some place.
 ///
 /// The arithmetic of days is Howard Hinnant's (chrono-Compatible Low-Level Date Algorithms): a year that begins in March

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// A cron expression: which seconds, minutes, hours, days, months and days of the week.
 ///
 /// If both the day of the month and the day of the week are restricted, either is enough, as in crontab(5). When clocks

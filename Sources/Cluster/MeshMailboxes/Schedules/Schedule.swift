@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// When something that is to happen by itself happens: a delayed message, a reminder, a periodic one.
 ///
 /// Wall-clock times in milliseconds since 1970. Which occurrence comes next is computed by whoever proposes it, and the

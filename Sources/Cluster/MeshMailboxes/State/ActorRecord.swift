@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What a partition knows of one actor: everything but its messages, its values and its timers.
 public struct ActorRecord: Hashable, Sendable {
     /// The activation that may commit.

@@ -1,4 +1,5 @@
 internal import DequeModule
+internal import MeshCore
 
 /// The actors that are in memory: all with waiting messages, those that the batch at hand is about, and some that were used
 /// not long ago.

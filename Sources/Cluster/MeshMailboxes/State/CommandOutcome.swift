@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshRaft
+
 /// What became of one log entry.
 public struct EntryOutcome: Hashable, Sendable {
     public enum Result: Hashable, Sendable {

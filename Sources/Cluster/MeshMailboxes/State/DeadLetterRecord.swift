@@ -1,4 +1,5 @@
 internal import DequeModule
+public import MeshCore
 
 /// A message that was given up, and why. Its body, an `Envelope`, lies apart, so that a list of them costs little.
 public struct DeadLetterRecord: Hashable, Sendable {

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// A message with what the mesh has to know to bring it there and to bring its answer back.
 public struct Envelope: Hashable, Sendable {
     /// What a message is to the actor that gets it.

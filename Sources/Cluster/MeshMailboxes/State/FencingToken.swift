@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshRaft
+
 /// What lets an activation commit: the place of its grant in the log (Kleppmann 2016, "fencing tokens").
 ///
 /// An actor has at most one current token, and each grant's is greater than all before it: the log only grows, and where a

@@ -1,4 +1,5 @@
 internal import DequeModule
+public import MeshCore
 
 /// What an idempotency key stands for.
 public struct IdempotencyRecord: Hashable, Sendable {

@@ -1,4 +1,5 @@
 internal import DequeModule
+internal import MeshCore
 
 /// The index of the replies that are too long for the records of their idempotency keys.
 ///

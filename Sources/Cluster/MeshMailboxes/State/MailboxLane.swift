@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Which messages of one priority wait in a mailbox: those in `head ..< next` that are in no gap.
 ///
 /// Almost always they are consumed in order, and there are no gaps; so it takes a few words, however many wait.

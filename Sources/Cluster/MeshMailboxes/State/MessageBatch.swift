@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// Several messages of one sender to one actor that enter its mailbox together: next to each other, all or none.
 ///
 /// On its way a batch is one message, whose body holds theirs: it is routed, committed, acknowledged and repeated as one. The

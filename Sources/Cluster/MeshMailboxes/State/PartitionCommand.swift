@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshRaft
+
 /// What the leader of a partition may ask of its state. One log entry holds a batch of them.
 ///
 /// A command is a proposal: what it found to be true is checked again when it is applied, and its `CommandOutcome` says

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// How a partition lies in storage, under the keys of its group.
 ///
 /// The first byte says what it is. A path has no zero byte, so `path 0 rest` keeps what belongs to one actor together, and

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// The numbers that applying depends on. All replicas must have the same, so a change is a new version of log entries; they
 /// are no settings of a node.
 public struct PartitionRules: Sendable {

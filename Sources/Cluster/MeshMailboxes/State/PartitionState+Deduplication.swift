@@ -1,3 +1,5 @@
+internal import MeshCore
+
 // Who asks twice is answered twice, and applied once: sessions for programs, idempotency keys for people.
 extension PartitionState {
     // MARK: Sessions

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 // Messages come in: from clients, who may repeat themselves, and from all other places, which have seen to that.
 extension PartitionState {
     /// Also what a turn needs that consumes the message at once; nil if it is not in the mailbox.

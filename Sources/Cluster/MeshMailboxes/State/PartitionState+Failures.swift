@@ -1,3 +1,5 @@
+internal import MeshCore
+
 // Messages that could not be processed: tried again, given up, or too late.
 extension PartitionState {
     mutating func fail(_ failure: Failure, of entry: inout AppliedEntry) -> CommandOutcome {

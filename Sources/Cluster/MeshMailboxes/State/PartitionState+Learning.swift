@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshRaft
+
 // What is in memory, and what has to be read before entries can be applied.
 extension PartitionState {
     /// All but the values under these keys is on the disk only.

@@ -1,3 +1,5 @@
+internal import MeshRaft
+
 // From partition to partition: each message gets a number when the turn that sends it is applied, and is taken once.
 extension PartitionState {
     /// The numbers of those that go to other partitions. The others are in their mailboxes now.

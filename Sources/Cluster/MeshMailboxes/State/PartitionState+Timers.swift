@@ -1,3 +1,5 @@
+internal import MeshCore
+
 // Timers are armed by turns and by messages that have to wait, and fire by entries, for applying knows no clock.
 extension PartitionState {
     mutating func apply(_ change: TimerChange, of path: ActorPath, entry: inout AppliedEntry) {

@@ -1,3 +1,5 @@
+public import MeshCore
+
 // One activation commits: grants give the right to, turns use it.
 extension PartitionState {
     // MARK: Grants

@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshRaft
+
 /// The replicated state of one partition: mailboxes, actors' state, grants, outbox, deduplication, timers, dead letters.
 ///
 /// It changes only by applying entries, on every replica alike. Applying refuses duplicates and stale turns, nothing else:

@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshRaft
+
 /// Sums and counters of a partition, exact after every entry.
 public struct PartitionTotals: Hashable, Sendable {
     /// The last entry whose changes these are.

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Values by path, each changed where it is.
 ///
 /// A dictionary hashes a key with every access, and moves a value out and back to change it. Here what happens in a row is

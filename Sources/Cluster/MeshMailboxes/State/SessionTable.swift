@@ -1,4 +1,5 @@
 internal import HeapModule
+internal import MeshCore
 
 /// Clients' sessions (Ongaro 2014, §6.3): the highest request of each that was applied.
 ///

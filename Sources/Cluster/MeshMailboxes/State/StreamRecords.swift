@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// The numbers of the messages to one other partition. They are given when a turn is applied, so there are no gaps.
 public struct OutboxStream: Hashable, Sendable {
     /// Which numbering this is; a partition that lost its own begins another.

@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshRaft
+
 /// A timer that is armed.
 public struct TimerRecord: Hashable, Sendable {
     public enum Content: Hashable, Sendable {

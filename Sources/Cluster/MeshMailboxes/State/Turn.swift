@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What one turn of an activation did. It takes effect whole or not at all.
 public struct Turn: Hashable, Sendable {
     /// By which right it commits.

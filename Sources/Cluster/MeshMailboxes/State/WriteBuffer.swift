@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 /// A value as it lies on the disk.
 protocol StoredRecord {
     init(decoding bytes: [UInt8]) throws(WireError)

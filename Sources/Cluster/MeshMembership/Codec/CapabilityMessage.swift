@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// One dynamic field of a member, ordered by its owner's own count of changes.
 public struct CapabilityField: Hashable, Sendable {
     public static let keyBytesMax = 64

@@ -1,3 +1,5 @@
+public import MeshCore
+
 extension UserEvent {
     public static let nameBytesMax = 64
 

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// All that a node believes and all recent events, in two words; equal on nodes that agree.
 struct Summary: Equatable, Sendable {
     var members: UInt64

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// Name, zone, version and tags as one run of bytes, at most `MemberDescription.labelBytesMax`.
 struct Labels: Hashable, Sendable {
     var name: String

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What nodes believe of incarnations: one member's slip must not use up the numbers another has to refute with.
 public enum Incarnation {
     /// No boot gets there by honest changes.

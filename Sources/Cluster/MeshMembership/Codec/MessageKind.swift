@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// The first byte of every message, on the wire. Messages follow each other without padding to the end of a packet.
 public enum MessageKind: UInt8, Sendable, CaseIterable {
     // In datagrams only.

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// What every datagram begins with, inside the encrypt.
 public struct PacketHeader: Hashable, Sendable {
     public static let byteCount = 1 + 16 + 8 + 8 + 8

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// Are you there, `target`? Whoever else lives at that address now must not answer.
 public struct Ping: Hashable, Sendable {
     public static let byteCount = 1 + 4 + 16

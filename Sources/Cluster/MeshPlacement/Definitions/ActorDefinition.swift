@@ -1,3 +1,8 @@
+public import MeshCapabilities
+public import MeshCore
+public import MeshMailboxes
+public import MeshMembership
+
 /// What an operator applied: which paths exist and what answers there.
 public struct ActorDefinition: Hashable, Sendable {
     public struct Exec: Hashable, Sendable {

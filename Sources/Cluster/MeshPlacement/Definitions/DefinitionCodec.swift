@@ -1,3 +1,8 @@
+internal import MeshCapabilities
+public import MeshCore
+internal import MeshMailboxes
+internal import MeshMembership
+
 // Name, version, origin, kind (0 deleted, 1 exec, 2 exec with sections), then for a definition: path, mailbox limit,
 // source; then for exec: command, timeout in milliseconds, environment, directory; then the sections: how many, and for
 // each its tag and its bytes. Kinds 3 and 4 are 1 and 2 for a named handler, which has its kind and its spec.

@@ -1,3 +1,8 @@
+internal import MeshCapabilities
+public import MeshCore
+internal import MeshMailboxes
+internal import MeshMembership
+
 /// A definition at a version, or the trace of its deletion.
 ///
 /// If two entries share a name, the higher (version, origin) wins on every member, regardless of arrival order.

@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// A member as the meta group knows it: by its NodeID, and never by what gossip says.
 public struct AdmittedMember: Hashable, Sendable {
     public enum Standing: Hashable, Sendable {

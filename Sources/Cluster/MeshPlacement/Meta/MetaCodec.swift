@@ -1,3 +1,6 @@
+public import MeshCore
+internal import MeshRaft
+
 // An entry: version (1), the proposer's clock, the number of commands, and each command behind its kind.
 
 extension MetaEntry {
@@ -76,7 +79,7 @@ extension WireWriter {
             self.write(UInt8(count))
         case .setReplaceAfter(let duration):
             self.write(11 as UInt8)
-            self.write(UInt64(duration.milliseconds))
+            self.write(UInt64(duration.nanoseconds / 1_000_000))
         case .raiseVersion(let version):
             self.write(12 as UInt8)
             self.write(version)

@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshRaft
+
 /// A change of the mesh as a whole; one entry of the meta group holds several.
 public enum MetaCommand: Hashable, Sendable {
     /// The first of all: how many partitions there are, for ever, and who holds them at first.

@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 /// How the state of the meta group lies on disk: a record for each member, partition, definition and event, and one for the
 /// rest. All are in memory, too.
 enum MetaRecord {
@@ -38,7 +41,7 @@ extension WireWriter {
     mutating func write(_ record: MeshRecord) {
         self.write(UInt16(record.partitions))
         self.write(UInt8(record.settings.replicas))
-        self.write(UInt64(record.settings.replaceAfter.milliseconds))
+        self.write(UInt64(record.settings.replaceAfter.nanoseconds / 1_000_000))
         self.write(record.entryVersion)
         self.write(record.version)
         self.write(record.events)

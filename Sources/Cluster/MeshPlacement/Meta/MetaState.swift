@@ -1,3 +1,7 @@
+internal import MeshCapabilities
+public import MeshCore
+public import MeshRaft
+
 /// What group 0, the meta group, replicates: who is a member, where each partition shall be, what is defined and set.
 ///
 /// It stores what was decided and decides nothing: the planner runs on the leader, and its result is an entry like another.

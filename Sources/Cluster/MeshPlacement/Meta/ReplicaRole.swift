@@ -1,3 +1,5 @@
+public import MeshMembership
+
 /// Whether a member is part of the database. The meta group's log decides it; gossip only carries the member's request.
 public enum ReplicaRole: UInt8, Sendable {
     case holder

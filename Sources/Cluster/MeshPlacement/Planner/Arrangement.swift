@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Which members shall hold which partitions: what is wanted now, bettered step by step.
 ///
 /// Nothing is computed from scratch. The replicas that are there stay unless something speaks against them, so that a member

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// A total divided in proportion to weights, where everyone has a least and a most: what goes over a bound is divided among
 /// the others, until nobody is over any (as CSS resolves flexible lengths).
 func fairShares(of total: Int, weights: [Int], bounds: [ClosedRange<Int>]) -> [Int] {

@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 /// Leaders where they are not too many: work is done where a partition is led, so a member that came back must get some.
 ///
 /// Nobody decides which member shall lead a partition. Where leadership happens to be is as good as any other place, as long

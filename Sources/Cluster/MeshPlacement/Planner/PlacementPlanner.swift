@@ -1,3 +1,6 @@
+public import MeshCore
+internal import MeshRaft
+
 /// Which replicas shall be where, and which leaders hand over. Each leader moves its own replicas, by `ReplicaPlan`.
 ///
 /// The leader of the meta group plans over and over. Its changes go through the log of the meta group and are stored there

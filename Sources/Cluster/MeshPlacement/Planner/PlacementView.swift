@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshRaft
+
 /// What the planner knows: which replicas are wanted, which there are, and how the members fare.
 public struct PlacementView: Sendable {
     public struct Member: Hashable, Sendable {

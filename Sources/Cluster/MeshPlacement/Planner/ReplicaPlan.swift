@@ -1,3 +1,6 @@
+public import MeshCore
+public import MeshRaft
+
 /// What a leader does next so that its group has replicas where they are wanted (protocol: learner, catch up, promote; a
 /// dead voter goes before the learner takes its place).
 public enum ReplicaPlan {

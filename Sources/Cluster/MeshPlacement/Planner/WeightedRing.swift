@@ -1,3 +1,5 @@
+internal import MeshCore
+
 extension Placement {
     /// How far down a member stands in the ring of a partition; the least is the best.
     ///

@@ -1,3 +1,5 @@
+public import MeshCore
+
 extension WireWriter {
     public mutating func write(_ heartbeat: Heartbeat) {
         self.write(heartbeat.stamp)

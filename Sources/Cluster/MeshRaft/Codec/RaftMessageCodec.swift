@@ -1,3 +1,5 @@
+public import MeshCore
+
 extension RaftMessage {
     /// The byte that says which body follows.
     public enum Kind: UInt8, Sendable, CaseIterable {
@@ -56,7 +58,7 @@ extension WireWriter {
         }
     }
 
-    mutating func write(_ incarnation: GroupIncarnation) {
+    package mutating func write(_ incarnation: GroupIncarnation) {
         self.write(incarnation.counter)
         self.write(incarnation.id)
     }
@@ -169,7 +171,7 @@ extension WireReader {
         return RaftMessage(group: group, incarnation: incarnation, from: from, to: to, term: term, body: body)
     }
 
-    mutating func groupIncarnation() throws(WireError) -> GroupIncarnation {
+    package mutating func groupIncarnation() throws(WireError) -> GroupIncarnation {
         GroupIncarnation(counter: try self.read(), id: try self.read())
     }
 

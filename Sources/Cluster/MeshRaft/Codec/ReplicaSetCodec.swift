@@ -1,3 +1,5 @@
+public import MeshCore
+
 extension ReplicaSet {
     /// As a configuration entry's payload.
     public var payload: [UInt8] {

@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 
 /// One page of what a partition stores for an actor: its state, then its timers, then its waiting messages.
 struct ActorRecords {

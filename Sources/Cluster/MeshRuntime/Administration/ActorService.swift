@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 
 /// Serves `ActorAdministration` for the partitions that this node leads.
 struct ActorService: MeshService {

@@ -1,5 +1,6 @@
 public import MeshAPI
 public import MeshCore
+internal import MeshPlacement
 
 extension Runtime: ActorAdministration {
     private static let readTimeout = Duration.seconds(10)

@@ -1,5 +1,6 @@
 public import MeshAPI
 public import MeshCore
+public import MeshMailboxes
 
 /// Actors that every node has, at `/meshnode/{kind}/{key}`: for trying the mesh out, and for checking it, since of a
 /// counter, a register and a queue it is known what they may answer (docs/internals/testing.md); and schedules, which are of use.

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshPlacement
 internal import Synchronization
 
 /// The handler kinds and services that layers above the mesh have added to this node.

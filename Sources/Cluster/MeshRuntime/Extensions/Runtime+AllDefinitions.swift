@@ -1,4 +1,4 @@
-package import MeshCore
+package import MeshPlacement
 
 extension Runtime {
     /// The current definitions of every kind.

@@ -1,5 +1,5 @@
 public import MeshAPI
-public import MeshCore
+public import MeshPlacement
 
 extension Runtime: DefinitionSource {
     public var definitionSnapshot: DefinitionTable { self.definitionTable.snapshot }

@@ -1,5 +1,7 @@
 internal import MeshAPI
 package import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 
 extension Runtime: LocalReplicas {
     /// If this node's disk stalls, the caller asks the leader.

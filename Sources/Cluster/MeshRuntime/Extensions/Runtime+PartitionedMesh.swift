@@ -1,5 +1,8 @@
 public import MeshAPI
+public import MeshCapabilities
 public import MeshCore
+internal import MeshMailboxes
+public import MeshRaft
 
 extension Runtime: PartitionedMesh {
     public var placement: Placement { self.partitions.configuration.placement }

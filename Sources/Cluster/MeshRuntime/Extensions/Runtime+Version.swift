@@ -1,4 +1,5 @@
 public import MeshCore
+internal import MeshPlacement
 internal import Synchronization
 
 // The version gate: nothing that an older member cannot read is written or sent until the meta group has raised the

@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMembership
+internal import MeshPlacement
 internal import Metrics
 internal import Synchronization
 

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshPlacement
 internal import Synchronization
 
 /// The version of log entries that this node knows its mesh to use.

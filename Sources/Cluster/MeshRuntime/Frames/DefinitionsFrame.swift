@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshPlacement
 
 /// Body of a `definitions` frame: kind, then what belongs to it.
 enum DefinitionsFrame: Hashable, Sendable {

@@ -1,6 +1,7 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMembership
 
 // How log lines are asked for and answered between members: the bodies of a `query` and of an `answer` of kind 2.
 

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshPlacement
 
 /// Body of the `answer` frame to `QueryFrame.version`.
 struct VersionAnswer: Sendable {

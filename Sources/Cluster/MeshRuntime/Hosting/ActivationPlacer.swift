@@ -1,4 +1,8 @@
+public import MeshCapabilities
 public import MeshCore
+public import MeshMailboxes
+public import MeshPlacement
+public import MeshRaft
 
 /// Finds hosts for the activations of the leaders on this node.
 ///

@@ -1,4 +1,7 @@
+internal import MeshCapabilities
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 
 /// What the leader of an actor's partition knows of it, as the body of an `answer` frame.
 struct ActorPlace: Hashable, Sendable {

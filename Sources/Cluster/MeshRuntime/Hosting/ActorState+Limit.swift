@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
 
 extension ActorState {
     /// A leader loads no more than this, so a turn must not commit more.

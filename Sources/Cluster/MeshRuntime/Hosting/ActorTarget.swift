@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshCore
+internal import MeshPlacement
 
 /// What runs at a path.
 enum ActorTarget: Sendable {

@@ -1,6 +1,8 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 internal import Synchronization
 
 /// The programs of this node that run actors' turns. What they are for and when they end `Residences` decides; this performs

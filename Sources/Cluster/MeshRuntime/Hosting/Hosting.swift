@@ -1,5 +1,9 @@
 internal import MeshAPI
+internal import MeshCapabilities
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshPlacement
+internal import MeshRaft
 internal import Synchronization
 
 /// Between the leaders of partitions on this node and the hosts of their activations, and between the programs of this node and

@@ -1,4 +1,6 @@
 public import MeshCore
+public import MeshMailboxes
+public import MeshRaft
 
 /// Which part of a node a frame between a leader and a host is for, and what it means there.
 public enum HostingInput: Sendable {

@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 
 /// Activations of built-in and other inline actors: their turns are short and wait for nothing, so they run within the turn of their shard.
 struct InlineTurns: Sendable {

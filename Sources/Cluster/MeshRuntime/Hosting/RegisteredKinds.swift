@@ -1,5 +1,8 @@
 internal import MeshAPI
+internal import MeshCapabilities
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshPlacement
 
 /// Who answers at a path, for the leads of partitions: built-in actors, installed kinds, and what definitions say.
 struct RegisteredKinds: ActorKinds {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
 
 // Orders of leaders, and what becomes of them.
 extension Residences {

@@ -1,5 +1,8 @@
 public import MeshAPI
+internal import MeshCapabilities
 public import MeshCore
+public import MeshMailboxes
+public import MeshRaft
 
 /// The activations that run on this node, each in a program, for leaders of partitions here and elsewhere.
 ///

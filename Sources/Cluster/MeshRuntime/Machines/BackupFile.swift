@@ -1,5 +1,7 @@
 internal import MeshAPI
 public import MeshCore
+public import MeshPlacement
+public import MeshRaft
 
 /// The start of a backup file. docs/internals/storage.md has the format.
 struct BackupHeader: Sendable {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 internal import Synchronization
 
 /// Keeps each replica's `CommitMark` on disk. Raft stores no commit index, so without the marks a restarted replica

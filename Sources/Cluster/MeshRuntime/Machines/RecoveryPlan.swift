@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRaft
 
 /// An order to the node that continues a group after a forced recovery, or holds an outdated replica of it.
 struct RecoveryOrder: Hashable, Sendable {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// A node asks a group's leader to remove its damaged replica, so that a new one can take its place.
 struct RebuildRequest: Sendable {

@@ -1,4 +1,6 @@
 internal import MeshCore
+internal import MeshPlacement
+internal import MeshRaft
 
 /// One replica, as the node that holds it reports it.
 struct ReplicaReport: Sendable {

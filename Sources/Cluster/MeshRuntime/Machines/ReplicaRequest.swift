@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// A request to the `ReplicaService` of a member. docs/internals/protocol.md has the encoding.
 enum ReplicaRequest: Sendable {

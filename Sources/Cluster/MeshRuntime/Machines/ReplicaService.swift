@@ -1,6 +1,8 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshPlacement
+internal import MeshRaft
 
 /// Answers the requests by which members inspect, repair and back up each other's replicas.
 struct ReplicaService: MeshService {

@@ -1,5 +1,6 @@
 public import MeshAPI
 public import MeshCore
+internal import MeshRaft
 
 // Backups of a serving mesh. All nodes stop applying entries, each leader opens a snapshot, and all resume. Whatever a
 // client or another partition has seen was applied first, so the snapshots together are a state that the mesh was in.

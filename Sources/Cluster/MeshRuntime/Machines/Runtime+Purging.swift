@@ -1,4 +1,4 @@
-internal import MeshCore
+internal import MeshRaft
 
 // A deleted value stays in the log entries that wrote it, and a group with little traffic keeps those indefinitely.
 extension Runtime {

@@ -1,4 +1,6 @@
 public import MeshCore
+internal import MeshPlacement
+internal import MeshRaft
 internal import Synchronization
 
 // Which members the mesh can do without.

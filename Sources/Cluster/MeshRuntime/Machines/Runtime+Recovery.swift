@@ -1,6 +1,7 @@
 internal import Logging
 public import MeshAPI
 public import MeshCore
+internal import MeshRaft
 internal import Synchronization
 
 // Eviction and forced recovery. They are one procedure: shut the lost nodes out on every survivor, then continue each

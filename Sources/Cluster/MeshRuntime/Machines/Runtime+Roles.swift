@@ -1,4 +1,6 @@
 public import MeshCore
+internal import MeshMembership
+public import MeshPlacement
 internal import Synchronization
 
 // Members without replicas, as every node knows them.

@@ -1,4 +1,5 @@
 public import MeshCore
+internal import MeshPlacement
 
 /// A member that may hold replicas, and that has neither left for good nor been evicted.
 public struct ExpectedServer: Sendable {

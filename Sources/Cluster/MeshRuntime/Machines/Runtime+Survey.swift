@@ -1,4 +1,7 @@
 internal import MeshCore
+internal import MeshMembership
+internal import MeshPlacement
+internal import MeshRaft
 internal import Synchronization
 
 // Asking the members about their replicas, and the background work that builds on it.

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshPlacement
 
 /// What an operator wants of the leader of the meta group.
 enum AdminRequest: Hashable, Sendable {

@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshPlacement
 
 /// Which node of a mesh of equals begins its groups: at most one, for two foundings would be two meshes under one name.
 ///

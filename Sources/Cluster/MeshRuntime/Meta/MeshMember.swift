@@ -1,4 +1,7 @@
+internal import MeshCapabilities
 public import MeshCore
+public import MeshMembership
+public import MeshPlacement
 
 /// A member as gossip sees it: what the leader of the meta group plans with, and leaders of partitions choose hosts by.
 public struct MeshMember: Hashable, Sendable {

@@ -1,5 +1,8 @@
 public import MeshAPI
 public import MeshCore
+public import MeshMailboxes
+public import MeshPlacement
+public import MeshRaft
 
 /// What the leader of the meta group does beside leading: founds the mesh, admits who is there, and places replicas.
 ///

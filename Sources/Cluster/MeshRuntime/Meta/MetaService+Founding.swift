@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshPlacement
 internal import Synchronization
 
 // Before there are groups: who begins them, or whether somebody has.

@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshPlacement
+internal import MeshRaft
 internal import Synchronization
 
 // The requests of operators, which only the leader of the meta group can grant.

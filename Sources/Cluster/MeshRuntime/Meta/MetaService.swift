@@ -1,5 +1,7 @@
 internal import Logging
 internal import MeshCore
+internal import MeshPlacement
+internal import MeshRaft
 internal import Synchronization
 
 /// Stands between the shard of the meta group and the rest of the node: steps the `PlacementController` and does what that wants.

@@ -1,4 +1,7 @@
 public import MeshCore
+public import MeshMailboxes
+public import MeshPlacement
+public import MeshRaft
 
 /// A node's part in placing replicas: it reports what it leads to the leader of the meta group and obeys what comes back. Where it is
 /// that leader, it has its `MetaKeeper` decide, and gives the orders.

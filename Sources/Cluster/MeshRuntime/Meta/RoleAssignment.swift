@@ -1,4 +1,6 @@
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshPlacement
 
 /// Decides, on the leader of the meta group, which members go without replicas.
 struct RoleAssignment: Sendable {

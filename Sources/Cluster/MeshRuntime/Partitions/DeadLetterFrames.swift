@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
 
 /// What is asked of members about dead letters, as the body of a `query` frame behind its kind.
 enum DeadLetterQuery: Hashable, Sendable {

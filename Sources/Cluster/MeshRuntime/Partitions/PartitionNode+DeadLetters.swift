@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 internal import Synchronization
 
 // Dead letters of the partitions that this node leads.

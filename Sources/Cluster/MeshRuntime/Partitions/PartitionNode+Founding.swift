@@ -1,5 +1,6 @@
 internal import Logging
 internal import MeshCore
+internal import MeshRaft
 internal import Synchronization
 
 // The beginning of a mesh: its groups are made on one node, with that node as their only voter, and go from there to the

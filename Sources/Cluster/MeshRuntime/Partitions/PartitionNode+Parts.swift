@@ -1,4 +1,4 @@
-internal import MeshCore
+internal import MeshRaft
 internal import Synchronization
 
 // Small parts of a node of partitions.

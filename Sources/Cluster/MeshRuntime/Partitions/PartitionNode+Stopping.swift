@@ -1,4 +1,6 @@
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 
 // The end of a node: what it leads goes to others first.
 extension PartitionNode {

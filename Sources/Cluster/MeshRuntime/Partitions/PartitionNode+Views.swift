@@ -1,5 +1,8 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshPlacement
+internal import MeshRaft
 internal import Synchronization
 
 // What people ask about partitions and the actors in them. Each node answers for the groups that it leads.

@@ -1,6 +1,9 @@
 internal import Logging
 internal import MeshAPI
 public import MeshCore
+public import MeshMailboxes
+internal import MeshPlacement
+public import MeshRaft
 internal import Synchronization
 
 /// The replicated partitions of a node: its shards, what stands around them, and the group that places them.

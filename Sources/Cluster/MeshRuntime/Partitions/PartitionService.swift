@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 internal import Synchronization
 
 /// Stands between one shard of partitions and the rest of the node: performs what leads want, and routes what clients want.

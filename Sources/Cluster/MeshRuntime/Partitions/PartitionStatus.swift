@@ -1,4 +1,6 @@
 public import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 
 /// One partition as its leader sees it, or, while it has none, as one of its replicas does.
 public struct PartitionStatus: Hashable, Sendable {

@@ -1,6 +1,8 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 internal import Metrics
 internal import Synchronization
 

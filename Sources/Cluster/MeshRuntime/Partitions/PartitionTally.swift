@@ -1,4 +1,5 @@
-internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 internal import Metrics
 internal import Synchronization
 

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// A replica that was stopped, at the start or later. It keeps its files until a leader has removed it from the group.
 struct ReplicaDamage: Sendable {

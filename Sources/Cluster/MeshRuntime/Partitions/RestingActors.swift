@@ -1,4 +1,6 @@
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 
 /// Reads the records of one partition's idle actors from storage, page by page.
 ///

@@ -1,4 +1,6 @@
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 
 /// The applied state of one replica as it lies on its disk, for comparing it with its equals.
 struct StateDigest: Hashable, Sendable {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMailboxes
 
 // What comes back, and what does not.
 extension PartitionRouter {

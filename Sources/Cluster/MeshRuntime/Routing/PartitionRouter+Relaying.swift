@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMailboxes
 
 // Networks break between two nodes, too, while a third one reaches both. Then a request goes to whoever named the leader that
 // is not heard here, and it passes it on: one step, to the leader, and never to another relay.

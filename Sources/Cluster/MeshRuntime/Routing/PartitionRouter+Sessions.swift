@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMailboxes
 
 // Sessions are opened for the requests that wait for one, and look for the leader as those do.
 extension PartitionRouter {

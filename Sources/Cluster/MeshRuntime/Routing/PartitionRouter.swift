@@ -1,5 +1,6 @@
 internal import MeshAPI
 public import MeshCore
+public import MeshMailboxes
 
 /// Brings requests of this node's clients to the leaders of their partitions, and the answers back.
 ///

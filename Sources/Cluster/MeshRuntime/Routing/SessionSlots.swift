@@ -1,5 +1,6 @@
 internal import DequeModule
 internal import MeshCore
+internal import MeshMailboxes
 
 /// The sessions of this node with one partition, each with one request in flight (as the slots of NFS 4.1, RFC 8881,
 /// 2.10.6), and who waits for one.

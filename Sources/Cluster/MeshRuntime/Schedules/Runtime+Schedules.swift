@@ -1,5 +1,5 @@
 package import MeshAPI
-package import MeshCore
+package import MeshPlacement
 internal import Synchronization
 
 extension Runtime {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
 
 /// Sends a message or starts a run at a time, or again and again. Its commands are `{"set":PLAN}`, `{"cancel":true}`,
 /// `{"read":true}`, likewise `pause`, `resume` and `run`, and for the mesh's definitions `{"define":{"version":N,"plan":PLAN}}`.

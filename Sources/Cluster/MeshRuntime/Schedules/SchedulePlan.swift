@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
 
 /// What a schedule does and when, as its author wrote it.
 struct SchedulePlan {

@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshCore
+internal import MeshMailboxes
 
 // A repeating schedule follows when the mesh's time jumps back. That jump may be the mistake, and be corrected later.
 extension ScheduleRecord {

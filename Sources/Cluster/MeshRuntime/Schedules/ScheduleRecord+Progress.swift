@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
 
 // Due times enter a queue, and leave it one at a time: as a message, or when the starter has said what became of the run.
 extension ScheduleRecord {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
 
 /// What a schedule remembers, and what one turn makes it send and arm.
 ///

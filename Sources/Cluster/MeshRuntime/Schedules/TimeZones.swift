@@ -1,5 +1,6 @@
 internal import MeshAPI
 package import MeshCore
+internal import MeshMailboxes
 
 /// The system's zone data, by IANA name.
 package struct TimeZones: Sendable {

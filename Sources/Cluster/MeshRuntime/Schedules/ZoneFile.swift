@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMailboxes
 
 /// A time zone in the format TZif, version 2 or later (RFC 8536).
 struct ZoneFile {

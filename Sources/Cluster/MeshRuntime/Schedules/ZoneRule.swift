@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMailboxes
 
 /// The yearly rule at the end of a zone file, such as `CET-1CEST,M3.5.0,M10.5.0/3` (RFC 8536, 3.3).
 struct ZoneRule {

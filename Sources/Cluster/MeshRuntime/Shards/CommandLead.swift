@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 
 /// The lead of a group whose state needs none: whatever is asked for is proposed, whatever comes of it is told.
 public struct CommandLead<State: ReplicatedState>: GroupLead {

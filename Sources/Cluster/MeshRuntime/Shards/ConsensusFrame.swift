@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 
 /// Many messages of replicas in one frame: u16 count, then each behind its u32 length.
 ///

@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 
 /// Which groups the first node of a mesh creates, with itself as their only voter. No other node ever creates one: replicas
 /// come by being added.

@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 internal import Synchronization
 
 /// Takes the frames of groups from the streams: decodes each once, on the thread that it arrives on, and gives every shard

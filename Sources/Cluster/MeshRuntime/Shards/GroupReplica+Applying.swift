@@ -1,5 +1,6 @@
 internal import DequeModule
 internal import MeshCore
+internal import MeshRaft
 
 /// From committed entries to the state: what is missing is read, then applied in memory, then written.
 ///

@@ -1,5 +1,7 @@
 internal import DequeModule
 internal import MeshCore
+internal import MeshPlacement
+internal import MeshRaft
 
 /// The lead: what it is told, and what becomes of what it wants.
 extension GroupReplica {

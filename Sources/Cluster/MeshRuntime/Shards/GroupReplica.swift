@@ -1,5 +1,6 @@
 internal import DequeModule
-public import MeshCore
+internal import MeshCore
+public import MeshRaft
 
 /// One replica of one group as a shard hosts it: its Raft value, its state, its lead, and what is under way between them
 /// and the disk.

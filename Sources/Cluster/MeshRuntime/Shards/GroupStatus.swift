@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 
 /// One group as its replica on this node sees it, for people.
 public struct GroupStatus: Sendable {

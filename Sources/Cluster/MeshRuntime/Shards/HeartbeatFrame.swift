@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 
 /// A heartbeat of a node or the answer to one, with what only the pair of nodes needs.
 public enum HeartbeatFrame: Sendable {

@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 
 /// One of the shards of a node.
 public struct ShardID: WordHashable, Comparable, Sendable {

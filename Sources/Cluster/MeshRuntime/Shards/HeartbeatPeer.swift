@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// What the heartbeats remember of another node: how late it has been, and what each shard last claimed there.
 struct HeartbeatPeer: Sendable {

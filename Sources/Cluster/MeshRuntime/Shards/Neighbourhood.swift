@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// The nodes with which a shard shares groups, counted by group, so that a change of one group costs no walk over all.
 struct Neighbourhood {

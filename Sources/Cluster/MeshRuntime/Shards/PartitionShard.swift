@@ -1,4 +1,7 @@
 public import MeshCore
+public import MeshMailboxes
+public import MeshPlacement
+public import MeshRaft
 
 /// The shard of partitions, for callers in other modules.
 ///

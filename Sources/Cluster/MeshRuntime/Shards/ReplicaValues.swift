@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// The values of a replica: consensus, the replicated state, and the lead beside it.
 ///

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// What other nodes say to this shard's groups: messages of replicas, and the parts of their nodes' heartbeats.
 extension Shard {

@@ -1,4 +1,5 @@
-public import MeshCore
+internal import MeshCore
+public import MeshRaft
 
 /// Replicas come and go: found on the disk, created here, begun by a leader's word, removed.
 extension Shard {

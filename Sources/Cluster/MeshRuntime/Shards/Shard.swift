@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 
 /// When a group wants to be woken. Not inside of the generic type, where each use of it asks the runtime what it is.
 struct GroupWake: Sendable {

@@ -1,5 +1,6 @@
 internal import DequeModule
 public import MeshCore
+public import MeshRaft
 internal import Synchronization
 
 /// Gives a shard its turns on its executor, and does what they want. It decides nothing.

@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 
 /// Where a shard runs: one piece of work at a time, in the order in which they came. In the daemon an event loop.
 public protocol ShardExecutor: Sendable {

@@ -1,4 +1,5 @@
-public import MeshCore
+internal import MeshCore
+public import MeshRaft
 
 /// Limits and times of the groups of a shard.
 public struct ShardSettings: Sendable {

@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshRaft
 
 /// The clocks of one turn: the monotonic one, sampled after the input was taken from its queue, and the wall's.
 public struct Moment: Hashable, Sendable {

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// What the heartbeats of other nodes mean for the groups of a shard that sleep.
 ///

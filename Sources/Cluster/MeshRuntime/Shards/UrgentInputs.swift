@@ -1,4 +1,4 @@
-internal import MeshCore
+internal import MeshRaft
 
 /// Heartbeats and votes that wait for a shard. Its next turn takes them before everything else.
 struct UrgentInputs<Request: Sendable>: Sendable {

@@ -1,6 +1,7 @@
 internal import Glibc
 internal import Logging
 internal import MeshCore
+internal import MeshMembership
 internal import Metrics
 internal import NIOCore
 

@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshMembership
 
 /// A packet's whole way through this node but for the socket: open, decode, step, encode, encrypt.
 ///

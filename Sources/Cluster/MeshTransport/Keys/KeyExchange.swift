@@ -1,5 +1,6 @@
 internal import Logging
 internal import MeshCore
+internal import MeshMembership
 
 /// Keeps this node's keyring equal to the others': the only place that changes it.
 ///

@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshMembership
 internal import Synchronization
 
 /// The members as every thread may ask for them: written by the gossip loop on each change, read under a lock.

@@ -1,4 +1,5 @@
 public import MeshCore
+public import MeshMembership
 internal import NIOCore
 internal import NIOPosix
 

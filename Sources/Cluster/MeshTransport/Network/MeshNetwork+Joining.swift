@@ -1,5 +1,6 @@
 internal import Logging
 public import MeshCore
+internal import MeshMembership
 internal import NIOCore
 internal import Synchronization
 

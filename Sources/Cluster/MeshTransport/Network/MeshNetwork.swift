@@ -1,5 +1,6 @@
 public import Logging
 public import MeshCore
+public import MeshMembership
 internal import NIOCore
 internal import NIOPosix
 internal import Synchronization

@@ -1,4 +1,4 @@
-public import MeshCore
+public import MeshMembership
 internal import Synchronization
 
 /// What happened in the mesh, as this node learned of it.

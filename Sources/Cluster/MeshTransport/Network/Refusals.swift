@@ -1,5 +1,6 @@
 public import Logging
 public import MeshCore
+public import MeshMembership
 internal import Metrics
 internal import Synchronization
 

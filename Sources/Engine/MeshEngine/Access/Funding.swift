@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 
 /// Whose daily budgets a run or a request counts against.
 package struct Funding: Sendable {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 package import MeshCore
+package import MeshPlacement
 
 // Names are unique in the mesh, and data outlives its definition: documents, files, open runs and the state of actors.
 // So a namespace gets only a name that was never used, or that it has had last.

@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+package import MeshPlacement
 internal import MeshRuns
 internal import MeshWorkers
 

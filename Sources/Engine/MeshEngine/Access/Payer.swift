@@ -1,5 +1,4 @@
 package import MeshAPI
-internal import MeshCore
 
 /// A caller whose budget a run counts against, with its limits when it was last seen. This is a stored format.
 package struct Payer: Codable, Equatable, Sendable {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshPlacement
 package import MeshRuns
 
 // What a caller with a namespace reaches, and what its runs reach.

@@ -1,6 +1,7 @@
 internal import MeshAPI
-package import MeshCore
+internal import MeshCore
 package import MeshDocuments
+package import MeshPlacement
 internal import MeshRuns
 
 /// A definition of `kind: Share`: agents and served models that callers of other namespaces may use.

@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshRuns
 internal import MeshStore
 

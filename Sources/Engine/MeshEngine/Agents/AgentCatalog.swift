@@ -1,5 +1,6 @@
 package import MeshAPI
-package import MeshCore
+internal import MeshCore
+package import MeshPlacement
 package import MeshWorkers
 internal import Synchronization
 

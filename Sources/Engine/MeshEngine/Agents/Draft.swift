@@ -1,5 +1,7 @@
 internal import MeshAPI
-package import MeshCore
+internal import MeshCapabilities
+internal import MeshCore
+package import MeshPlacement
 internal import MeshRuns
 
 /// The definition of an agent or a flow that is not applied. Whoever makes one has checked that the caller may apply it.

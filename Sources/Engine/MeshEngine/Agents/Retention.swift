@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 package import MeshDocuments
+internal import MeshPlacement
 internal import MeshRuns
 
 /// How long an agent's runs and sessions are kept. Nil leaves it to the node's settings.

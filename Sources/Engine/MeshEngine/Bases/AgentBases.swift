@@ -1,5 +1,6 @@
 internal import MeshAPI
 package import MeshCore
+package import MeshPlacement
 package import MeshStore
 package import MeshWorkspaces
 

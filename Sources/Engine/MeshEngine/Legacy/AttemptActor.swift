@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
 internal import MeshStore
 internal import MeshWorkers
 

@@ -1,6 +1,5 @@
 internal import FoundationEssentials
 internal import MeshAPI
-internal import MeshCore
 internal import MeshRuns
 internal import MeshStore
 internal import MeshWorkspaces

@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+internal import MeshPlacement
 internal import MeshStore
 
 /// What a mesh cannot do while it has an older member, which would drop or misread it.

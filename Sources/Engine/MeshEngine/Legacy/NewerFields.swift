@@ -1,5 +1,6 @@
 package import MeshAPI
-package import MeshCore
+internal import MeshCore
+package import MeshPlacement
 
 /// The fields of definitions that an older member cannot load, or would ignore in an Astromesh file.
 enum NewerFields {

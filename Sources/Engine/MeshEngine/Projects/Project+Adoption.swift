@@ -1,5 +1,5 @@
 internal import MeshAPI
-package import MeshCore
+package import MeshPlacement
 package import MeshWorkers
 
 // A run from before its agent's first deploy names only its code. The first version that has this code adopts it.

@@ -1,5 +1,6 @@
 internal import MeshAPI
-package import MeshCore
+internal import MeshCore
+package import MeshPlacement
 package import MeshWorkers
 
 /// The versions of a deployed project. It is a hidden definition, so one commit changes it with the project's others.

@@ -1,5 +1,6 @@
 internal import MeshAPI
-package import MeshCore
+internal import MeshCore
+package import MeshPlacement
 package import MeshWorkers
 
 // The workers of a deployed version store no contracts. The switch to their version does that for all of them.

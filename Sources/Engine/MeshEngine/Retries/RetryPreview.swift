@@ -1,5 +1,4 @@
 package import MeshAPI
-internal import MeshCore
 package import MeshRuns
 internal import MeshStore
 

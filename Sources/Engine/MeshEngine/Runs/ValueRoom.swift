@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 package import MeshRuns
 internal import MeshStore
 internal import Synchronization

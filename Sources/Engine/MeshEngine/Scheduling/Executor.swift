@@ -1,6 +1,8 @@
 internal import Logging
 internal import MeshAPI
+internal import MeshCapabilities
 internal import MeshCore
+internal import MeshPlacement
 internal import MeshRuns
 internal import MeshStore
 internal import MeshWorkers

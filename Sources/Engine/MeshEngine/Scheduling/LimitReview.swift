@@ -1,5 +1,5 @@
 package import MeshAPI
-internal import MeshCore
+internal import MeshPlacement
 internal import MeshRuns
 internal import MeshStore
 internal import Synchronization

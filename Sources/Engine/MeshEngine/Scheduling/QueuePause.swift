@@ -1,5 +1,6 @@
 package import MeshAPI
-package import MeshCore
+internal import MeshCore
+package import MeshPlacement
 internal import MeshRuns
 
 /// While an agent's queue is paused, its runs are accepted and do not begin. Those that have begun go on.

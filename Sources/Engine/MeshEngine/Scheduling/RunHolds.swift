@@ -1,5 +1,4 @@
 package import MeshAPI
-internal import MeshCore
 internal import MeshStore
 internal import Synchronization
 

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshPlacement
 internal import MeshRuns
 internal import MeshStore
 

@@ -1,5 +1,7 @@
 package import MeshAPI
 package import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 internal import MeshRuns
 internal import MeshStore
 

@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 package import MeshWorkers
 
 /// What an agent's stored contract says about its versions.

@@ -1,6 +1,7 @@
 public import MeshAPI
-public import MeshCore
+internal import MeshCore
 internal import MeshDocuments
+public import MeshPlacement
 internal import MeshRuns
 public import MeshWorkers
 

@@ -1,5 +1,5 @@
 package import MeshAPI
-internal import MeshCore
+internal import MeshPlacement
 
 extension MeshClient {
     /// The further names of served models, each with the name of its model. A model's own name is never an alias.

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 package import MeshDocuments
+internal import MeshPlacement
 
 // The written form of a flow: an agent's name, a list of steps, or a mapping with exactly one of `nodes`.
 extension FlowNode: Decodable {

@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+package import MeshMailboxes
 internal import MeshRuns
 package import Synchronization
 

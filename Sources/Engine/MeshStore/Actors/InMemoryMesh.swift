@@ -1,5 +1,8 @@
 package import MeshAPI
+package import MeshCapabilities
 package import MeshCore
+internal import MeshMailboxes
+package import MeshPlacement
 internal import Synchronization
 
 /// A mesh of one node that keeps everything in memory. Ephemeral runs and tests use it.

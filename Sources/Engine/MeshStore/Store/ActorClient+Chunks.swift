@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshPlacement
 
 // How the chunks of blobs travel between nodes.
 extension ActorClient {

@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+package import MeshMailboxes
 internal import MeshRuns
 
 /// Holds one chunk of a blob. The first chunk also has the timer that removes them all.

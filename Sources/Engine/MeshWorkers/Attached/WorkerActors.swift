@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshPlacement
 internal import Synchronization
 
 /// The stored spec of an actor that workers serve.

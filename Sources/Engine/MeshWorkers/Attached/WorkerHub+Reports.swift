@@ -1,6 +1,7 @@
 internal import DequeModule
 public import MeshAPI
 public import MeshCore
+internal import MeshPlacement
 internal import Synchronization
 
 // How nodes tell each other of their workers. A change of the workers goes to every member until that has acknowledged

@@ -1,6 +1,7 @@
 internal import DequeModule
 public import Logging
 public import MeshAPI
+internal import MeshCapabilities
 public import MeshCore
 internal import Synchronization
 

@@ -1,6 +1,6 @@
 internal import DequeModule
 internal import MeshAPI
-internal import MeshCore
+internal import MeshMailboxes
 internal import Synchronization
 
 /// Lines from a program on their way to the turn that waits for one. Ends once, with a reason.

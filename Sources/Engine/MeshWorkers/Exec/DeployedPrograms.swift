@@ -1,4 +1,4 @@
-package import MeshCore
+package import MeshPlacement
 internal import Synchronization
 
 /// Has the files and the dependencies of deployed versions on this node.

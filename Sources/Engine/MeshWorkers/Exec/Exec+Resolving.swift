@@ -1,5 +1,6 @@
 internal import FoundationEssentials
-package import MeshCore
+internal import MeshMembership
+package import MeshPlacement
 
 extension ActorDefinition.Exec {
     /// Whether a word of the command is a relative path that exists in `directory`.

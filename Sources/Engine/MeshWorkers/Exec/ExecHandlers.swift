@@ -2,6 +2,8 @@ internal import FoundationEssentials
 public import Logging
 public import MeshAPI
 public import MeshCore
+internal import MeshMembership
+public import MeshPlacement
 internal import Subprocess
 internal import SystemPackage
 

@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 public import MeshAPI
 public import MeshCore
+public import MeshMailboxes
 
 /// The lines of the `exec` protocol, version 1 (`docs/guides/actors.md`).
 public enum ExecLine {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
 internal import Subprocess
 
 /// One running program as a handler: writes a message, waits for its answer, and kills the program when it breaks the

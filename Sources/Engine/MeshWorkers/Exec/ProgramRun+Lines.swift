@@ -1,5 +1,5 @@
 public import MeshAPI
-public import MeshCore
+public import MeshPlacement
 internal import Subprocess
 
 extension ProgramRun {

@@ -1,6 +1,6 @@
 internal import FoundationEssentials
 internal import MeshAPI
-public import MeshCore
+public import MeshPlacement
 internal import Subprocess
 
 /// Runs a program once, in the same surroundings as an actor's program.

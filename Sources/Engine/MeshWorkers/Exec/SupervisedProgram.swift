@@ -1,6 +1,7 @@
 public import Logging
 public import MeshAPI
-public import MeshCore
+internal import MeshCore
+public import MeshPlacement
 internal import Subprocess
 internal import Synchronization
 

@@ -1,6 +1,6 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshDocuments
+internal import MeshPlacement
 internal import MeshSupport
 
 /// A model's `token`: a program that prints a token, such as `gcloud auth print-access-token`.

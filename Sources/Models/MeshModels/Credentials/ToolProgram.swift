@@ -1,6 +1,7 @@
 package import MeshAPI
-package import MeshCore
 package import MeshDocuments
+internal import MeshMembership
+package import MeshPlacement
 internal import MeshRuns
 
 /// The program of an `exec` or `mcp_stdio` tool or of a model's `token`, with the daemon's variables that it gets.

@@ -1,6 +1,7 @@
 internal import MeshAPI
-internal import MeshCore
+internal import MeshCapabilities
 internal import MeshDocuments
+internal import MeshPlacement
 
 /// A program of which the mesh keeps replicas running: a definition of `kind: Model` or `kind: Worker`.
 struct Deployment: Sendable {

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 public import MeshDocuments
+internal import MeshPlacement
 internal import Synchronization
 
 /// Reads documents of `kind: Model` and `kind: Worker`.

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
 internal import Synchronization
 
 /// Keeps the mesh's one `Ledger`. Its reply is the ledger as JSON, or empty if the reader has that version.

@@ -1,5 +1,6 @@
 internal import MeshAPI
-internal import MeshCore
+internal import MeshCapabilities
+internal import MeshMembership
 
 /// What one node can do for one more replica of a deployment.
 struct Offer {

@@ -1,5 +1,3 @@
-internal import MeshCore
-
 /// Decides which replicas start and stop. It remembers only recent load, so a new planner merely restarts cool-downs.
 struct Planner: Sendable {
     struct Plan: Sendable {

@@ -1,5 +1,3 @@
-internal import MeshCore
-
 extension Round {
     /// Turns down the members without replicas that a deployment does not prefer, if another member can take it.
     func spareLenders(_ offers: inout [Offer], _ refusals: inout [(node: String, refusal: Offer.Refusal)]) {

@@ -1,5 +1,6 @@
 internal import MeshAPI
-internal import MeshCore
+internal import MeshCapabilities
+internal import MeshMembership
 
 /// One round of planning: a working copy of the ledger, and the changes made to it.
 struct Round {

@@ -1,5 +1,6 @@
-public import MeshCore
+internal import MeshCapabilities
 internal import MeshDocuments
+public import MeshMembership
 
 /// A GPU, or a MIG instance of one, as its driver reports it.
 public struct GPUDevice: Codable, Hashable, Sendable {

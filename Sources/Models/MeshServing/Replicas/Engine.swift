@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 
 /// How to start a model's engine on this node.
 struct Engine {

@@ -2,8 +2,9 @@ internal import AsyncHTTPClient
 internal import FoundationEssentials
 internal import Logging
 internal import MeshAPI
-internal import MeshCore
+internal import MeshMembership
 internal import MeshModels
+internal import MeshPlacement
 internal import MeshWorkers
 internal import Metrics
 internal import NIOCore

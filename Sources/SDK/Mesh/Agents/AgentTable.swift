@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshCore
+internal import MeshPlacement
 
 /// Agents by name, with all that they call.
 struct AgentTable: Sendable {

@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMailboxes
 import Testing
 
 @Suite("Frames between leaders and hosts") struct HostFrameTests {

@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMailboxes
+import MeshRaft
 import Testing
 
 @Suite("A partition's leader and the log")

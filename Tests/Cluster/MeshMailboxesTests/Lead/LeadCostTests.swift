@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMailboxes
+import MeshRaft
 import Testing
 
 @Suite("The reads and entries that a leader needs for inline actors")

@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMailboxes
 import Testing
 
 @Suite("Errors that no retry rule matches") struct LeadErrorTests {

@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMailboxes
 import Testing
 
 @Suite("A partition's leader and hosts, timers, memory")

@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMailboxes
+import MeshRaft
 import Testing
 
 /// Clients, hosts and leaders that do whatever they like, over a log that keeps what it promised.

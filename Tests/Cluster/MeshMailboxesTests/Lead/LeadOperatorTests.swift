@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMailboxes
 import Testing
 
 @Suite("Ticks that wait, erasing and restarting", .timeLimit(.minutes(30)))

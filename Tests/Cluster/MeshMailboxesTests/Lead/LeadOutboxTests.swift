@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMailboxes
 import Testing
 
 /// Two partitions whose actors write to each other, with a network between them that loses, repeats and delays.

@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMailboxes
+import MeshRaft
 import Testing
 
 @Suite("Long replies under idempotency keys") struct LeadReplyTests {

@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMailboxes
+import MeshRaft
 
 // Short ways to ask a partition for something and to see what came of it.
 

@@ -1,4 +1,7 @@
 import MeshCore
+import MeshMailboxes
+import MeshPlacement
+import MeshRaft
 import Testing
 
 @Suite("Frames between nodes about partitions") struct PartitionFrameTests {

@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMailboxes
 import Testing
 
 private func rule(_ failures: [String] = [], attempts: Int = 5, _ backoff: Backoff = second) -> RetryPolicy.Rule {

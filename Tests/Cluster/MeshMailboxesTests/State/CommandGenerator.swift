@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMailboxes
+import MeshRaft
 
 /// Draws commands: mostly such as an honest leader would propose, by what the model knows, and some that are late, repeated
 /// or wrong.

@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMailboxes
 
 /// Failures, timers, and what goes from partition to partition.
 extension ModelPartition {

@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMailboxes
+import MeshRaft
 
 /// The rules of a partition once more, as plainly as they can be written: everything in memory, every question answered by
 /// looking through everything. Property tests hold the real state against it.

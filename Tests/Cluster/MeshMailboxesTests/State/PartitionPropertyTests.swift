@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMailboxes
+import MeshRaft
 import Testing
 
 /// Random commands against the model, on replicas that see them in other batches and start anew in between.

@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMailboxes
+import MeshRaft
 import Testing
 
 /// Outbox, inbox, timers and dead letters.

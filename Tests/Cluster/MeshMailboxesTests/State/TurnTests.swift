@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMailboxes
 import Testing
 
 /// Grants, turns and what refuses them.

@@ -2,6 +2,7 @@ import Foundation
 import Logging
 import MeshAPI
 import MeshCore
+import MeshMembership
 import MeshRuntime
 import Synchronization
 import Testing

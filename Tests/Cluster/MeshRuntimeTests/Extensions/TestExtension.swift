@@ -1,5 +1,8 @@
 import MeshAPI
+import MeshCapabilities
 import MeshCore
+import MeshMailboxes
+import MeshPlacement
 import MeshRuntime
 import Synchronization
 import Testing

@@ -1,4 +1,9 @@
+import MeshCapabilities
 import MeshCore
+import MeshMailboxes
+import MeshMembership
+import MeshPlacement
+import MeshRaft
 import MeshRuntime
 import Testing
 

@@ -1,4 +1,5 @@
 import MeshCore
+import MeshPlacement
 import MeshRuntime
 import Testing
 

@@ -1,5 +1,7 @@
 import MeshAPI
 import MeshCore
+import MeshPlacement
+import MeshRaft
 import MeshRuntime
 import Testing
 

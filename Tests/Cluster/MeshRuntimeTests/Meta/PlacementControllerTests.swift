@@ -1,4 +1,6 @@
 import MeshCore
+import MeshPlacement
+import MeshRaft
 import MeshRuntime
 import Testing
 

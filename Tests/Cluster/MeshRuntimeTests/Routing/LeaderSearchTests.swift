@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMailboxes
 import MeshRuntime
 import Testing
 

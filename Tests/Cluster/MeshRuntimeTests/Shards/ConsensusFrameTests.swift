@@ -1,4 +1,5 @@
 import MeshCore
+import MeshRaft
 import MeshRuntime
 import Testing
 

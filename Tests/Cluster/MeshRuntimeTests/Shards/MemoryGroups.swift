@@ -1,4 +1,5 @@
 import MeshCore
+import MeshRaft
 
 /// The replicas of one node in memory, as `GroupStorage` promises them, with nothing ever lost.
 struct MemoryGroups {

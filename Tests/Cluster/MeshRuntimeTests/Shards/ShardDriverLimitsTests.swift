@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMailboxes
+import MeshRaft
 import MeshRuntime
 import Synchronization
 import Testing

@@ -1,4 +1,5 @@
 import MeshCore
+import MeshRaft
 import MeshRuntime
 
 typealias TallyShard = Shard<CommandLead<TallyState>>

@@ -1,4 +1,5 @@
 import MeshCore
+import MeshRaft
 import MeshRuntime
 
 /// Sums under one-byte keys, and in memory the number of commands ever applied.

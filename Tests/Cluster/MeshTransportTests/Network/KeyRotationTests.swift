@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMembership
 import MeshTransport
 import Synchronization
 import Testing

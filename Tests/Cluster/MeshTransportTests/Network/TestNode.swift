@@ -1,5 +1,6 @@
 import Logging
 import MeshCore
+import MeshMembership
 import MeshTransport
 import Synchronization
 

@@ -1,4 +1,3 @@
-import MeshCore
 import MeshTransport
 import Testing
 

@@ -1,4 +1,4 @@
-internal import MeshCore
+internal import MeshRaft
 
 /// Every invariant of consensus, and the first one that broke. The names in brackets are those of Ongaro 2014, Figure
 /// 3.2.

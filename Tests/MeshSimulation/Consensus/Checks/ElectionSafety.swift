@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import MeshRaft
 
 /// At most one leader per term (Election Safety), and none beside another's lease; a replica votes once per term, never
 /// from a log that is not whole, and never goes back to an earlier term, not over a restart either.

@@ -1,4 +1,4 @@
-internal import MeshCore
+internal import MeshRaft
 
 /// Log Matching, Leader Completeness and State Machine Safety of one group.
 struct LogSafety: Sendable {

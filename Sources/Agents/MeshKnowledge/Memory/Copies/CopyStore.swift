@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshDocuments
 internal import MeshRuns
 

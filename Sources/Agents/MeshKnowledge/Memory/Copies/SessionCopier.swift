@@ -1,8 +1,10 @@
 internal import Logging
 package import MeshAPI
+internal import MeshCapabilities
 internal import MeshCore
 internal import MeshDocuments
 package import MeshEngine
+internal import MeshMailboxes
 internal import MeshRuns
 internal import MeshServices
 internal import MeshStore

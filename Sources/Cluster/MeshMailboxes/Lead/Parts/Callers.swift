@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 /// Answers the clients that wait for the acceptance or the outcome of a message.
 struct Callers {
     typealias Effects = PartitionLead.Effects

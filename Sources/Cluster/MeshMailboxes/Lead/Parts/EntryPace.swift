@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// When a leader proposes its next entry, and how many commands that takes: one entry with many costs every replica much less than many
 /// with one (docs/internals/partitions.md).
 ///

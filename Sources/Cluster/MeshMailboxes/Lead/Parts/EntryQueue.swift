@@ -1,4 +1,5 @@
 internal import DequeModule
+internal import MeshCore
 
 /// The commands that wait for a log entry, and the entries that are proposed and not yet applied.
 struct EntryQueue: Sendable {

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// The progress of a leader that stops its turns, so that another replica can take over.
 struct Handover: Sendable {
     enum Input: Sendable {

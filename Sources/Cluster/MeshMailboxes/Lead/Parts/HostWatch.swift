@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Detects a host that has gone silent in the middle of a turn.
 ///
 /// Orders and reports can be lost between two nodes, so a remote host is also asked about its turn now and then. The queue

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Counts the messages that the lead has taken from clients, and that the log has not applied yet.
 struct Intake: Sendable {
     private(set) var messageCount = 0

@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// Limits the activations and the running turns of a partition, and queues the actors that wait for room.
 struct LeadCapacity: Sendable {
     private let activationsMax: Int

@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 /// Numbers the lead's proposals, reads, confirmations and activations, and remembers what each read is for.
 struct LeadQuestions: Sendable {
     enum Purpose: Sendable {

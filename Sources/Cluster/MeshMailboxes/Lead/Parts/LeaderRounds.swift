@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// The rounds in which a quorum confirms a leader that has no lease, and the actors that wait for them.
 ///
 /// One round runs at a time. An actor that comes meanwhile waits for the next, which must begin after it came.

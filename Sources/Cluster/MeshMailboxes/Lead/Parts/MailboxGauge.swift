@@ -1,3 +1,5 @@
+internal import MeshCore
+
 /// A view of how full the mailboxes of a partition are. It counts the messages that are on their way to the log too.
 struct MailboxGauge {
     let state: PartitionState

@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 /// Delivers the messages that a partition's actors have sent to other partitions, and pauses their senders.
 ///
 /// Applying a turn numbers its messages, and the destination drops the numbers that it already has. A full mailbox never

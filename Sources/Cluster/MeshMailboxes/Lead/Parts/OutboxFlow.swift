@@ -1,4 +1,5 @@
 internal import DequeModule
+internal import MeshCore
 
 /// The way of messages to one other partition, as this leader walks it: one delivery at a time, which its answer or a timeout
 /// ends.

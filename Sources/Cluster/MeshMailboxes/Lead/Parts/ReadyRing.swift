@@ -1,4 +1,5 @@
 internal import DequeModule
+internal import MeshCore
 
 /// The actors that could run a turn, in the order in which they get one.
 ///

@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 /// A message that is refused, unless its idempotency key belongs to one that was accepted.
 struct RefusedRequest: Sendable {
     static let countMax = 1_024

@@ -1,3 +1,6 @@
+internal import MeshCore
+internal import MeshRaft
+
 /// What a schedule text means. It is asked by the leader only, and its answer is in the log.
 public protocol TimerSchedules: Sendable {
     /// When it is due next after a wall clock, in milliseconds since 1970; nil if never, or if the text means nothing.

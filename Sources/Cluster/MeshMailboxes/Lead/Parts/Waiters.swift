@@ -1,3 +1,5 @@
+public import MeshCore
+
 /// Who asked, as the driver knows it: a request of this node, or of another one.
 public struct Requester: Hashable, Sendable {
     /// Nil for this node.

@@ -1,3 +1,6 @@
+public import MeshCore
+internal import MeshRaft
+
 extension PartitionCommand {
     /// The byte that says which command follows.
     public enum Kind: UInt8, Sendable, CaseIterable {

@@ -1,3 +1,5 @@
+public import MeshCore
+
 // kind, priority, flags, [reply to], [in reply to], [trace], [reference], message.
 extension Envelope {
     /// As its mailbox holds it.

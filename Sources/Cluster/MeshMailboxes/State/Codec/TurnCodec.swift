@@ -1,3 +1,5 @@
+internal import MeshCore
+
 // The encoding of a turn and of its parts.
 
 extension WireWriter {
