@@ -49,10 +49,9 @@ let libcrypto: [LinkerSetting] =
     ? staticLibcrypto + [.unsafeFlags(["-Xlinker", "--exclude-libs=libcrypto.a"])]
     : [.linkedLibrary("crypto")]
 
-let collections: [Target.Dependency] = [
-    .product(name: "DequeModule", package: "swift-collections"),
-    .product(name: "HeapModule", package: "swift-collections"),
-]
+let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
+let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
+let collections = [deque, heap]
 let nio: [Target.Dependency] = [
     .product(name: "NIOCore", package: "swift-nio"),
     .product(name: "NIOPosix", package: "swift-nio"),
@@ -282,10 +281,10 @@ let package = Package(
         // Counts allocations, for meshbench.
         .target(name: "CMallocCounter", path: "Sources/Base/C/CMallocCounter"),
 
-        module("MeshCore", collections),
-        module("MeshMembership", ["MeshCore"] + collections),
+        module("MeshCore", [heap]),
+        module("MeshMembership", ["MeshCore", heap]),
         module("MeshCapabilities", ["MeshMembership"]),
-        module("MeshRaft", ["MeshCore"] + collections),
+        module("MeshRaft", ["MeshCore", deque]),
         module("MeshMailboxes", ["MeshRaft"] + collections),
         module("MeshPlacement", ["MeshCapabilities", "MeshMailboxes"]),
         module("MeshSupport"),

@@ -4,11 +4,11 @@
 public struct Instant: Hashable, Comparable, Sendable {
     public var nanoseconds: UInt64
 
-    public init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
+    @inlinable public init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
 
     public static let distantFuture = Instant(nanoseconds: .max)
 
-    public static func < (left: Instant, right: Instant) -> Bool { left.nanoseconds < right.nanoseconds }
+    @inlinable public static func < (left: Instant, right: Instant) -> Bool { left.nanoseconds < right.nanoseconds }
 
     /// Saturates at both ends: a deadline far away stays far away.
     public static func + (instant: Instant, duration: Duration) -> Instant {

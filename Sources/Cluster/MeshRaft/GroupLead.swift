@@ -98,7 +98,8 @@ public struct LeadEffects<Output: Sendable>: Sendable {
     /// quorum.
     public mutating func confirm(_ id: UInt64) { self.confirmations.append(id) }
 
-    public mutating func put(_ output: Output) { self.outputs.append(output) }
+    /// Inlinable, so that it is compiled for the outputs of the group at hand.
+    @inlinable public mutating func put(_ output: Output) { self.outputs.append(output) }
 
     /// After most steps. Inlinable, so that it is compiled for the outputs of the group at hand, like the next.
     @inlinable public var isEmpty: Bool {

@@ -31,7 +31,7 @@ public struct Message: Hashable, Sendable {
 
 // On disk: version, flags, id, [deadline], [fingerprint], sender, body.
 extension Message {
-    private static let formatVersion: UInt8 = 1
+    @usableFromInline static let formatVersion: UInt8 = 1
 
     public func encoded() -> [UInt8] {
         var writer = WireWriter(capacity: self.encodedByteCount)
@@ -51,7 +51,7 @@ extension Message {
         try reader.end()
     }
 
-    public func write(to writer: inout WireWriter, body: some Collection<UInt8>) {
+    @inlinable public func write(to writer: inout WireWriter, body: some Collection<UInt8>) {
         writer.write(Self.formatVersion)
         writer.write((self.deadline == nil ? 0 : 1) | (self.idempotency == nil ? 0 : 2) as UInt8)
         writer.write(self.id)

@@ -1,18 +1,20 @@
 /// Reads big-endian fields from borrowed bytes and refuses, with a place, whatever does not fit.
 public struct WireReader: ~Copyable, ~Escapable {
-    private let bytes: RawSpan
-    public private(set) var offset = 0
+    @usableFromInline let bytes: RawSpan
+    @usableFromInline var position = 0
 
     @_lifetime(copy bytes)
     public init(_ bytes: RawSpan) { self.bytes = bytes }
 
-    public var remaining: Int { self.bytes.byteCount - self.offset }
-    public var isAtEnd: Bool { self.remaining == 0 }
+    @inlinable public var offset: Int { self.position }
+    @inlinable public var remaining: Int { self.bytes.byteCount - self.offset }
+    @inlinable public var isAtEnd: Bool { self.remaining == 0 }
 
-    public mutating func read<T: FixedWidthInteger & BitwiseCopyable>(_: T.Type = T.self) throws(WireError) -> T {
+    /// Inlinable, so that other targets get it compiled for the integer at hand.
+    @inlinable public mutating func read<T: FixedWidthInteger & BitwiseCopyable>(_: T.Type = T.self) throws(WireError) -> T {
         let size = MemoryLayout<T>.size
         guard self.remaining >= size else { throw WireError(.truncated, at: self.offset) }
-        defer { self.offset += size }
+        defer { self.position += size }
         return unsafe T(bigEndian: self.bytes.unsafeLoadUnaligned(fromByteOffset: self.offset, as: T.self))
     }
 
@@ -20,7 +22,7 @@ public struct WireReader: ~Copyable, ~Escapable {
     @_lifetime(copy self)
     public mutating func span(_ count: Int) throws(WireError) -> RawSpan {
         guard count >= 0, self.remaining >= count else { throw WireError(.truncated, at: self.offset) }
-        defer { self.offset += count }
+        defer { self.position += count }
         return self.bytes.extracting(self.offset..<self.offset + count)
     }
 

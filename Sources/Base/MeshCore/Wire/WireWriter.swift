@@ -35,7 +35,7 @@ public struct WireWriter: Sendable {
     }
 
     /// Bytes behind a 32-bit length.
-    public mutating func write(bytes: some Collection<UInt8>) {
+    @inlinable public mutating func write(bytes: some Collection<UInt8>) {
         self.write(UInt32(bytes.count))
         self.bytes.append(contentsOf: bytes)
     }

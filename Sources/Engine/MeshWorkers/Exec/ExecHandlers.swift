@@ -2,6 +2,7 @@ internal import FoundationEssentials
 public import Logging
 public import MeshAPI
 public import MeshCore
+internal import MeshMailboxes
 internal import MeshMembership
 public import MeshPlacement
 internal import Subprocess

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
 
 extension TurnFailure {
     /// The node does not take the handler's answer. This is no crash, since another try would repeat the turn's effects

@@ -1,3 +1,5 @@
+internal import MeshCapabilities
+
 extension Round {
     /// Turns down the members without replicas that a deployment does not prefer, if another member can take it.
     func spareLenders(_ offers: inout [Offer], _ refusals: inout [(node: String, refusal: Offer.Refusal)]) {
