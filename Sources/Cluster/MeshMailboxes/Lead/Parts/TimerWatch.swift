@@ -72,9 +72,9 @@ struct TimerWatch: Sendable {
     }
 
     /// Sets `nextWake` by the node's own clock. That clock may be wrong by hours, so it is trusted only for a while.
-    mutating func plan(in context: LeadContext, mayFire: @autoclosure () -> Bool) {
+    mutating func plan(in context: LeadContext, mayFire: Bool) {
         self.nextWake = nil
-        guard let soonest = self.soonest, self.readingAt == nil, mayFire() else { return }
+        guard let soonest = self.soonest, self.readingAt == nil, mayFire else { return }
         let wait = Duration.milliseconds(soonest > context.wall ? Int64(clamping: soonest - context.wall) : 0)
         self.nextWake = max(min(context.now + wait, self.lookedAt + self.clockTimeout), self.notBefore)
     }
