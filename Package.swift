@@ -111,7 +111,9 @@ func module(
     let flags = testing + (notInlined.contains(name) ? [] : ["-cross-module-optimization"])
     // Unoptimized, the JSON coder, the core and large manifests would take most of the time of the process tests.
     let isOptimized = (core + ["MeshAPI", "MeshWorkspaces"]).contains(name)
-    let optimized: [SwiftSetting] = isOptimized ? [.unsafeFlags(["-O"], .when(configuration: .debug))] : []
+    // Alone, -O would drop the core's `assert`s and the messages of its `precondition`s.
+    let checks = core.contains(name) ? ["-assert-config", "Debug"] : []
+    let optimized: [SwiftSetting] = isOptimized ? [.unsafeFlags(["-O"] + checks, .when(configuration: .debug))] : []
     return .target(
         name: name, dependencies: dependencies, path: path ?? "Sources/" + place(of: name), exclude: exclude,
         resources: resources,

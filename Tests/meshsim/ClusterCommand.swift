@@ -33,6 +33,9 @@ struct ClusterCommand: AsyncParsableCommand {
     @Option(help: "Operations that clients begin in a virtual second, whether or not earlier ones are answered.")
     var operations = 100
 
+    @Option(help: "Plant this bug, which an assertion or a check should find.")
+    var flaw: PartitionFlawName?
+
     @Option(
         help: ArgumentHelp(
             "Of the faults drawn, only these happen: what a shrunk run says, such as 0-3,7; or none.",
@@ -108,6 +111,8 @@ struct ClusterCommand: AsyncParsableCommand {
         scenario.operations = self.operations
         scenario.faults = self.series.faults.faults
         scenario.kept = self.keep?.places
+        scenario.partitionFlaw = self.flaw?.flaw
+        scenario.stopsAtFlaw = true
         return scenario
     }
 
@@ -176,7 +181,9 @@ extension ClusterScenario {
         let kept = self.kept.map { "--keep \(PlaceList(places: $0))" }
         let workstations = self.workstations == 0 ? nil : "--workstations \(self.workstations)"
         let hung = self.hungDisks == 0 ? nil : "--hung-disks \(self.hungDisks)"
-        return (words + [workstations, hung, self.faults.argument, kept].compactMap(\.self)).joined(separator: " ")
+        let flaw = self.partitionFlaw.map { "--flaw \($0)" }
+        return (words + [workstations, hung, self.faults.argument, kept, flaw].compactMap(\.self)).joined(
+            separator: " ")
     }
 }
 

@@ -22,6 +22,9 @@ struct RaftCommand: AsyncParsableCommand {
     @Option(help: "Client operations per virtual second and group.")
     var operations = 20
 
+    @Option(help: "Plant this bug, which an assertion or a check should find.")
+    var flaw: RaftFlawName?
+
     func validate() throws {
         guard (1...ConsensusScenario.groupsMax).contains(self.groups) else {
             throw ValidationError("--groups \(self.groups): 1 to \(ConsensusScenario.groupsMax) are possible")
@@ -62,6 +65,8 @@ struct RaftCommand: AsyncParsableCommand {
         scenario.duration = self.series.minutes.duration
         scenario.operations = self.operations
         scenario.faults = self.series.faults.faults
+        scenario.flaw = self.flaw?.flaw
+        scenario.stopsAtFlaw = true
         return scenario
     }
 
@@ -106,6 +111,7 @@ extension ConsensusScenario {
         let milliseconds = self.duration / .milliseconds(1)
         words.append("--minutes \(milliseconds / 60_000) --operations \(self.operations)")
         words.append(self.faults.argument)
+        if let flaw = self.flaw { words.append("--flaw \(flaw)") }
         return words.joined(separator: " ")
     }
 }

@@ -164,6 +164,11 @@ extension Membership {
         _ index: Int, to state: MemberState, incarnation: UInt32, cause: MemberChange.Cause?,
         accuser: NodeID? = nil, confirmations: [NodeID] = [], at now: Instant, into effects: inout Effects
     ) {
+        // A new boot, whose cause is `joined`, counts from zero again.
+        precondition(
+            incarnation >= self.table[index].incarnation || cause == .joined,
+            "the incarnation of \(self.table[index].id) decreases from \(self.table[index].incarnation) to \(incarnation)"
+        )
         let before = self.table[index].state
         let wasLive = self.table[index].isLive
         // Before `since` is overwritten, which tells when the member joined.

@@ -21,6 +21,9 @@ extension Raft {
         guard index > self.commit else { return }
         // Only entries of the own term are committed by counting; with them, all before (§3.6.2, Figure 3.7).
         guard self.log.term(at: index) == self.term || self.settings.flaw == .oldTermCommittedByCounting else { return }
+        assert(
+            self.replicas.voters.count { match($0) >= index } >= self.replicas.quorum,
+            "no majority has entry \(index), which is being committed: \(self)")
         self.leadership?.uncommittedBytes -= self.log.byteCount(after: self.commit, through: index)
         self.commit = index
     }

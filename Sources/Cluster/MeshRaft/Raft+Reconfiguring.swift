@@ -11,12 +11,23 @@ extension Raft {
             return effects.reject(id, .invalidChange)
         }
         guard self.hearsQuorum(of: replicas, at: now) else { return effects.reject(id, .quorumUnheard) }
+        precondition(
+            self.keepsMajority(replicas) || !self.settings.checksInvariants,
+            "a majority of \(replicas.voters) may lack committed entries: \(self)")
         let entry = LogEntry(index: index, term: self.term, kind: .configuration, payload: replicas.payload)
         effects.list.append(.accepted(id, entry.position))
         self.append([entry], into: &effects)
         self.adopt(entry)
         self.leadership?.busyAt = now
         self.followReplicas(at: now)
+    }
+
+    /// Whether every majority of the next voters overlaps every majority that has committed an entry, and a new voter has
+    /// the data.
+    private func keepsMajority(_ next: ReplicaSet) -> Bool {
+        let changed = Set(next.voters).symmetricDifference(self.replicas.voters)
+        return self.history.latest.index <= self.commit && !next.voters.isEmpty && changed.count <= 1
+            && changed.filter(next.isVoter).allSatisfy(self.hasCaughtUp)
     }
 
     /// Whether enough of these voters have answered this leader lately. A change without them could be neither committed nor

@@ -255,7 +255,7 @@ extension Raft {
         }
         guard self.accept(append.entries, into: &effects) else { return effects.refuse(.contradictsCommitted) }
         let last = append.previous.index + UInt64(append.entries.count)
-        self.commit = max(self.commit, min(append.commit, last))
+        self.commit = max(self.commit, min(append.commit, self.settings.flaw == .commitPastLog ? .max : last))
         self.matched = max(self.matched, last)
         // What is committed beyond this message may have been so with the help of what this replica lost.
         if append.commit > max(last, self.shortfall?.acknowledged ?? 0) { self.shortfall?.acknowledged = append.commit }
@@ -277,6 +277,7 @@ extension Raft {
             guard first.index > self.commit else { return false }
             truncateFrom = first.index
             self.log.truncate(from: first.index)
+            precondition(self.log.last.index >= self.commit, "a committed entry was truncated: \(self)")
             if self.settings.flaw != .truncatedConfigurationKept { self.history.truncate(from: first.index) }
         }
         for entry in rest {

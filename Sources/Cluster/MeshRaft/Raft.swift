@@ -112,7 +112,9 @@ public struct Raft: Sendable {
     public var slowness = 1
 
     // Persistent state (Figure 3.1).
-    public internal(set) var term: Term
+    public internal(set) var term: Term {
+        willSet { precondition(newValue >= self.term, "the term decreases to \(newValue): \(self)") }
+    }
     public internal(set) var vote: ReplicaID?
     public internal(set) var log: RaftLog
     public internal(set) var history: ReplicaHistory
@@ -124,12 +126,26 @@ public struct Raft: Sendable {
     public internal(set) var leader: ReplicaID? { didSet { self.lastLeader = self.leader ?? self.lastLeader } }
     /// Also when it was not heard for long.
     var lastLeader: ReplicaID?
-    public internal(set) var commit: LogIndex
+    public internal(set) var commit: LogIndex {
+        willSet {
+            guard newValue != self.commit else { return }
+            precondition(newValue > self.commit, "the commit index decreases to \(newValue): \(self)")
+            precondition(newValue <= self.log.last.index, "commit \(newValue) is past the end of the log: \(self)")
+        }
+    }
     /// As far as is known, the log is that of this term's leader up to here.
     var matched: LogIndex = 0
-    public internal(set) var applied: LogIndex
+    public internal(set) var applied: LogIndex {
+        willSet {
+            precondition(
+                newValue >= self.applied && newValue <= self.commit,
+                "the applied index \(newValue) decreases or is not committed: \(self)")
+        }
+    }
     /// Given to the state machine, not yet said to be applied.
-    var handedOut: LogIndex
+    var handedOut: LogIndex {
+        willSet { precondition(newValue <= self.commit, "entry \(newValue) is applied before its commit: \(self)") }
+    }
     var isLoadingToApply = false
     /// The leader's last append had entries that were not committed yet, so another will follow.
     var isFed = false

@@ -69,9 +69,10 @@ public struct RaftSettings: Sendable {
     /// A learner that lacks at most so many entries has caught up.
     public var promotionGapMax: UInt64 = 64
 
-    /// A rule left out on purpose, to prove that the simulator's checks would notice. For tests only; no configuration
-    /// and no command line reaches it.
+    /// A planted bug, which proves that the simulator would notice it. Only tests and `meshsim` set it.
     public var flaw: RaftFlaw?
+    /// False lets `flaw` pass the assertions, so that the simulator's own checks have to find it.
+    public var checksInvariants = true
     public var buggify = Buggify.off
 
     public init() {}
@@ -104,4 +105,6 @@ public enum RaftFlaw: String, Sendable, CaseIterable {
     case sleepersAlwaysRenewed
     /// A conflicting entry is not replaced.
     case conflictIgnored
+    /// A follower adopts the leader's commit index, although it lacks those entries.
+    case commitPastLog
 }

@@ -28,9 +28,11 @@ public struct ClusterScenario: Sendable {
     public var points: [Buggify.Point]?
     /// A rule of consensus left out on purpose. For tests only; no command line reaches it.
     public var flaw: RaftFlaw?
-    /// The same of partitions.
+    /// A planted bug in partitions.
     public var partitionFlaw: PartitionFlaw?
     public var diskFlaw: DiskFlaw?
+    /// Whether the core's assertions may stop the process at a planted bug, before the simulator's checks see it.
+    public var stopsAtFlaw = false
     /// Of the faults that the seed draws, the only ones that happen, by their place in the plan; nil is all. So a run that
     /// breaks something can be made smaller and is the same run otherwise.
     public var kept: Set<Int>?
@@ -96,6 +98,7 @@ public struct ClusterScenario: Sendable {
         rules.idleActorsInMemory = self.isRoomy ? 64 : 4
         rules.recentOutcomeBytes = 16 << 10
         rules.flaw = self.partitionFlaw
+        rules.checksInvariants = self.partitionFlaw == nil || self.stopsAtFlaw
         return rules
     }
 
@@ -109,6 +112,7 @@ public struct ClusterScenario: Sendable {
         scenario.faults = self.faults
         scenario.operations = self.operations
         scenario.flaw = self.flaw
+        scenario.stopsAtFlaw = self.stopsAtFlaw
         return scenario
     }
 

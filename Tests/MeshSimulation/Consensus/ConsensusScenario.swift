@@ -72,8 +72,10 @@ public struct ConsensusScenario: Sendable {
     public var faults = Faults.only([])
     /// Operations per virtual second and group.
     public var operations = 20
-    /// A rule left out on purpose. For tests only; no command line reaches it.
+    /// A planted bug.
     public var flaw: RaftFlaw?
+    /// Whether the core's assertions may stop the process at the planted bug, before the simulator's checks see it.
+    public var stopsAtFlaw = false
 
     public init() {}
 
@@ -87,6 +89,7 @@ public struct ConsensusScenario: Sendable {
     var settings: RaftSettings {
         var settings = RaftSettings()
         settings.flaw = self.flaw
+        settings.checksInvariants = self.flaw == nil || self.stopsAtFlaw
         // As on a node.
         settings.grid = .milliseconds(25)
         settings.reserveLag = settings.grid

@@ -132,6 +132,9 @@ extension PartitionLead {
                 return
             }
         }
+        assert(
+            slot.isAtHead(source, of: state.actor(path)) || !state.rules.checksInvariants,
+            "a turn of \(path) takes message \(source.envelope.message.id), which is not at the head of the mailbox")
         let messageTry = self.messageTry(of: source, slot.kind, at: path, over: state)
         self.run(source, as: messageTry, at: path, activation, in: context, into: &effects)
     }
@@ -343,6 +346,15 @@ extension PartitionLead {
 extension LeadSlot {
     /// Nothing that came later may overtake a message that failed.
     fileprivate func awaitsFailure(_ flaw: PartitionFlaw?) -> Bool { self.failing > 0 && flaw != .failureOvertaken }
+
+    /// Whether every earlier message has had its turn, and none of them is about to be retried.
+    fileprivate func isAtHead(_ source: TurnSource, of record: ActorRecord?) -> Bool {
+        switch source {
+        case .waiting(let message): self.failing == 0 && self.tail.next(in: record) == message.offset
+        case .arrival: self.failing == 0 && self.tail.next(in: record) == nil && self.enqueuing == 0
+        case .ephemeral: true
+        }
+    }
 }
 
 extension TurnSource {

@@ -35,6 +35,10 @@ struct ActorTable: Sendable {
     private var idle: Deque<(path: ActorPath, use: UInt64)> = []
     private var uses: UInt64 = 0
     private let idleMax: Int
+    #if DEBUG
+        /// The sum of all changes since the owner last reset it.
+        var growth = MailboxSums()
+    #endif
 
     init(idleMax: Int) { self.idleMax = idleMax }
 
@@ -59,6 +63,10 @@ struct ActorTable: Sendable {
 
     /// Changes an actor that is in memory.
     mutating func change<Result>(_ path: ActorPath, _ body: (inout ActorRecord) -> Result) -> Result {
+        #if DEBUG
+            let before = self[path].sums
+            defer { self.growth += self[path].sums - before }
+        #endif
         guard let (result, isFirst) = self.slots.change(path, { $0.change(body) }) else {
             preconditionFailure("\(path) is not in memory")
         }

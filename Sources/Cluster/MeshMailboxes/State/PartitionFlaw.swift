@@ -1,5 +1,4 @@
-/// A rule of partitions left out on purpose, to prove that the simulator's checks would notice. For tests only; no
-/// configuration and no command line reaches it.
+/// A planted bug in partitions, which proves that the simulator would notice it. Only tests and `meshsim` set one.
 public enum PartitionFlaw: String, Sendable, CaseIterable {
     // Flaws in the partition's state.
     /// A turn commits whatever its token, number and version.
@@ -22,6 +21,8 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     case timersStayArmed
     /// Log time follows the wall clock of whoever leads.
     case timeJumps
+    /// The bytes of a message that has expired or become a dead letter stay in the partition's totals.
+    case failedBytesCounted
 
     // Flaws in the leader.
     /// A message is acknowledged when it is taken.

@@ -32,6 +32,8 @@ public struct PartitionRules: Sendable {
 
     /// For tests only.
     public var flaw: PartitionFlaw?
+    /// False lets a flaw pass the assertions, so that the simulator's own checks have to find it.
+    public var checksInvariants = true
 
     public init() {}
 

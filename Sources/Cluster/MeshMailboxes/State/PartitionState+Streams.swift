@@ -28,6 +28,12 @@ extension PartitionState {
             stream.stream = incarnation.counter
         }
         let number = stream.next
+        #if DEBUG
+            let last = self.lastOutboxNumbers.updateValue(number, forKey: destination) ?? number - 1
+            assert(
+                number == last + 1 || !self.rules.checksInvariants,
+                "the outbox from \(self.partition) to \(destination) has a gap between \(last) and \(number)")
+        #endif
         let (record, bytesThrough) = OutboxRecord.encode(outgoing.letter, after: stream.bytesSent)
         (stream.next, stream.bytesSent) = (number + 1, bytesThrough)
         self.outboxes[destination] = stream

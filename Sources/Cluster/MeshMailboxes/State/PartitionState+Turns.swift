@@ -20,10 +20,11 @@ extension PartitionState {
             // One that waits for another attempt has to go first.
             if !counted { return .exhausted(actor.trials.first?.offset ?? head) }
         }
-        self.actors.change(path) {
-            let token = self.rules.flaw == .tokenReused ? actor.token ?? entry.token : entry.token
-            $0.holder = ActorRecord.Holder(token: token, host: grant.host, boot: grant.boot)
-        }
+        let token = self.rules.flaw == .tokenReused ? actor.token ?? entry.token : entry.token
+        assert(
+            actor.token.map { $0 < token } ?? true || !self.rules.checksInvariants,
+            "the new fencing token \(token) of \(path) is not greater than the last")
+        self.actors.change(path) { $0.holder = ActorRecord.Holder(token: token, host: grant.host, boot: grant.boot) }
         return .granted(entry.token, version: actor.version, attempts: attempts)
     }
 
@@ -61,6 +62,9 @@ extension PartitionState {
             self.end(turn, entry)
             return .refused(refusal)
         }
+        assert(
+            actor.token == token && actor.holder?.hasEnded == false || !self.rules.checksInvariants,
+            "a turn of \(turn.path) commits with the stale fencing token \(token)")
         actor.version += 1
         actor.holder?.turns.insert(turn.number)
         actor.forgetGrants()

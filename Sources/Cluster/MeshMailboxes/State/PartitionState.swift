@@ -25,6 +25,10 @@ public struct PartitionState: ReplicatedState {
     var firstPageExpires: UInt64?
     /// Batches that `missing` has decoded and `apply` has not seen. Never walked.
     private var decoded: [LogIndex: Result<CommandBatch, WireError>] = [:]
+    #if DEBUG
+        /// The last number that this replica has given to a message in each outbox.
+        var lastOutboxNumbers: [Partition: UInt64] = [:]
+    #endif
 
     public init(partition: Partition, rules: PartitionRules = PartitionRules()) {
         self.partition = partition
@@ -81,6 +85,17 @@ public struct PartitionState: ReplicatedState {
             entry.index == self.totals.applied + 1,
             "entry \(entry.index) after entry \(self.totals.applied) of partition \(self.partition.index)")
         self.totals.applied = entry.index
+        #if DEBUG
+            // Comparing the changes costs the same for any number of mailboxes, and does not depend on stored totals.
+            let before = self.totals.sums
+            self.actors.growth = MailboxSums()
+            defer {
+                assert(
+                    self.totals.sums - before == self.actors.growth,
+                    "entry \(entry.index) changes the totals of \(self.partition) by \(self.totals.sums - before), "
+                        + "but its mailboxes by \(self.actors.growth)")
+            }
+        #endif
         guard entry.kind == .command else { return EntryOutcome(index: entry.index, result: .nothing) }
         switch self.takeBatch(of: entry) {
         case .failure(let error): return EntryOutcome(index: entry.index, result: .refused(error))

@@ -103,6 +103,11 @@ struct Ledger: Codable, Hashable, Sendable {
             replica.id = self.version + 1
             replica.createdAt = now
             self.replicas.append(replica)
+            for (device, capacity) in zip(replica.devices, capacities) {
+                assert(
+                    self.replicas(on: device, of: replica.node, boot: replica.boot).bytes <= capacity,
+                    "the reservations on \(device) of \(replica.node) exceed its \(capacity) bytes")
+            }
         case .ready(let id):
             guard let index = self.replicas.firstIndex(where: { $0.id == id && $0.isStarting }) else { return false }
             self.replicas[index].readyAt = now
