@@ -14,6 +14,9 @@ public protocol ReplicatedState: Sendable {
     /// Prefixes of the keys that are told by `learn` before the first entry is applied, whole ranges in ascending order.
     static var resident: [[UInt8]] { get }
 
+    /// The last applied entry, if the state records it. The driver treats a state that does not fit its log as damaged.
+    var applied: LogIndex? { get }
+
     /// Keys whose values `apply` must know for these entries and that are not in memory, each once.
     ///
     /// Mutating, so that what was decoded to find out need not be decoded again.
@@ -32,6 +35,7 @@ public protocol ReplicatedState: Sendable {
 
 extension ReplicatedState {
     public static var resident: [[UInt8]] { [] }
+    public var applied: LogIndex? { nil }
     public var unflushedBytes: Int { 0 }
     public mutating func flush(into batch: inout StateBatch) {}
 }

@@ -89,6 +89,12 @@ extension Database {
             throw self.damage(
                 in: group, "its state is that of entry \(record.applied.index), its log ends at \(record.last.index)")
         }
+        guard record.baseReplicas.index <= record.base.index else {
+            throw self.damage(
+                in: group,
+                "its log begins after entry \(record.base.index), with the replicas of entry \(record.baseReplicas.index)"
+            )
+        }
         guard record.state.term >= record.last.position.term else {
             throw self.damage(
                 in: group, "its term is \(record.state.term), older than its last entry \(record.last.position)")

@@ -65,6 +65,19 @@ private let second = GroupID(2)
         try Data(bytes).write(to: url)
     }
 
+    @Test("a log that begins with the replicas of a later entry is damaged") func replicasAhead() async throws {
+        try await withDirectory { directory in
+            var replica = RecoveredReplica.fresh(first)
+            replica.history = ReplicaHistory(.init(index: 5, replicas: replica.history.latest.replicas))
+            let before = try await self.open(directory + "/db")
+            await before.storage.perform(first, .create(replica))
+            before.storage.close()
+            let disk = try await self.open(directory + "/db")
+            #expect(disk.damage(first)?.description.contains("the replicas of entry 5") == true)
+            disk.storage.close()
+        }
+    }
+
     // MARK: Losses
 
     @Test("an older copy of the database is short where it is, and nowhere else; it does not forget that") func older()

@@ -9,9 +9,12 @@ extension PartitionLead {
     ) {
         guard self.isLeading else { return }
         self.appliedAt = context.now
-        if let proposal, let works = self.entries.ended(proposal, isApplied: true, at: context.now) {
+        if let proposal, case .refused = outcome.result {
+            // A field of a request exceeds what the decoder accepts, so every replica has skipped the entry.
+            self.refused(proposal, .tooLarge, in: context, into: &effects)
+        } else if let proposal, let works = self.entries.ended(proposal, isApplied: true, at: context.now) {
             guard case .commands(let outcomes) = outcome.result, outcomes.count == works.count else {
-                preconditionFailure("the state refuses the entry \(outcome.index) of its leader: \(outcome.result)")
+                preconditionFailure("entry \(outcome.index) has \(works.count) commands, but yields \(outcome.result)")
             }
             for (work, outcome) in zip(works, outcomes) {
                 self.applied(work, outcome, over: state, in: context, into: &effects)

@@ -131,6 +131,8 @@ public struct MailboxOffset: Hashable, Comparable, Sendable {
     }
 
     public static let numberMax: UInt64 = 1 << 56 - 1
+    /// No mailbox gets this far, so a greater number in a record is damage. It leaves room to count on.
+    static let storedNumberMax = numberMax / 2
 
     /// The priority encoded in the offset. Nil for an unknown value from a newer node, which addresses no message.
     public var priority: Envelope.Priority? { Envelope.Priority(rawValue: UInt8(self.rawValue >> 56)) }

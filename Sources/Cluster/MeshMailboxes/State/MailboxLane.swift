@@ -124,7 +124,7 @@ extension MailboxLane {
     fileprivate mutating func read(from reader: inout WireReader, at start: Int) throws(WireError) {
         self.next = try reader.read()
         self.byteCount = try reader.read()
-        guard self.head <= self.next, self.next <= MailboxOffset.numberMax else {
+        guard self.head <= self.next, self.next <= MailboxOffset.storedNumberMax else {
             throw WireError(.invalidValue, at: start)
         }
         self.count = self.next - self.head

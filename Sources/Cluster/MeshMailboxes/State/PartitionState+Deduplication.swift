@@ -7,6 +7,8 @@ extension PartitionState {
     mutating func openSession(of entry: AppliedEntry) -> SessionID? {
         guard self.sessions.count < self.rules.sessionsMax else { return nil }
         let id = SessionID(incarnation: entry.incarnation, index: entry.index, command: entry.command)
+        // Only a damaged record can have the id already.
+        guard self.sessions[id] == nil else { return nil }
         self.sessions.open(id, at: self.totals.logTime)
         return id
     }
@@ -104,7 +106,8 @@ extension PartitionState {
         self.forgetLongReply(of: key)
         self.totals.idempotencyKeys -= 1
         if record.page == self.totals.nextKeyPage { return entry.newKeys.removeAll { $0 == key } }
-        var page = self.page(record.page)
+        // A damaged record may name a page that does not exist.
+        guard var page: IdempotencyPage = self.buffer.record(PartitionKeys.keyPage(record.page)) else { return }
         page.keys.removeAll { $0 == key }
         self.buffer.put(PartitionKeys.keyPage(record.page), page.encoded())
     }

@@ -73,18 +73,36 @@ extension PartitionState {
                 try InboxStream(decoding: value)
         case (.deadLetter, let value?):
             let record = try DeadLetterRecord(decoding: value)
-            let number = try key.afterKind { reader throws(WireError) in try reader.read(UInt64.self) }
+            let number = try key.number()
+            guard number < self.totals.nextDeadLetter else { throw WireError(.invalidValue, at: 1) }
             self.deadLetters.append(record, as: number)
         case (.longReplyIndex, let value?):
-            let number = try key.afterKind { reader throws(WireError) in try reader.read(UInt64.self) }
+            let number = try key.number()
             self.longReplies.append(try LongReplyTable.Entry(decoding: value), as: number)
         default:
-            if let value { try Self.check(value, kind) }
+            if let value {
+                try Self.check(value, kind)
+            } else if try self.mustExist(key, kind) {
+                throw WireError(.truncated, at: 0)
+            }
             self.buffer.learn(key, value)
         }
     }
 
-    /// Damage is found here, where it can be told, and not while applying, which cannot fail.
+    /// Whether the records in memory say that the disk has a value under the key.
+    private func mustExist(_ key: [UInt8], _ kind: PartitionKeys.Kind) throws(WireError) -> Bool {
+        switch kind {
+        case .message:
+            // The key ends with a zero byte and the offset.
+            let (offset, path) = (try PartitionKeys.offset(of: key), try PartitionKeys.actor(of: key.dropLast(9)))
+            return self.actors.peek(path)?.contains(offset) ?? false
+        case .deadLetterBody: return self.deadLetters.find(try key.number()) != nil
+        case .keyPage: return (self.totals.firstKeyPage..<self.totals.nextKeyPage).contains(try key.number())
+        default: return false
+        }
+    }
+
+    /// Throws if a value is damaged. Applying cannot fail, so it relies on this check.
     private static func check(_ value: [UInt8], _ kind: PartitionKeys.Kind) throws(WireError) {
         switch kind {
         case .message, .deadLetterBody: _ = try Envelope(decoding: value)
@@ -100,6 +118,11 @@ extension PartitionState {
 }
 
 extension [UInt8] {
+    /// Reads a key that consists of a kind and a number.
+    fileprivate func number() throws(WireError) -> UInt64 {
+        try self.afterKind { reader throws(WireError) in try reader.read(UInt64.self) }
+    }
+
     /// Reads what follows the first byte, to the end.
     fileprivate func afterKind<Value>(
         _ read: (inout WireReader) throws(WireError) -> Value

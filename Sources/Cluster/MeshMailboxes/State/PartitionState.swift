@@ -71,6 +71,7 @@ public struct PartitionState: ReplicatedState {
         return outcomes
     }
 
+    public var applied: LogIndex? { self.totals.applied }
     public var unflushedBytes: Int { self.buffer.byteCount }
 
     public mutating func flush(into batch: inout StateBatch) {

@@ -57,7 +57,9 @@ extension PartitionTotals {
         self.nextKeyPage = try reader.read()
         self.nextDeadLetter = try reader.read()
         self.mailboxFloor = try reader.read()
-        guard self.firstKeyPage <= self.nextKeyPage else { throw WireError(.invalidValue, at: 0) }
+        guard self.firstKeyPage <= self.nextKeyPage, self.mailboxFloor <= MailboxOffset.storedNumberMax else {
+            throw WireError(.invalidValue, at: 0)
+        }
         try reader.end()
     }
 }

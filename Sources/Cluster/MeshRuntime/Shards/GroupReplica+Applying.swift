@@ -14,6 +14,11 @@ extension GroupReplica {
     func advanceApplying(at moment: Moment, into turn: inout Turn) {
         guard self.environment.pausedFor == nil else { return }
         guard let last = self.handed.last, self.resident == nil, self.reads.isEmpty || !self.isFetching else { return }
+        if let applied = self.values.stateApplied, applied != self.handed[0].index - 1 {
+            let detail = "it has applied entry \(applied), but the log continues with entry \(self.handed[0].index)"
+            self.ending = .damaged(StorageError(.corrupt, operation: "read the state of \(self.group)", detail: detail))
+            return
+        }
         let missing = self.state.missing(for: self.handed)
         guard missing.isEmpty else {
             return self.read(missing.map { .key($0) }, for: .missing(missing), isOfDisk: true, into: &turn)

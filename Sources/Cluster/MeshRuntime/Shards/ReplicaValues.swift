@@ -16,6 +16,7 @@ struct ReplicaValues<Lead: GroupLead>: ~Copyable {
     /// Leads, and has applied a no-op of its own term.
     var isReady: Bool { self.raft.isReady }
     var hasGathered: Bool { self.lead.hasGathered }
+    var stateApplied: LogIndex? { self.state.applied }
     var unflushedBytes: Int { self.state.unflushedBytes }
 
     func claim(on node: NodeID) -> (claim: LeaderClaim, isAsleep: Bool)? { self.raft.claim(on: node) }

@@ -20,6 +20,21 @@ struct LeadCommitTests {
         #expect(group.isAccepted(2))
     }
 
+    @Test(
+        "a message that no replica can decode is refused, and the next is served",
+        arguments: ["/inline/a", "/hosted/a"])
+    func undecodable(actor: String) {
+        let group = LeadGroup.ready()
+        var letter = group.letter(1, to: actor, asks: false)
+        letter.envelope.message.sender = String(repeating: "x", count: Message.senderBytesMax + 1)
+        group.submit(letter)
+        group.settle()
+        #expect(group.error(to: 1)?.code == .tooLarge)
+        group.send(2, to: actor)
+        group.pass(.seconds(1))
+        #expect(group.isAccepted(2))
+    }
+
     @Test("a new leader serves nothing until its no-op is applied")
     func servesNothingBeforeNoop() {
         let group = LeadGroup()

@@ -7,7 +7,10 @@ import Testing
 struct TestDisk: Equatable {
     private(set) var values: [[UInt8]: [UInt8]] = [:]
 
-    subscript(key: [UInt8]) -> [UInt8]? { self.values[key] }
+    subscript(key: [UInt8]) -> [UInt8]? {
+        get { self.values[key] }
+        set { self.values[key] = newValue }
+    }
 
     mutating func apply(_ batch: StateBatch) {
         for change in batch.changes {
@@ -30,7 +33,7 @@ struct TestReplica {
     static let partition = Partition(index: 7)
 
     var state: PartitionState
-    private(set) var disk = TestDisk()
+    var disk = TestDisk()
     /// Changes that the last entries wrote.
     private(set) var lastChanges = 0
     let rules: PartitionRules

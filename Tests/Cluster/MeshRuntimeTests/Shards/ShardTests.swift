@@ -392,6 +392,20 @@ struct ShardTests {
         #expect(mesh.sum(11, on: 0) == 3)
     }
 
+    @Test("takes a group down whose state does not fit its log")
+    func stateBesideLog() {
+        var mesh = ShardMesh(1)
+        var state = TallyState()
+        state.applied = 40
+        mesh.nodes[0].shard = TallyShard(
+            node: ShardMesh.node(0), life: 1, settings: mesh.settings,
+            makers: .init(state: { [state] _ in state }, lead: { _, _ in CommandLead() }), seed: 1)
+        mesh.step(0, .command(1, Self.group, .create(Self.incarnation)))
+        mesh.pass(.seconds(1))
+        let conditions = mesh.nodes[0].shard.status.map { "\($0.condition)" }
+        #expect(conditions.count == 1 && conditions[0].contains("it has applied entry 40"), "\(conditions)")
+    }
+
     // MARK: Ending
 
     @Test("hands over what it leads when it is drained, and tells everybody when it stops")

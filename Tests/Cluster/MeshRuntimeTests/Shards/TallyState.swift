@@ -7,6 +7,8 @@ struct TallyState: ReplicatedState {
     static let resident: [[UInt8]] = [[0]]
     private(set) var commands: UInt64 = 0
     private(set) var known: [UInt8: UInt64] = [:]
+    /// Set only to make the state disagree with its log.
+    var applied: LogIndex?
 
     static func payload(_ key: UInt8, _ number: UInt64) -> [UInt8] {
         var writer = WireWriter()
