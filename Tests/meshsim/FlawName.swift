@@ -1,5 +1,7 @@
 internal import ArgumentParser
 internal import MeshCore
+internal import MeshMailboxes
+internal import MeshRaft
 
 typealias RaftFlawName = FlawName<RaftFlaw>
 typealias PartitionFlawName = FlawName<PartitionFlaw>

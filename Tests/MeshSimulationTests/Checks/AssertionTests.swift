@@ -1,4 +1,6 @@
 import MeshCore
+import MeshMailboxes
+import MeshRaft
 import MeshSimulation
 import Testing
 

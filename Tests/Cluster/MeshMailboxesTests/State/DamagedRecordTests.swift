@@ -1,4 +1,5 @@
 import MeshCore
+import MeshMailboxes
 import Testing
 
 @Suite("A partition with a damaged or missing record does not end the process")
