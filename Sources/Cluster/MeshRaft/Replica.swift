@@ -74,6 +74,8 @@ public struct LogEntry: Hashable, Sendable {
     }
 
     public static let payloadBytesMax = 4 << 20
+    /// The largest payload that a node proposes, because one frame must carry its entry to a follower.
+    public static let proposalBytesMax = PeerFrame.bytesMax - (64 << 10)
     /// What an entry counts for beside its payload.
     public static let overheadBytes = 24
 

@@ -176,7 +176,7 @@ extension PartitionLead {
         var bytes = result.reply.count + result.bodyByteCount + result.nameByteCount(at: path)
         if envelope.replyTo != nil { bytes += result.reply.count }
         if case .arrival(let arrival) = source { bytes += arrival.byteCount }
-        return bytes <= LogEntry.payloadBytesMax - Self.entryOverheadMax
+        return bytes <= LogEntry.proposalBytesMax - Self.entryOverheadMax
     }
 
     /// Room for the headers of an entry, of a turn and of its message.

@@ -10,7 +10,7 @@ public struct ConsensusFrame: Sendable {
     /// A frame is closed once it has so many bytes; a single message may be longer.
     static let bytesWanted = 256 << 10
     /// What a frame can carry of one entry, with all that is around it.
-    public static let payloadBytesMax = PeerFrame.bytesMax - (64 << 10)
+    public static let payloadBytesMax = LogEntry.proposalBytesMax
 
     public private(set) var messages: [RaftMessage] = []
     /// Messages of the frame that do not parse.

@@ -42,7 +42,7 @@ import Testing
         let result = TurnResult(reply: most, changes: [StateChange(key: [1], value: most)], keys: 1)
         let group = self.answered(at: "/hosted/a", by: result)
         #expect(group.error(to: 2)?.code == .tooLarge && group.error(to: 2)?.accepted == .yes)
-        #expect(group.log.allSatisfy { $0.payload.count <= LogEntry.payloadBytesMax })
+        #expect(group.log.allSatisfy { $0.payload.count <= LogEntry.proposalBytesMax })
     }
 
     @Test("the log gets no long reply beside an older member, nor from the node's own actors") func notKept() {
