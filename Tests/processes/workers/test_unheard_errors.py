@@ -36,7 +36,7 @@ class UnheardErrors(AgentCase):
 
     @with_mesh
     async def test_a_credit_and_a_tick_that_raise_are_kept_and_can_be_replayed(self, mesh):
-        is_down, told = True, asyncio.Queue()
+        is_down, told = True, []
 
         @mesh.actor("/accounts/{user}")
         class Account:
@@ -56,16 +56,16 @@ class UnheardErrors(AgentCase):
                 ctx.state["balance"] += 1
 
             async def on_failure(self, reason, ctx):
-                told.put_nowait(reason)
+                told.append(reason)
 
         async with mesh:
             self.assertEqual(await mesh.ask("/accounts/ann", {"pay": 30}), 70)
-            self.assertIn("the database is down", await told.get())
             letters = await self.letters("/accounts/", 2)
             self.assertEqual(sorted(letter["path"] for letter in letters), ["/accounts/ann", "/accounts/bob"])
             is_down = False
             await self.replay(letters)
             self.assertEqual([await mesh.ask(f"/accounts/{user}", {}) for user in ("ann", "bob")], [71, 130])
+        self.assertEqual(told, [])
 
     @with_mesh
     async def test_a_programs_error_is_kept_and_its_replay_is_a_new_try(self, mesh):

@@ -82,15 +82,20 @@ final class PendingFailure: Sendable {
     let disposition: Failure.Disposition
     /// Nothing of this actor is tried before it is over.
     let pause: Duration
+    /// The handler's error matches no rule. Its sender gets no `failure`, because a sender that answers those by
+    /// sending again would loop without a pause, and one that refunds would pay twice after a replay.
+    let isUnheardError: Bool
 
     init(
-        path: ActorPath, activation: ActivationID?, error: MeshError, disposition: Failure.Disposition, pause: Duration
+        path: ActorPath, activation: ActivationID?, error: MeshError, disposition: Failure.Disposition, pause: Duration,
+        isUnheardError: Bool = false
     ) {
         self.path = path
         self.activation = activation
         self.error = error
         self.disposition = disposition
         self.pause = pause
+        self.isUnheardError = isUnheardError
     }
 }
 

@@ -23,7 +23,7 @@ extension PartitionLead {
             // The handler works, so the actor neither pauses nor backs off.
             slot.failures = 0
             let disposition: Failure.Disposition = self.kinds.usesReliableActors ? .unheardError : .deadLetter
-            self.fail(source, at: path, error, disposition, pause: .zero, at: context.now)
+            self.fail(source, at: path, error, disposition, pause: .zero, isUnheardError: true, at: context.now)
         case .answer:
             self.noteIfUnheard(error, about: source, at: path, into: &effects)
             self.commit(
@@ -56,13 +56,13 @@ extension PartitionLead {
 
     private mutating func fail(
         _ source: TurnSource, at path: ActorPath, _ error: MeshError, _ disposition: Failure.Disposition,
-        pause: Duration, at now: Instant
+        pause: Duration, isUnheardError: Bool = false, at now: Instant
     ) {
         let failure = PendingFailure(
             path: path, activation: self.slots[path]?.activation?.id, error: error, disposition: disposition,
-            pause: pause)
+            pause: pause, isUnheardError: isUnheardError)
         // From now on, and until the log knows of it, no later message of the same sender runs before this one.
-        if self.limits.flaw != .failureOvertaken, disposition != .unheardError { self.pause(path, until: now + pause) }
+        if self.limits.flaw != .failureOvertaken, !isUnheardError { self.pause(path, until: now + pause) }
         switch source {
         case .waiting(let message):
             self.slots[path]?.failing += 1
@@ -112,7 +112,8 @@ extension PartitionLead {
         let isEnd = if case .retry = failure.disposition { false } else { true }
         let outcome = Outcome.failed(failure.error)
         let letter =
-            isEnd ? self.reply(to: message.envelope, from: failure.path, outcome, isGivenUp: true) : nil
+            isEnd && !failure.isUnheardError
+            ? self.reply(to: message.envelope, from: failure.path, outcome, isGivenUp: true) : nil
         return Failure(
             path: failure.path, token: token,
             consumption: message.consumption(isEnd ? message.envelope.recorded(outcome) : nil),
@@ -158,7 +159,7 @@ extension PartitionLead {
             self.tally.ended(.failed(failure.error))
             let (path, reason) = (failure.path, failure.error.message)
             let note: LeadNote =
-                failure.disposition == .unheardError
+                failure.isUnheardError
                 ? .unheardError(path, id, reason: reason, isDeadLetter: true) : .deadLetter(path, id, reason: reason)
             effects.put(.noted(note))
         case .expired: self.tally.expired += 1

@@ -48,13 +48,14 @@ import Testing
         #expect(try self.letters(of: group).map(\.id) == [id(1)])
     }
 
-    @Test("the actor that sent the message hears of it, and its own error ends the exchange") func sender() throws {
-        let group = self.group()
+    @Test("the actor that sent the message gets no failure, so it cannot loop", arguments: [true, false])
+    func sender(isUpgraded: Bool) throws {
+        let group = self.group(TestKinds(usesReliableActors: isUpgraded))
         let envelope = Envelope(Message(id: id(1), body: [1]), replyTo: path("/hosted/sender"))
         group.inject([.enqueue(Enqueue(Letter(path("/hosted/a"), envelope)))])
         self.runAll(group)
-        #expect(group.runs.map(\.order.envelope.kind) == [.tell, .failure])
-        #expect(try self.letters(of: group).map(\.path) == [path("/hosted/a"), path("/hosted/sender")])
+        #expect(group.runs.map(\.order.envelope.kind) == [.tell])
+        #expect(try self.letters(of: group).map(\.path) == [path("/hosted/a")])
     }
 
     @Test("a caller gets the error, and nothing is kept") func called() throws {

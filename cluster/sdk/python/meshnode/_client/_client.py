@@ -339,7 +339,7 @@ class Client(Schedules, Sessions, Documents):
                     return await self._send_message(route, body, headers, left)
                 except Conflict as error:
                     # An earlier execution has sent this message, and it has ended without an effect.
-                    is_consumed = key != given and error._accepted == "yes" and not error.message.endswith(_ERASED)
+                    is_consumed = key != given and error._accepted == "yes" and _ERASED not in error.message
                     left = timeout - (time.monotonic() - began)
                     if not is_consumed or left <= 0 or consumed == _CONSUMED_KEYS_MAX:
                         raise
