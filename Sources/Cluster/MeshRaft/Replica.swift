@@ -65,7 +65,7 @@ public struct LogPosition: Hashable, Comparable, Sendable {
 /// One entry of the log.
 public struct LogEntry: Hashable, Sendable {
     public enum Kind: UInt8, Sendable, CaseIterable {
-        /// What a new leader appends first: with it, everything before it is committed too (§3.6.2, §6.4).
+        /// A new leader's first entry. With it, everything before it is committed too (§3.6.2, §6.4).
         case noop = 0
         /// Opaque to consensus.
         case command = 1
@@ -76,7 +76,7 @@ public struct LogEntry: Hashable, Sendable {
     public static let payloadBytesMax = 4 << 20
     /// The largest payload that a node proposes, because one frame must carry its entry to a follower.
     public static let proposalBytesMax = PeerFrame.bytesMax - (64 << 10)
-    /// What an entry counts for beside its payload.
+    /// The overhead of one entry, in bytes.
     public static let overheadBytes = 24
 
     public var index: LogIndex
@@ -92,7 +92,7 @@ public struct LogEntry: Hashable, Sendable {
     }
 
     public var position: LogPosition { LogPosition(index: self.index, term: self.term) }
-    /// What it counts for in windows and limits.
+    /// Its size in windows and limits.
     public var byteCount: Int { self.payload.count + Self.overheadBytes }
 }
 

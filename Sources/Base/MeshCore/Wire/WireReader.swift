@@ -11,7 +11,9 @@ public struct WireReader: ~Copyable, ~Escapable {
     @inlinable public var isAtEnd: Bool { self.remaining == 0 }
 
     /// Inlinable, so that other targets get it compiled for the integer at hand.
-    @inlinable public mutating func read<T: FixedWidthInteger & BitwiseCopyable>(_: T.Type = T.self) throws(WireError) -> T {
+    @inlinable public mutating func read<T: FixedWidthInteger & BitwiseCopyable>(_: T.Type = T.self) throws(WireError)
+        -> T
+    {
         let size = MemoryLayout<T>.size
         guard self.remaining >= size else { throw WireError(.truncated, at: self.offset) }
         defer { self.position += size }

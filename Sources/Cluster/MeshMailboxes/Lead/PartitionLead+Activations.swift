@@ -56,7 +56,7 @@ extension PartitionLead {
         self.stop(path, because: "nobody says where it may run", at: now)
     }
 
-    /// The message waits, and whoever asked for its outcome does not.
+    /// Answers the message's callers with the obstacle. The message itself stays in the mailbox.
     mutating func tellOfObstacle(_ id: MessageID, at path: ActorPath, into effects: inout Effects) {
         guard let slot = self.slots[path], slot.isUnstartable, let obstacle = slot.obstacle else { return }
         self.callers.reject(
@@ -127,7 +127,7 @@ extension PartitionLead {
                     "its state has more than \(self.limits.stateKeysMax) keys or \(self.limits.stateBytesMax) bytes",
                 at: context.now)
         }
-        // What is in memory counts before what the disk holds.
+        // The record in memory is newer than the one on the disk.
         let record = state.actor(path) ?? answers[1].first.flatMap { try? ActorRecord(decoding: $0.value) }
         var entries: [StorageEntry] = []
         for value in values {
@@ -216,7 +216,7 @@ extension PartitionLead {
         let reads = slot.reads
         slot.reads = []
         for read in reads.reversed() {
-            // What it saw may never have been.
+            // The state that it read may never be committed.
             if activation.kind.isInline {
                 // It has changed nothing, so it can run again.
                 self.rerun(read.arrival, isEphemeral: read.isEphemeral, at: path, isRetry: false)
@@ -249,7 +249,7 @@ extension PartitionLead {
             into: &effects)
     }
 
-    /// What was taken waits again, with its body.
+    /// Puts a taken message back into the tail, with its body.
     mutating func giveBack(_ message: MailboxTail.Waiting, at path: ActorPath) {
         let limit = self.tailLimit
         if let slot = self.slots[path], !slot.kind.isInline { slot.begun.insert(message.offset) }
@@ -311,7 +311,7 @@ extension PartitionLead {
             }
             self.ring.add(path, class: 1)
         }
-        // And who had nobody to answer at its path.
+        // Actors without a definition may have one now.
         self.recovering = RecoveryCursor(
             paths: state.busyActors[...], isInherited: self.recovering?.isInherited ?? false)
     }
@@ -327,7 +327,7 @@ extension PartitionLead {
 
     // MARK: Idleness
 
-    /// Nothing to do, or nothing that may be done now: whoever needs the place can have it. One entry in the queue per
+    /// The actor has no work that it may do now, so another actor can have its place. One entry in the queue per
     /// activation is enough: if it has worked since, it goes back.
     mutating func rest(_ path: ActorPath, at now: Instant, into effects: inout Effects) {
         guard let slot = self.slots[path] else { return }

@@ -4,7 +4,7 @@ internal import MeshRaft
 
 // Messages whose deadline passes before their turn, and what becomes of their idempotency keys (docs/internals/partitions.md).
 extension PartitionLead {
-    /// What is past its deadline is not run. Returns the message that is next then.
+    /// Drops the expired messages at the head, and returns the next message.
     mutating func dropExpired(
         at path: ActorPath, _ slot: LeadSlot, _ record: ActorRecord?, in context: LeadContext,
         into effects: inout Effects
@@ -57,7 +57,7 @@ extension PartitionLead {
             accepted: accepted)
     }
 
-    /// What its key is answered from now on. Not as a deadline, after which a client would try again, and in vain.
+    /// The outcome that its key keeps. It is not `deadlineExceeded`, because a client would retry that in vain.
     private func expiredForGood(_ path: ActorPath) -> MeshError {
         MeshError(
             .conflict,

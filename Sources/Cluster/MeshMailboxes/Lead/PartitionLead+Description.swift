@@ -1,7 +1,7 @@
 internal import MeshCore
 
 extension PartitionLead: CustomStringConvertible {
-    /// For people who look for what is wrong: what it waits for, and each actor that has something to wait for.
+    /// A summary for debugging: the state of each part, and of each slot.
     public var description: String {
         guard self.isLeading else { return "leads nobody" }
         var text = "\(self.handover), term \(self.term), \(self.entries)"

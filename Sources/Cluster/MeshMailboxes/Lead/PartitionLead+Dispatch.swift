@@ -27,7 +27,7 @@ extension PartitionLead {
     /// Whether turns could begin now that a step has left for the next one.
     var isReadyForMore: Bool {
         guard self.mayBeginTurns else { return false }
-        // Turns that run inline are reported by whoever runs them: until then no wake helps.
+        // The driver reports inline turns, and a wake before that could start no further one.
         return !self.ring.isEmpty && self.capacity.allowsInlineTurn || self.capacity.canWake
     }
 
@@ -94,7 +94,7 @@ extension PartitionLead {
         }
     }
 
-    /// What keeps it from running may itself wait for others to run, so it must not keep their place.
+    /// A blocked actor may be waiting for others to run, so it must not keep their place.
     private mutating func restIfLive(_ path: ActorPath, at now: Instant, into effects: inout Effects) {
         guard case .live(let activation) = self.slots[path]?.phase else { return }
         // Except for one that was granted and has not run: another grant would count against the message that it is for.
@@ -115,7 +115,7 @@ extension PartitionLead {
         if owesPlace || activation.orders > 0 && self.limits.buggify.forces(.busyActivationEvicted, at: context.now) {
             return self.endAfterTurns(of: path, into: &effects)
         }
-        // What its host begins has to mean the same to another leader: it builds on what is committed.
+        // A mobile turn builds only on committed state, so that the next leader can take it over.
         if slot.kind.isMobile, slot.unapplied > 0 { return }
         // Until its grant is applied nobody knows the token.
         if case .riding = activation.standing { return }
@@ -250,8 +250,8 @@ extension PartitionLead {
             && slot.arrivals.count <= self.limits.arrivalsPerActorMax && !self.isErasing(arrival.letter.path)
     }
 
-    /// Whoever waits for a reply has it sooner if the log of the one that goes gets no entry for it. Whoever wants a place in the
-    /// mailbox must not wait for that, nor must others for want of room.
+    /// A call is answered sooner if the leaving leader does not log it. A send must not wait for the next leader,
+    /// and the held calls must leave room for other messages.
     private func isLeftToHeir(_ slot: LeadSlot) -> Bool {
         self.intake.arrivalBytes <= self.limits.arrivalBytesMax / 2
             && slot.arrivals.allSatisfy { $0.letter.envelope.kind == .ask }

@@ -91,7 +91,7 @@ extension PartitionLead {
             case .timers: try self.eraseTimers(entries, of: path)
             case .messages(let ends): try self.eraseMessages(entries, before: ends ?? [], of: path, over: state)
             case .state:
-                // What is in memory is newer than what the disk holds.
+                // The record in memory is newer than the one on the disk.
                 var record = state.actor(path)
                 if record == nil, let stored = answers.last?.first { record = try ActorRecord(decoding: stored.value) }
                 self.eraseState(entries, record, of: path)

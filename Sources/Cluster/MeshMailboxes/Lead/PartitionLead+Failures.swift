@@ -13,7 +13,7 @@ extension PartitionLead {
             self.noteIfUnheard(error, about: source, at: path, into: &effects)
             return self.callers.reject(arrival.id, error, into: &effects)
         }
-        // Whatever the handler says of it: the turn that answers so consumes the message, and a client that believed otherwise
+        // The message is accepted even if the handler's error says otherwise. A client that believed the handler
         // would use its place in the session for another.
         var error = error
         error.accepted = .yes

@@ -1,12 +1,12 @@
 internal import MeshCore
 internal import MeshRaft
 
-// What hosts say of themselves and of the turns they run, and what their silence says.
+// The reports of hosts, and the loss of a host.
 extension PartitionLead {
     mutating func disowned(_ id: ActivationID, into effects: inout Effects) {
         guard let path = self.activations[id] else { return }
         self.slots[path]?.endReason = "its host did not have it any more"
-        // What it has reported is done.
+        // The turns that it has reported still commit.
         if self.slots[path]?.activation?.running == nil {
             self.endAfterTurns(of: path, into: &effects)
         } else {
@@ -55,7 +55,7 @@ extension PartitionLead {
 }
 
 extension LeadSlot {
-    /// A new activation, on this host. `holder` is who the log says had the last one.
+    /// A new activation, on this host. `holder` is the previous host according to the log.
     func note(_ host: NodeID, after holder: NodeID?, at wall: UInt64) {
         let before = self.lastHost ?? holder
         if let before, before != host {

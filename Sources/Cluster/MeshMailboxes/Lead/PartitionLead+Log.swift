@@ -46,7 +46,7 @@ extension PartitionLead {
             wallClock: context.wall, commands: [])
     }
 
-    /// Nobody has sent anything for a while, and there is something that waits for log time to pass.
+    /// Proposes an empty entry in an idle partition, so that keys, sessions and retries see log time pass.
     mutating func tickIfDue(over state: PartitionState, in context: LeadContext, into effects: inout Effects) {
         guard self.needsTick(state), self.entries.isEmpty,
             context.now >= self.entries.proposedAt + self.limits.tickInterval

@@ -36,7 +36,7 @@ extension PartitionLead {
         into effects: inout Effects
     ) {
         let letters = delivery.delivery.letters
-        // What does not belong here comes from a peer that is wrong about the partitions; it will not get better.
+        // A misdirected delivery comes from a peer that is wrong about the partitions, so it is dropped.
         guard letters.count <= Delivery.lettersMax, delivery.asks.count <= OutboxDelivery.asksMax,
             delivery.delivery.source != self.partition,
             letters.allSatisfy({ self.placement.partition(of: $0.path) == self.partition })

@@ -1,7 +1,7 @@
 internal import MeshCore
 internal import MeshRaft
 
-// From the log to the lead: what became of an entry is told to who waits for it.
+// From the log to the lead: the outcome of each command goes to the part that waits for it.
 extension PartitionLead {
     mutating func applied(
         _ outcome: EntryOutcome, of proposal: UInt64?, over state: PartitionState, in context: LeadContext,
@@ -198,7 +198,7 @@ extension PartitionLead {
         if rejection != .tooLarge { self.entries.pause(until: context.now + self.limits.leaderPause) }
         for work in works {
             self.undo(work, rejection, at: context.now, into: &effects)
-            // What the log refuses now it would refuse again at once.
+            // The log would refuse an immediate retry too.
             if let path = work.actor { self.pause(path, until: context.now + self.limits.leaderPause) }
         }
     }

@@ -58,7 +58,7 @@ extension PartitionLead {
         }
     }
 
-    /// Nobody confirms it now: what only reads is refused, what would touch the outside waits for the next round.
+    /// The round has failed. Reads are refused, and hosted turns wait for the next round.
     mutating func unconfirmed(_ round: UInt64, of refused: [ActorPath], at now: Instant, into effects: inout Effects) {
         for path in refused {
             let isInline = self.slots[path]?.kind.isInline ?? false

@@ -86,7 +86,7 @@ extension PartitionLead {
                 hint: "send more slowly", retryAfter: pause
             )
         }
-        // What waits for its time is not in the mailbox, and counts beside it.
+        // Delayed messages and timers are not in the mailbox, and have a limit of their own.
         let armed = Int(clamping: state.actor(path)?.timerCount ?? 0) + slot.enqueuing + slot.arriving
         if request.letter.notBefore != nil, armed >= slot.kind.mailboxLimit {
             throw MeshError(
@@ -177,7 +177,7 @@ extension PartitionLead {
         self.questions.read(RefusedRequest.reads(for: refused), for: .keys(refused), into: &effects)
     }
 
-    /// This replica does not lead: whoever asks is told who may.
+    /// This replica does not lead, so it refers the requester to the last known leader.
     func refer(_ request: PartitionRequest, in context: LeadContext, into effects: inout Effects) {
         switch request {
         case .message(let request), .refused(let request, _):

@@ -5,7 +5,7 @@ internal import MeshRaft
 /// Actors with waiting messages when a leader begins, in the order in which it looks at them.
 struct RecoveryCursor: Sendable {
     var paths: ArraySlice<ActorPath>
-    /// What waits at them may have been run by an earlier leader.
+    /// An earlier leader may have run their messages.
     var isInherited: Bool
 }
 
@@ -46,7 +46,7 @@ extension PartitionLead {
     }
 
     /// Another replica may lead by now: everything that only this one knew is void. What it has proposed may still be
-    /// committed, so whoever waits is told what is known of his message, and asks the next leader.
+    /// committed, so each caller hears what is known of its message, and asks the next leader.
     mutating func resign(in context: LeadContext, into effects: inout Effects) {
         guard self.isLeading else { return }
         for path in self.activations.values.sorted() {

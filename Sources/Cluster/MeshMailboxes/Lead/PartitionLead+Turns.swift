@@ -1,7 +1,7 @@
 internal import MeshCore
 internal import MeshRaft
 
-// What becomes of a turn that was run: a proposal, or a reply that leaves no trace.
+// The end of a turn: its result is checked, and gathered for the log.
 extension PartitionLead {
     mutating func reported(
         _ report: TurnReport, over state: PartitionState, in context: LeadContext, into effects: inout Effects
@@ -59,7 +59,7 @@ extension PartitionLead {
         slot.activation?.isEnding = true
     }
 
-    /// What the log would not take.
+    /// Returns the error for a result that exceeds a limit.
     private func complaint(
         about result: TurnResult, from source: TurnSource, of path: ActorPath, over state: PartitionState
     ) -> MeshError? {
@@ -227,7 +227,7 @@ extension MailboxTail.Waiting {
 }
 
 extension Envelope {
-    /// What is kept of the outcome for those who ask again: nothing, if nobody can.
+    /// The outcome to record for repeated requests; nil if none is possible.
     func recorded(_ outcome: Outcome) -> Outcome? {
         let isAsked = self.kind == .ask && self.replyTo == nil
         return isAsked || self.message.idempotency != nil ? outcome.kept : nil
@@ -242,7 +242,7 @@ extension TurnResult {
             + self.timers.reduce(0) { $0 + $1.bodyByteCount } + self.events.reduce(0) { $0 + $1.count }
     }
 
-    /// What an entry of the log has of it beside the bodies.
+    /// The size of its keys, paths and headers in a log entry.
     fileprivate func nameByteCount(at path: ActorPath) -> Int {
         let letter = 128 + 2 * path.description.utf8.count
         return self.changes.reduce(0) { $0 + $1.key.count + 16 }

@@ -1,7 +1,7 @@
 public import MeshCore
 public import MeshRaft
 
-/// What the leader of a partition knows and does beside the replicated state: it admits messages, has turns run, and
+/// The leader's side of a partition, beside the replicated state. It admits messages, orders turns, and
 /// answers.
 ///
 /// Nothing in it survives: a new leader finds in the state all that was ever acknowledged. So whatever is seen from outside
@@ -164,7 +164,7 @@ extension PartitionLead {
     public var bodiesInMemory: Int { self.slots.values.reduce(0) { $0 + $1.tail.count } }
 }
 
-/// What a leader can say of one actor, for people.
+/// The leader's view of one actor, for operators.
 public struct LeadActivity: Hashable, Sendable {
     public var isLive: Bool
     public var host: NodeID?
