@@ -214,7 +214,7 @@ struct ExecLineTests {
             #"{"id":"ID","reply":1,"error":{"code":"a","message":"b"}}"#, #"{"id":"ID","error":"no"}"#,
             #"{"id":"ID","error":{"code":"a","message":"b"},"state":1}"#, #"{"id":"ID","error":{"code":7}}"#,
             #"{"id":"ID","error":{"code":"a","message":"\ud800"}}"#, #"{"id":"ID","reply":}"#,
-            #"{"id":"ID","reply":1,"reply":2}"#, #"{"id":"ID","reply":"a"b"}"#,
+            #"{"id":"ID","reply":1,"reply":2}"#, #"{"id":"ID","reply":"a"b"}"#, "{'id': 'ID', 'reply': 1}",
             #" { "state" : [NaN, {"id": "}\",:"}], "id" : "ID" } "#,
             #"{"id":"ID","reply":\#(String(repeating: "[", count: 600) + String(repeating: "]", count: 600))}"#,
         ])

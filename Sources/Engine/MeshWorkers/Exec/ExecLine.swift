@@ -129,7 +129,8 @@ public enum ExecLine {
         in line: [UInt8], to id: String, retry: RetryPolicy? = nil, warn: (String) -> Void = { _ in }
     ) throws(TurnFailure) -> Answer {
         func isForThisMessage(_ members: [String: Range<Int>]) -> Bool {
-            members["id"].map { trimmed(line[$0]).elementsEqual("\"\(id)\"".utf8) } == true
+            // A program that has forgotten to encode its answer may write single quotes.
+            members["id"].map { trimmed(line[$0]).dropFirst().dropLast().elementsEqual(id.utf8) } == true
         }
         guard let all = jsonMembers(of: line) else {
             if isForThisMessage(LooseJSON.members(of: line)) { throw .answerIsNotJSON }
