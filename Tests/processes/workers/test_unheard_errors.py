@@ -68,6 +68,24 @@ class UnheardErrors(AgentCase):
         self.assertEqual(told, [])
 
     @with_mesh
+    async def test_a_tick_is_kept_if_the_hook_is_misspelled(self, mesh):
+        @mesh.actor("/misspelled/{key}")
+        class Misspelled:
+            async def on_receive(self, _, ctx) -> None:
+                for when in {"after": "5m"}, {"at": 1900000000}:
+                    with test.assertRaisesRegex(TypeError, "timedelta|datetime"):
+                        ctx.set_timer("pay", **when)
+                ctx.set_timer("pay", after=0)
+
+            async def on_tick(self):
+                pass
+
+        test = self
+        async with mesh:
+            await mesh.ask("/misspelled/a")
+            self.assertIn("no method on_timer", (await self.letters("/misspelled/", 1))[0]["reason"])
+
+    @with_mesh
     async def test_a_programs_error_is_kept_and_its_replay_is_a_new_try(self, mesh):
         spec = {"path": "/program/{key}", "handler": {"exec": {"command": [sys.executable, "-c", PROGRAM]}}}
         head = {"apiVersion": "meshnode/v1", "kind": "Actor", "metadata": {"name": "program"}}

@@ -135,6 +135,8 @@ class Activation:
         if context.kind in ("ask", "tell"):
             return await self._hook("on_receive", message, context)
         if f"on_{context.kind}" not in self._definition.arities:
+            if context.kind == "timer":  # The error keeps the tick as a dead letter.
+                raise MeshError("handler_error", f"{context.path} has set a timer, but has no method on_timer")
             log.warning("%s dropped a %s, since it has no method on_%s", context.path, context.kind, context.kind)
         if context.kind == "timer":
             return await self._hook("on_timer", context.envelope.get("timer"), message, context)

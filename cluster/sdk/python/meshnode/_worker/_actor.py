@@ -185,6 +185,8 @@ class ActorContext:
         cron: str | None = None,
     ) -> None:
         """Sets or replaces a durable timer, which calls `on_timer`."""
+        if isinstance(at, int | float | str) and at:
+            raise TypeError(f"`at` of the timer '{name}' must be a datetime, not {at!r}")
         when = _given(after_ms=_ms(after), at_ms=at and round(at.timestamp() * 1000), every_ms=_ms(every), cron=cron)
         if len(when) != 1:
             raise ValueError(f"the timer '{name}' needs exactly one of after, at, every and cron")
@@ -254,6 +256,8 @@ def _given(**fields: Any) -> dict[str, Any]:
 
 
 def _ms(duration: Seconds | None) -> int | None:
+    if isinstance(duration, str):
+        raise TypeError(f"a duration is a number of seconds or a timedelta, not {duration!r}")
     return None if duration is None else milliseconds(duration)
 
 
