@@ -133,7 +133,7 @@ class KeysInSteps(AgentCase):
         async with mesh:
             run = await mesh.start(asking)
             await began.wait()
-            await asyncio.to_thread(self.request, "DELETE", "/v1/state/erased/a")
+            await asyncio.to_thread(self.request, "DELETE", "/v1/state/erased/a", status=204)
             erased.set()
             with self.assertRaisesRegex(MeshError, "was deleted"):
                 await run.result()
