@@ -19,7 +19,11 @@ struct WorkstationSimulationTests {
 
     @Test("keep the invariants under a swarm of faults", arguments: [5, 6])
     func swarm(hosts: Int) {
-        let reports = (1...6).map { self.run($0, hosts: hosts) }
+        var reports = (1...6).map { self.run($0, hosts: hosts) }
+        // Few seeds have a handover, and any change of a frame's size changes which ones.
+        while reports.count < 50, !reports.contains(where: { $0.counters.rolesHandedOver > 0 }) {
+            reports.append(self.run(UInt64(reports.count) + 1, hosts: hosts))
+        }
         for report in reports { #expect(report.violation == nil, "seed \(report.scenario.seed)") }
         #expect(reports.contains { $0.counters.rolesHandedOver > 0 })
     }
