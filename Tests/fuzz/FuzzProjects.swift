@@ -27,7 +27,7 @@ import MeshServing
 private func toml(_ bytes: [UInt8]) {
     let values = TOMLValues(String(decoding: bytes, as: UTF8.self))
     require(values.all.count <= bytes.count && values.all.allSatisfy { $0.keys.count < 32 }, "too many values or keys")
-    _ = PackageLists.indexes(in: values, table: "tool.uv.")
+    _ = IndexSettings(values, table: "tool.uv.")
     guard let workspace = UvWorkspace(root: "/", member: "a", lock: bytes) else { return }
     require(["uv.lock", "a", "a/pyproject.toml"].allSatisfy(workspace.needs), "a workspace lacks its own files")
     _ = workspace.needs("b/c")

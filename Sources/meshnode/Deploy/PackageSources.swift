@@ -87,7 +87,7 @@ struct PackageSources {
             lines: lines, variables: self.variables,
             locked: self.files.contains("poetry.lock") && !hasList ? own.texts("tool.poetry.source") : [])
         for file in Set(["Pipfile", "pdm.toml"]).subtracting(self.files).sorted().map({ self.project + "/" + $0 }) {
-            let named = PythonIndexes.Settings(foreign: TOMLValues(Self.text(file)))
+            let named = IndexSettings(foreign: TOMLValues(Self.text(file)))
             try self.refuse(used.unused(of: named), of: file, fix: "name it with --index-url in a requirements.txt")
         }
         // uv takes the settings of the nearest directory that has any.
@@ -115,7 +115,7 @@ struct PackageSources {
                 }
             }
             for (file, table) in files {
-                let named = PythonIndexes.Settings(TOMLValues(Self.text(file)), table: table)
+                let named = IndexSettings(TOMLValues(Self.text(file)), table: table)
                 try self.refuse(
                     used.unused(of: named), of: file,
                     fix: "name it in the project's pyproject.toml, or as the only --index-url of its requirements.txt")

@@ -4,33 +4,6 @@ internal import MeshDaemon
 ///
 /// The installer's `_indexes.py` makes the tools use them, or fails.
 struct PythonIndexes {
-    /// The indexes in uv's settings. An `explicit` index serves only the packages that name it, and is left out.
-    struct Settings {
-        let defaults: [String]
-        /// uv asks these before the default index.
-        let further: [String]
-        let links: [String]
-
-        init(_ values: TOMLValues, table: String) {
-            let entries = values.below(table + "index")
-            let having: (String) -> [String?] = { flag in
-                entries.filter { $0.keys.last == flag && $0.text == "true" }.map(\.keys.first)
-            }
-            let option: (String) -> [String] = { values.texts(table + "pip." + $0) + values.texts(table + $0) }
-            let (explicit, marked) = (having("explicit"), having("default"))
-            let urls = entries.filter { $0.keys.last == "url" && !explicit.contains($0.keys.first) }
-            self.defaults = urls.filter { marked.contains($0.keys.first) }.map(\.text) + option("index-url")
-            self.further = urls.filter { !marked.contains($0.keys.first) }.map(\.text) + option("extra-index-url")
-            self.links = option("find-links")
-        }
-
-        /// Reads a `Pipfile` or a `pdm.toml`.
-        init(foreign values: TOMLValues) {
-            self.further = (values.below("source") + values.below("pypi")).filter { $0.keys.last == "url" }.map(\.text)
-            (self.defaults, self.links) = ([], [])
-        }
-    }
-
     private let variables: [String: String]
     /// These take precedence over the node's default index, or replace it.
     private var preferred: [String]
@@ -40,7 +13,7 @@ struct PythonIndexes {
     private let hasNoIndex: Bool
 
     /// - Parameter locked: the sources of a lock's tool.
-    init(settings: Settings, lines: [String], variables: [String: String], locked: [String]) {
+    init(settings: IndexSettings, lines: [String], variables: [String: String], locked: [String]) {
         func given(_ names: String...) -> [String] {
             names.flatMap { variables[$0]?.split { $0.isWhitespace || $0 == "," } ?? [] }.map(String.init)
         }
@@ -63,7 +36,7 @@ struct PythonIndexes {
     }
 
     /// The indexes of these settings whose packages a node could take from another index.
-    func unused(of named: Settings) -> [String] {
+    func unused(of named: IndexSettings) -> [String] {
         let address: (String) -> String = {
             PackageLists.address(of: RegistrySettings.expand($0, with: self.variables))
         }

@@ -1,0 +1,1 @@
+../../../Sources/meshnode/Deploy/IndexSettings.swift
