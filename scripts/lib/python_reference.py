@@ -26,6 +26,7 @@ CREATED_BY_USERS = {
     "Mesh",
     "AgentMesh",
     "SyncClient",
+    "ActorCall",
     "MeshError",
     "Usage",
     "FakeNode",

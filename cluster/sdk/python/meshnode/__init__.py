@@ -3,6 +3,10 @@
 import functools as _functools
 
 from . import _counterparts
+from ._actors._actor import Actor
+from ._actors._calls import ActorCall
+from ._actors._context import ActorContext
+from ._actors._methods import method
 from ._client._artifacts import ArtifactInfo, Artifacts
 from ._client._bases import Base, BaseInfo
 from ._client._documents import Ingested
@@ -51,7 +55,7 @@ from ._values._contract import AgentContract, AgentSpec, CatalogEntry
 from ._values._input_files import InputFile
 from ._values._passages import Passage
 from ._values._usage import Budget, Usage
-from ._worker._actor import ActorContext, AfterIdle, AfterMessage, OneTime, RestartBudget
+from ._worker._actor import AfterIdle, AfterMessage, OneTime, RestartBudget
 from ._worker._handler import Condition, Handler, Source
 from ._worker._reports import report_usage
 
@@ -64,6 +68,8 @@ globals()["__getattr__"] = _functools.partial(
 __version__ = "0.6.0"
 
 __all__ = [
+    "Actor",
+    "ActorCall",
     "ActorContext",
     "AfterIdle",
     "AfterMessage",
@@ -154,5 +160,6 @@ __all__ = [
     "Usage",
     "Workspace",
     "WorkspaceEntry",
+    "method",
     "report_usage",
 ]

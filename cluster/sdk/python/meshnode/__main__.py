@@ -134,12 +134,13 @@ def _meshes(target: str) -> list[AgentMesh]:
         return meshes
     # `import shop`, and then `@shop.mesh.agent`.
     imported = [value for each in values if isinstance(each, ModuleType) for value in vars(each).values()]
-    return [
-        mesh
-        for mesh in imported
-        if issubclass(type(mesh), AgentMesh)
-        and any(getattr(each.function, "__module__", "") == module.__name__ for each in mesh._agents.values())
-    ]
+    return [mesh for mesh in imported if issubclass(type(mesh), AgentMesh) and module.__name__ in _modules_of(mesh)]
+
+
+def _modules_of(mesh: AgentMesh) -> set[str]:
+    """Those that define its agents and actors."""
+    defined = [*(each.function for each in mesh._agents.values()), *(each.cls for each in mesh._actors.values())]
+    return {getattr(each, "__module__", "") for each in defined}
 
 
 if __name__ == "__main__":

@@ -15,7 +15,6 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 #: The exports of everything-is-an-actor, in groups that share their advice.
 ACTOR_NAMES = {
-    "Actor": "register a plain class with @mesh.actor(path)",
     "ActorSystem AgentSystem MoASystem": "use Mesh",
     "ActorRef ReplyChannel": "give the actor's path to mesh.ask or mesh.tell",
     "StopMode StopPolicy": "give stop=OneTime(), AfterMessage(...) or AfterIdle(...) to @mesh.actor",

@@ -53,7 +53,7 @@ class DerivedKeys:
             heapq.heappush(self._returned.setdefault(request, []), number)
 
     def key(self, request: str, number: int) -> str:
-        return _digest(*self._origin(), request, str(number))
+        return digest(*self._origin(), request, str(number))
 
 
 current_keys: ContextVar[DerivedKeys | None] = ContextVar("meshnode_keys", default=None)
@@ -86,7 +86,7 @@ def key_for(
     if given not in (None, "") or not durable or keys is None or not keys.is_open:
         yield given
         return
-    request = _digest(path, delay, body)
+    request = digest(path, delay, body)
     if (number := keys.take(request)) is None:
         yield given
         return
@@ -99,7 +99,8 @@ def key_for(
         raise
 
 
-def _digest(*parts: str | bytes) -> str:
+def digest(*parts: str | bytes) -> str:
+    """The protocol's `hash`."""
     hashed = hashlib.sha256()
     for part in parts:
         data = part.encode() if isinstance(part, str) else part

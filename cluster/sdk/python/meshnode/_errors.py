@@ -25,6 +25,8 @@ class MeshError(Exception):
     """Follows the message if the error fails a run."""
     _accepted: str | None = None
     """What a node's final response says about the request: `yes`, `no` or `unknown`."""
+    _is_refusal = False
+    """An actor's own code has chosen the code, so it says nothing about the request."""
 
     def __init__(
         self,
@@ -99,7 +101,10 @@ class TooLarge(CodedError, code="too_large"):
 
 
 class HandlerError(CodedError, code="handler_error"):
-    """The handler raised an exception."""
+    """The handler raised an exception.
+
+    If it was a `MeshError` of an actor without methods, `details` has that error's details, and its code as `code`.
+    """
 
     @property
     def type(self) -> str | None:
@@ -210,10 +215,17 @@ _HTTP_CODES = {
 }
 
 
-def from_wire(error: Mapping[str, Any], agent: str = "", run: str = "") -> MeshError:
+def from_actor(error: Mapping[str, Any]) -> MeshError:
+    """The outcome of a message. A handler's own code stays as it is, also if it is `forbidden`."""
+    return from_wire(error, codes={code: _HTTP_CODES[code] for code in ("deadline_exceeded", "handler_failed")})
+
+
+def from_wire(
+    error: Mapping[str, Any], agent: str = "", run: str = "", codes: Mapping[str, str] = _HTTP_CODES
+) -> MeshError:
     code = str(error.get("code", "mesh_error"))
     message, details, hint = str(error.get("message", "")), error.get("details"), error.get("hint")
-    known = CodedError.classes.get(_HTTP_CODES.get(code, code))
+    known = CodedError.classes.get(codes.get(code, code))
     if known is None:
         return MeshError(code, message, agent, run, details, hint)
     return known(message, agent=agent, request_id=run, details=details, hint=hint)

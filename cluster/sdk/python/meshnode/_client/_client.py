@@ -8,10 +8,11 @@ import itertools
 import os
 import time
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
-from typing import Any, Literal
+from typing import Any, Literal, TypeVar, overload
 from urllib.parse import quote
 
 from .. import _tracing
+from .._actors._calls import ActorCall, refuse_in_method, take_message
 from .._derived_keys import key_for
 from .._errors import Conflict, InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
 from .._network._address import find_nodes
@@ -30,6 +31,7 @@ from ._runs import Question, Run, chunks_of, outcome
 from ._schedules import Schedules
 from ._sessions import Sessions
 
+T = TypeVar("T")
 Delivery = Literal["durable", "ephemeral"]
 _CONTRACT_SECONDS = 10
 _CONSUMED_KEYS_MAX = 100
@@ -254,6 +256,16 @@ class Client(Schedules, Sessions, Documents):
         await self._ready()
         return list((await self._transport.get("/v1/workers"))["workers"])
 
+    @overload
+    async def ask(
+        self,
+        path: ActorCall[T],
+        *,
+        timeout: float = 30,
+        delivery: Delivery = "durable",
+        idempotency_key: str | None = None,
+    ) -> T: ...
+    @overload
     async def ask(
         self,
         path: str,
@@ -263,21 +275,43 @@ class Client(Schedules, Sessions, Documents):
         delivery: Delivery = "durable",
         idempotency_key: str | None = None,
         returns: Any = None,
+    ) -> Any: ...
+    async def ask(
+        self,
+        path: str | ActorCall[Any],
+        message: Any = None,
+        timeout: float = 30,
+        *,
+        delivery: Delivery = "durable",
+        idempotency_key: str | None = None,
+        returns: Any = None,
     ) -> Any:
-        """Sends a message to an actor, and returns its reply: `count = await mesh.ask("/carts/ann", "tea")`."""
+        """Sends a call or a message to an actor, and returns its reply.
+
+            balance = await mesh.ask(Account.at("ann").credit(5))
+            count = await mesh.ask("/carts/ann", "tea")
+
+        A method's refusal is raised as a `MeshError` with its own code, and a fault that has used all its attempts as
+        `HandlerError`.
+        """
         reply = await self._post_message("call", path, message, timeout, delivery, idempotency_key)
+        if isinstance(path, ActorCall) and returns is None:
+            return path._reply(reply)
         return _json.convert(reply, _json.adapter_for(returns or Any), f"the reply of {path}", InvalidOutput)
 
     async def tell(
         self,
-        path: str,
+        path: str | ActorCall[Any],
         message: Any = None,
         *,
         delay: Seconds | None = None,
         delivery: Delivery = "durable",
         idempotency_key: str | None = None,
     ) -> str:
-        """Sends a message to an actor, and returns the message's id once it is durable."""
+        """Sends a call or a message to an actor, and returns the message's id once it is durable.
+
+        await mesh.tell(Account.at("ann").credit(5), delay=60)
+        """
         delay_ms = "" if delay is None else str(milliseconds(delay))
         return str((await self._post_message("send", path, message, 30, delivery, idempotency_key, delay_ms))["id"])
 
@@ -289,6 +323,7 @@ class Client(Schedules, Sessions, Documents):
         options: dict[str, Any],
         files: Files,
     ) -> tuple[str, bytes]:
+        refuse_in_method()
         await self._ready()
         name = agent_name(agent)
         contract = await self._checked_contract(name, verb)
@@ -322,13 +357,26 @@ class Client(Schedules, Sessions, Documents):
         return contract
 
     async def _post_message(
-        self, verb: str, path: str, message: Any, timeout: float, delivery: Delivery, given: str | None, delay: str = ""
+        self,
+        verb: str,
+        path: str | ActorCall[Any],
+        message: Any,
+        timeout: float,
+        delivery: Delivery,
+        given: str | None,
+        delay: str = "",
     ) -> Any:
+        query = ""
+        if not isinstance(path, str):
+            call = take_message(path, message, "mesh.ask" if verb == "call" else "mesh.tell")
+            path, message, query = call.path, call.args, f"?method={call.method}"
+        refuse_in_method()
         _headers(delivery, given)  # Reports a mistake also without a node.
         if not path.startswith("/"):
             raise ValueError(f"the path of an actor starts with '/'; {path!r} does not")
         await self._ready()
-        route, body = f"/v1/{verb}{quote(path, safe='/%')}", _json.encode_input(message, f"the message to {path}")
+        route = f"/v1/{verb}{quote(path, safe='/%')}{query}"
+        body = _json.encode_input(message, f"the message to {path}")
         began, left = time.monotonic(), timeout
         for consumed in itertools.count():
             with key_for(given, route, body, delay=delay, durable=delivery == "durable") as key:
@@ -341,7 +389,7 @@ class Client(Schedules, Sessions, Documents):
                     # An earlier execution has sent this message, and it has ended without an effect.
                     is_consumed = key != given and error._accepted == "yes" and _ERASED not in error.message
                     left = timeout - (time.monotonic() - began)
-                    if not is_consumed or left <= 0 or consumed == _CONSUMED_KEYS_MAX:
+                    if not is_consumed or error._is_refusal or left <= 0 or consumed == _CONSUMED_KEYS_MAX:
                         raise
 
     async def _send_message(self, route: str, body: bytes, headers: dict[str, str], timeout: float) -> Any:

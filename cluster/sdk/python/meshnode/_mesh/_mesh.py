@@ -11,21 +11,25 @@ import logging
 import os
 import socket
 import sys
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import AsyncGenerator, Callable, Coroutine, Sequence
 from typing import Any, TypeVar, overload
 
 from .. import _processes, _threads
+from .._actors._actor import Actor
+from .._actors._watch import watch_state
 from .._client._input_errors import with_input_errors
 from .._client._observe import LogLevel
 from .._client._runs import Run
 from .._client._subjects import FAILED
 from .._counterparts import explaining_nats_options, warn_of_nats_settings
 from .._errors import ConnectionFailed, MeshError
+from .._run._options import Retry
 from .._state._system import StateMode, state_mode
 from .._values._contract import AgentSpec
+from .._values._durations import Seconds
 from .._values._targets import Target, agent_name
 from .._waiting import wait_for
-from .._worker._actor import ActorDefinition, Middleware, RestartBudget, StopPolicy
+from .._worker._actor import ActorDefinition, ActorOptions, Middleware, RestartBudget, StopPolicy
 from .._worker._foreign_hooks import check_agent
 from .._worker._handler import Condition, Handler, Source
 from .._worker._worker import Worker
@@ -38,6 +42,7 @@ from ._sources import Host
 
 F = TypeVar("F", bound=Callable[..., Any])
 C = TypeVar("C", bound=type)
+S = TypeVar("S")
 M = TypeVar("M", bound="AgentMesh")
 log = logging.getLogger("meshnode")
 _ATTACH_SECONDS = 30
@@ -168,6 +173,10 @@ class AgentMesh(Host):
         restarts: RestartBudget | None = None,
         middleware: Sequence[Middleware] = (),
         mailbox_limit: int | None = None,
+        version: str | None = None,
+        timeout: Seconds | None = None,
+        retry: Retry | int | None = None,
+        watchable: bool = False,
     ) -> Callable[[C], C]:
         """Registers a class as a virtual actor. Each path that matches has an instance, a mailbox and a state.
 
@@ -177,19 +186,40 @@ class AgentMesh(Host):
                     ctx.state.setdefault("items", []).append(item)
                     return ctx.state["items"]
 
-        The first middleware is the outermost.
+        The class is a subclass of `Actor`, or has the hook `on_receive`. The first middleware is the outermost.
+
+        `timeout` limits a turn, and `retry` says how often a fault is tried. For an `Actor` they are by default 30 s,
+        and 10 attempts in about 10 minutes. Other classes have neither by default. Each pause is three times the last.
+        Actors move to the workers of the newest `version`. With `watchable`, whoever may call an actor may `watch` it.
         """
         if not isinstance(path, str):
             raise TypeError('an actor needs a path: @mesh.actor("/carts/{user}")')
         names = dict(sys._getframe(1).f_locals)
 
         def register(cls: C) -> C:
-            budget = restarts or RestartBudget()
-            definition = ActorDefinition(cls, path, name, stop, budget, middleware, mailbox_limit, names)
+            options = ActorOptions(version, timeout, retry, watchable)
+            definition = ActorDefinition(cls, path, name, stop, restarts, middleware, mailbox_limit, names, options)
             self._register(self._actors, definition.name, definition)
             return cls
 
         return register
+
+    @overload
+    def watch(self, actor: type[Actor[S]]) -> AsyncGenerator[S]: ...
+    @overload
+    def watch(self, actor: str) -> AsyncGenerator[dict[str, Any]]: ...
+    async def watch(self, actor: object) -> AsyncGenerator[Any]:
+        """Yields an actor's state at once, and again when it changes. It may skip states, but never the latest.
+
+            async for wallet in mesh.watch(Account.at("ann")):
+                print(wallet.balance)
+
+        For a path, it yields the stored keys. It needs an admin, or an actor with `watchable=True`.
+        """
+        await self._ready()
+        async with contextlib.aclosing(watch_state(self._transport, actor)) as states:
+            async for state in states:
+                yield state
 
     async def send(
         self,

@@ -9,8 +9,10 @@ import os
 import threading
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
-from typing import Any, TypeVar
+from typing import Any, TypeVar, overload
 
+from .._actors._actor import Actor
+from .._actors._calls import ActorCall
 from .._client._bases import BaseInfo
 from .._client._documents import Ingested
 from .._client._operations import AgentVersion, BulkResult
@@ -157,11 +159,22 @@ class SyncClient:
     def workers(self) -> list[dict[str, Any]]:
         return self._block(self._mesh.workers)
 
-    def ask(self, path: str, message: Any = None, timeout: float = 30, **options: Any) -> Any:
+    @overload
+    def ask(self, path: ActorCall[T], *, timeout: float = 30, **options: Any) -> T: ...
+    @overload
+    def ask(self, path: str, message: Any = None, timeout: float = 30, **options: Any) -> Any: ...
+    def ask(self, path: Any, message: Any = None, timeout: float = 30, **options: Any) -> Any:
         return self._block(lambda: self._mesh.ask(path, message, timeout, **options))
 
-    def tell(self, path: str, message: Any = None, **options: Any) -> str:
+    def tell(self, path: str | ActorCall[Any], message: Any = None, **options: Any) -> str:
         return self._block(lambda: self._mesh.tell(path, message, **options))
+
+    @overload
+    def watch(self, actor: type[Actor[T]]) -> Iterator[T]: ...
+    @overload
+    def watch(self, actor: str) -> Iterator[dict[str, Any]]: ...
+    def watch(self, actor: Any) -> Iterator[Any]:
+        return self._iterate(lambda: self._mesh.watch(actor))
 
     def publish(self, subject: str, payload: Any, **options: Any) -> None:
         self._block(lambda: self._mesh.publish(subject, payload, **options))

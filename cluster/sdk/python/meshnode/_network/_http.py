@@ -16,7 +16,7 @@ from urllib.parse import quote, urlencode
 import aiohttp
 from yarl import URL
 
-from .._errors import ConnectionFailed, MeshError, MeshTimeout, from_wire
+from .._errors import ConnectionFailed, MeshError, MeshTimeout, from_actor, from_wire
 from .._values import _json
 from .._waiting import wait_for
 from ._address import Address
@@ -368,7 +368,11 @@ def _failure(node: Address, status: int, content: bytes) -> Exception:
     is_busy = status == 429 and accepted != "yes" and problem.get("code") != "budget_exceeded"
     if status in (503, 504) or is_busy:
         return _Retry(from_wire(problem), was_refused=accepted == "no")
-    error = from_wire(problem)
+    if status == 422 and accepted == "yes":
+        error = from_actor(problem)
+        error._is_refusal = True
+    else:
+        error = from_wire(problem)
     error._accepted = accepted
     return error
 

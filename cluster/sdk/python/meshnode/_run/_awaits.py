@@ -12,7 +12,16 @@ T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 _OWN_MODULES = [
     f"{__package__}.{name}"
-    for name in ("_awaits", "_context", "_methods", "_child_methods", "_current_run", "_step_method", "_blocking")
+    for name in [
+        "_awaits",
+        "_context",
+        "_methods",
+        "_child_methods",
+        "_actor_methods",
+        "_current_run",
+        "_step_method",
+        "_blocking",
+    ]
 ]
 
 

@@ -9,9 +9,11 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequenc
 from datetime import datetime
 from typing import Any, NoReturn, TypeVar, overload
 
+from .._actors._calls import ActorCall
 from .._threads import block, block_iterating, invoke
 from .._values._durations import Seconds
 from .._values._targets import Target, agent_name
+from ._actor_methods import step_name
 from ._awaits import BlockingStream
 from ._jobs import thread_call
 from ._log import RunLog
@@ -109,6 +111,10 @@ class BlockingMethods(BlockingSteps):
     def sleep(self, seconds: Seconds) -> None:
         with thread_call("sleep", seconds):
             block(self._loop, lambda: self._context.sleep(seconds))
+
+    def tell(self, actor: str | ActorCall[Any], message: Any = None, *, delay: Seconds | None = None) -> None:
+        with thread_call(*step_name(actor, message)):
+            block(self._loop, lambda: self._context.tell(actor, message, delay=delay))
 
     def stream(self, agent: Target, input: Any = None, **options: Any) -> Iterator[Any]:
         with thread_call(agent_name(agent), input):

@@ -21,7 +21,7 @@ from ._methods import Methods, RunFile
 from ._round import Round
 from ._scope import Scope
 from ._steps import run_tool
-from ._tools import Tool
+from ._tools import tool_for
 
 log = logging.getLogger("meshnode")
 
@@ -117,7 +117,7 @@ class Chat:
         if callable(tools):
             raise TypeError("tools is a list of functions, as in tools=[lookup]")
         self._context, self._blocking, self._max_turns = context, blocking, max_turns
-        listed = [Tool(function) for function in tools]
+        listed = [tool_for(function) for function in tools]
         self._tools = {tool.name: tool for tool in listed}
         if len(self._tools) < len(listed):
             raise ValueError(f"two tools have the same name: {', '.join(tool.name for tool in listed)}")

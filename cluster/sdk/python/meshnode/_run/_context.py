@@ -7,12 +7,14 @@ from contextvars import ContextVar
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypedDict, TypeVar, overload
 
+from .._actors._calls import ActorCall
 from .._errors import node_too_old
 from .._threads import block
 from .._values._durations import Seconds
 from .._values._passages import Filter, Passage, passages, search_fields
 from .._values._targets import Target, agent_name
 from .._values._usage import Budget
+from ._actor_methods import is_actor, step_name
 from ._blocking import BlockingMethods
 from ._chat import Chat, ChatOptions, Prompt
 from ._jobs import thread_call
@@ -73,7 +75,8 @@ class Context(Methods):
 
         `model` is a served model, an agent whose `spec.model` to use, or a name such as "openai:gpt-6-luna".
         `prompt` is a string or a list of messages, and `history` puts the session's last runs before it. `tools` are
-        functions, which may take a context. Each model call and each tool call is a step, and text streams to the
+        functions, which may take a context, or methods of an actor, such as `Account.at(user).pay`.
+        Each model call and each tool call is a step, and text streams to the
         run's readers.
         With `strict_tools=True`, the provider keeps the model's arguments to the schemas of these functions.
         `mcp` names an agent whose MCP tools the model gets too, and `parameters` go into the model's request.
@@ -97,6 +100,8 @@ class Context(Methods):
         """
         return self._watch("search", _search(self, search_fields(pipeline, query, top_k, filter)))
 
+    @overload
+    def call(self, agent: ActorCall[T], *, timeout: Seconds | None = None) -> Pending[T]: ...
     @overload
     def call(
         self, agent: str, input: Any = None, *, returns: type[T], **options: Unpack[ChildOptions]
@@ -135,7 +140,7 @@ class Context(Methods):
     ) -> Pending[Any]: ...
     def call(
         self,
-        agent: Target,
+        agent: Target | ActorCall[Any],
         input: Any = None,
         *,
         session: str | None = None,
@@ -147,10 +152,12 @@ class Context(Methods):
         """Runs an agent as a child, on any worker, and returns its output: JSON data, or the type `returns`.
 
         With `Mesh` or `keep_types`, `returns` is by default the return annotation of a function given as `agent`.
+
+        It also calls an actor, exactly once: `await ctx.call(Account.at("ann").credit(5))`, or with a path and a
+        message. A refusal raises a `MeshError` with its own code. A timeout does not take the message back.
         """
-        return self._call_agent(
-            agent, input, session=session, context=context, timeout=timeout, budget=budget, returns=returns
-        )
+        options = {"session": session, "context": context, "timeout": timeout, "budget": budget, "returns": returns}
+        return _call(self, agent, input, options)
 
 
 class BlockingContext(BlockingMethods):
@@ -179,6 +186,8 @@ class BlockingContext(BlockingMethods):
             return block(self._loop, lambda: _search(self._context, fields))
 
     @overload
+    def call(self, agent: ActorCall[T], *, timeout: Seconds | None = None) -> T: ...
+    @overload
     def call(self, agent: str, input: Any = None, *, returns: type[T], **options: Unpack[ChildOptions]) -> T: ...
     @overload
     def call(self, agent: str, input: Any = None, *, returns: Any = None, **options: Unpack[ChildOptions]) -> Any: ...
@@ -206,9 +215,13 @@ class BlockingContext(BlockingMethods):
     def call(
         self, agent: Trigger[Any], input: None = None, *, returns: Any, **options: Unpack[ChildOptions]
     ) -> Any: ...
-    def call(self, agent: Target, input: Any = None, **options: Any) -> Any:
-        with thread_call(agent_name(agent), input):
-            return block(self._loop, lambda: self._context._call_agent(agent, input, **options))
+    def call(self, agent: Any, input: Any = None, **options: Any) -> Any:
+        with thread_call(*step_name(agent, input)) if is_actor(agent) else thread_call(agent_name(agent), input):
+            return block(self._loop, lambda: _call(self._context, agent, input, options))
+
+
+def _call(context: Methods, target: Any, input: Any, options: dict[str, Any]) -> Pending[Any]:
+    return (context._call_actor if is_actor(target) else context._call_agent)(target, input, **options)
 
 
 def _chat(

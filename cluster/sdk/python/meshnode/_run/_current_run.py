@@ -8,7 +8,7 @@ import math
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from .._errors import InvalidInput, InvalidOutput, from_wire
+from .._errors import InvalidInput, InvalidOutput, from_actor, from_wire
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
 from ._awaits import Call, watched
@@ -142,14 +142,16 @@ class CurrentRun:
     async def _wait(self, kind: str, key: str, fields: dict[str, Any], convert: Callable[[Any], T]) -> T:
         answer = await self._execution.request(kind, key, fields)
         if answer.get("error"):
-            raise self._execution.failed(key, from_wire(answer["error"], fields.get("agent", "")))
+            error = answer["error"]
+            failure = from_actor(error) if kind == "actor" else from_wire(error, fields.get("agent", ""))
+            raise self._execution.failed(key, failure)
         try:
             return convert(answer.get("value"))
-        except (InvalidInput, InvalidOutput) as error:
+        except (InvalidInput, InvalidOutput) as mismatch:
             # The code that wrote the journal may have met this error too, and handled it.
             if not (answer.get("replayed") and self._execution.has_changed):
                 raise
-            await self._execution.stall(key, error.message)
+            await self._execution.stall(key, mismatch.message)
 
 
 def timeout_field(timeout: Seconds | None) -> dict[str, int]:

@@ -35,6 +35,7 @@ log = logging.getLogger("meshnode")
 # How long the next outcome waits for a thread to act on the last one.
 _THREAD_SECONDS = 0.02
 _READS_MAX = 4
+_CANCELABLE = ("call", "actor", "chat", "mcp", "search", "sleep", "ask")
 
 
 class Request(NamedTuple):
@@ -240,7 +241,7 @@ class Execution(abc.ABC):
                 send = functools.partial(self._send_new_step, self.order, self._grant, key, fields)
             else:
                 send = functools.partial(self.send, kind, key, fields, field, value)
-            if fields.get("once") and self.undo is None and self.order.is_new(key):
+            if (fields.get("once") or kind == "actor") and self.undo is None and self.order.is_new(key):
                 self._once_guard = self._once_guard or OnceGuard(self.order, self.frame["order"])
                 send = functools.partial(self._once_guard.send, self, key, send)
             self.order.ask(kind, key, send, at_once=self.undo is not None and self.undo.contains(scope))
@@ -264,7 +265,7 @@ class Execution(abc.ABC):
                 self.order.drop(key)
             is_over = not answer.cancelled() and answer.done() and answer.result()["type"] == "result"
             # A signal that has come too late returns to the run's queue.
-            if kind == "receive" or (kind in ("call", "chat", "mcp", "search", "sleep", "ask") and not is_over):
+            if kind == "receive" or (kind in _CANCELABLE and not is_over):
                 self.cancel(key)
             raise
         if kind == "receive" and scope is not None and not frame.get("error"):

@@ -17,6 +17,7 @@ from .._changes._roots import data_of_call
 from .._errors import ContinueAsNew, InvalidInput
 from .._values import _arguments, _json, _shown
 from .._values._durations import SLEEP_MS_MAX, Seconds, milliseconds
+from ._actor_methods import ActorMethods
 from ._child_methods import ChildMethods
 from ._current_run import timeout_field
 from ._execution import Execution
@@ -56,7 +57,7 @@ class RunFile:
         return self._read()
 
 
-class Methods(ChildMethods, Steps):
+class Methods(ChildMethods, ActorMethods, Steps):
     """The methods of `Context`, but for those whose types mention a context."""
 
     def __init__(self, execution: Execution) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-_FRAMES = ("step", "mcp", "ask", "call")
+_FRAMES = ("step", "mcp", "ask", "call", "actor")
 
 
 @dataclass(frozen=True)

@@ -13,6 +13,7 @@ from pydantic import ConfigDict, Field, PydanticUserError, TypeAdapter, create_m
 from pydantic_core import PydanticSerializationError, to_json
 
 from .. import _threads
+from .._actors._methods import BoundMethod
 from .._changes._roots import data_of_call
 from .._errors import InvalidInput, InvalidOutput
 from .._values import _json
@@ -21,7 +22,30 @@ from ._methods import Methods
 
 _NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
 _EMPTY = inspect.Parameter.empty
+_OBJECT = TypeAdapter(dict[str, Any])
 _PLAIN_DEFAULTS = (type(...), type(None), bool, int, float, str)
+
+
+def tool_for(function: Callable[..., Any]) -> Tool | ActorTool:
+    return ActorTool(function) if isinstance(function, BoundMethod) else Tool(function)
+
+
+class ActorTool:
+    """A method of the actor that the code has chosen. The model gives only the arguments."""
+
+    data = None
+
+    def __init__(self, method: BoundMethod) -> None:
+        self._method, signature = method, method.signature
+        self.name = signature.name
+        schema = copy.deepcopy(signature.input_schema)
+        self.description = {"name": self.name, "description": signature.description, "parameters": schema}
+
+    async def call(self, arguments: str, context: Methods, _: BlockingMethods) -> str:
+        """The reply as text. The call is a step inside the tool's step, so it has its effect once."""
+        given = _json.parse(arguments.strip() or "{}", _OBJECT, f"the call of {self.name}", InvalidInput)
+        reply = await context._call_actor(self._method.with_arguments(given), returns=Any)
+        return reply if isinstance(reply, str) else _json.encode(reply).decode()
 
 
 class Tool:

@@ -11,17 +11,21 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
-from .. import _threads
+from .. import _threads, _tracing
+from .._actors._calls import FEATURE
+from .._actors._context import ActorContext
 from .._derived_keys import deriving
 from .._errors import InvalidInput, InvalidOutput, MeshError
 from .._network._connection import Connection, Frame
 from .._notices import warn_once
 from .._values import _exceptions, _json
 from .._waiting import wait_for
-from ._actor import ActorContext, ActorDefinition, AfterIdle, AfterMessage, OneTime
+from ._actor import ActorDefinition, AfterIdle, AfterMessage, OneTime
+from ._turn_errors import Refusal, is_refusal, turn_error
 
 log = logging.getLogger("meshnode")
 _STOP_HOOK_SECONDS = 10
+_CANCEL_SECONDS = 2
 
 
 class Activation:
@@ -29,13 +33,19 @@ class Activation:
         self, connection: Connection, frame: Frame, definition: ActorDefinition, on_end: Callable[[int], None]
     ) -> None:
         self._connection, self._id, self._definition, self._on_end = connection, frame["id"], definition, on_end
-        self._context = ActorContext(frame["path"], definition.params(frame["path"]))
+        self._context = ActorContext(
+            frame["path"],
+            definition.params(frame["path"]),
+            has_methods=definition.typed is not None,
+            is_node_old=FEATURE not in connection.features,
+        )
+        self._newer_versions: list[str] = frame.get("newer_versions") or []
         self._turns: asyncio.Queue[Frame | None] = asyncio.Queue()
         self._instance: Any = None
         self._restart_cause: Exception | None = None
         self._restarts: deque[float] = deque()
         self._crash: BaseException | None = None
-        self._is_in_turn = self._is_stopped = False
+        self._is_in_turn = self._is_stopped = self._has_ended = False
         # What the start hooks did. It outlasts failed turns, and commits with the first that succeeds.
         self._staged: tuple[dict[str, bytes | None], list[Any], list[Any]] = ({}, [], [])
         self._task = asyncio.create_task(self._run())
@@ -50,8 +60,16 @@ class Activation:
     def stop(self) -> None:
         if self._is_in_turn and not self._is_stopped:
             self._task.cancel()
+            self._task.get_loop().call_later(_CANCEL_SECONDS, self._abandon)
         self._is_stopped = True
         self._turns.put_nowait(None)
+
+    def _abandon(self) -> None:
+        """Ends the activation without its turn, if that has ignored the cancel. Nothing that it does will commit."""
+        if self._is_in_turn and not self._task.done():
+            log.warning("a turn of %s goes on after it was canceled; let CancelledError pass", self._context.path)
+            self._task.cancel()
+            self._ended(None)
 
     async def _run(self) -> None:
         policy = self._definition.stop
@@ -65,7 +83,8 @@ class Activation:
                 if frame is None or self._is_stopped:
                     break
                 self._is_in_turn = True
-                await self._turn(frame)
+                with _tracing.continuing(frame["message"].get("traceparent")):
+                    await self._turn(frame)
                 self._is_in_turn = False
         except KeyboardInterrupt:
             raise
@@ -85,25 +104,28 @@ class Activation:
             await self._start()
         context.state.settle(self._staged[0], is_committed=False)
         context.outbox, context.timers = list(self._staged[1]), list(self._staged[2])
+        context.starts = []
         try:
             message = self._message(envelope)
             # The start hooks derive no keys, since they run before only some deliveries of a message.
             with deriving((lambda: ("turn", context.path, envelope["id"], frame["try"])) if "try" in frame else None):
                 reply = await self._dispatch(0, message)
-            adapter = self._definition.reply_adapter if context.kind in ("ask", "tell") else None
+            adapter = self._definition.reply_adapter if self._is_for_on_receive(envelope) else None
             reply = _json.decode(_json.encode_result(reply, adapter, f"the reply of {context.path}"))
             changes = context.state.changes()
             self._answer(reply, changes)
         except Exception as error:
-            answer = {"id": envelope["id"], "error": _described(error)}
-            self._connection.send({"type": "answer", "id": self._id, "answer": answer})
+            self._send("answer", answer={"id": envelope["id"], "error": turn_error(error)})
             context.state.settle(self._staged[0], is_committed=False)
             context.is_stopping = False
-            # A MeshError is a deliberate refusal, and says nothing about the health of the instance.
-            if not isinstance(error, MeshError):
+            if not is_refusal(error):
                 log.warning("a turn of %s failed", context.path, exc_info=error)
+            # A MeshError says nothing about the health of the instance.
+            if not isinstance(error, MeshError):
                 await self._supervise(error)
             return
+        finally:
+            context.starts = None
         context.state.settle(changes, is_committed=True)
         self._staged = ({}, [], [])
         policy = self._definition.stop
@@ -113,44 +135,79 @@ class Activation:
     def _answer(self, reply: Any, changes: dict[str, bytes | None]) -> None:
         context = self._context
         answer = {"id": context.envelope["id"], "reply": reply}
-        answer.update({name: each for name, each in (("send", context.outbox), ("timers", context.timers)) if each})
+        effects = {"send": context.outbox, "timers": context.timers, "start": context.starts}
+        answer.update({name: each for name, each in effects.items() if each})
         fields = {
             "answer": answer,
             "set": {key: _json.decode(value) for key, value in changes.items() if value is not None},
             "delete": [key for key, value in changes.items() if value is None],
         }
         _json.encode_lossy(fields, f"the turn of {context.path}", InvalidOutput)
-        self._connection.send({"type": "answer", "id": self._id, **fields})
+        self._send("answer", **fields)
+
+    def _send(self, kind: str, **fields: Any) -> None:
+        if not self._has_ended:
+            self._connection.send({"type": kind, "id": self._id, **fields})
+
+    def _is_for_on_receive(self, envelope: Frame) -> bool:
+        typed = self._definition.typed
+        return envelope["kind"] in ("ask", "tell") and not (typed and typed.call_in(envelope, envelope.get("body")))
 
     def _message(self, envelope: Frame) -> Any:
         if "body_base64" in envelope:
             return base64.b64decode(envelope["body_base64"])
-        adapter = self._definition.message_adapter if envelope["kind"] in ("ask", "tell") else None
-        return _json.convert(envelope.get("body"), adapter, f"the message to {self._context.path}", InvalidInput)
+        adapter = self._definition.message_adapter if self._is_for_on_receive(envelope) else None
+        try:
+            return _json.convert(envelope.get("body"), adapter, f"the message to {self._context.path}", InvalidInput)
+        except InvalidInput as error:
+            raise Refusal(error.code, error.message, details=error.details) from None
 
     async def _dispatch(self, depth: int, message: Any) -> Any:
         context, middleware = self._context, self._definition.middleware
         if depth < len(middleware):
             return await middleware[depth](context, message, functools.partial(self._dispatch, depth + 1))
+        if (typed := self._definition.typed) is None:
+            return await self._call_hook(message)
+        if (call := typed.call_in(context.envelope, message)) is not None:
+            action = typed.action(self._instance, call, context.kind)
+        elif context.kind in ("ask", "tell") and "on_receive" not in self._definition.arities:
+            raise typed.unknown_method(None)
+        elif context.kind in ("reply", "failure") and f"on_{context.kind}" not in self._definition.arities:
+            return None
+        else:
+            action = functools.partial(self._call_hook, message)
+        return await typed.with_state(self._instance, self._newer_versions, action)
+
+    async def _call_hook(self, message: Any) -> Any:
+        context = self._context
         if context.kind in ("ask", "tell"):
             return await self._hook("on_receive", message, context)
         if f"on_{context.kind}" not in self._definition.arities:
-            if context.kind == "timer":  # The error keeps the tick as a dead letter.
-                raise MeshError("handler_error", f"{context.path} has set a timer, but has no method on_timer")
-            log.warning("%s dropped a %s, since it has no method on_%s", context.path, context.kind, context.kind)
+            # The error keeps the message as a dead letter.
+            cause = "has set a timer" if context.kind == "timer" else f"has got a {context.kind}"
+            log.warning("%s", problem := f"{context.path} {cause}, but has no method on_{context.kind}")
+            raise Refusal("handler_error", problem)
         if context.kind == "timer":
             return await self._hook("on_timer", context.envelope.get("timer"), message, context)
         return await self._hook(f"on_{context.kind}", message, context)
 
     async def _start(self) -> None:
-        context = self._context
+        context, typed = self._context, self._definition.typed
         context.outbox, context.timers = [], []
         context.state.settle({}, is_committed=False)
         self._instance = self._definition.cls()
-        if self._restart_cause is not None:
-            await self._hook("on_restart", self._restart_cause, context)
-        await self._hook("on_started", context)
+        if typed is not None:
+            self._instance._actor_context = context
+        if typed is not None and self._definition.arities.keys() & {"on_restart", "on_started"}:
+            await typed.with_state(self._instance, self._newer_versions, self._call_start_hooks)
+        else:
+            await self._call_start_hooks()
         self._staged = (context.state.changes(), context.outbox, context.timers)
+
+    async def _call_start_hooks(self) -> None:
+        if self._restart_cause is not None:
+            await self._hook("on_restart", self._restart_cause, self._context)
+        await self._hook("on_started", self._context)
 
     async def _supervise(self, error: Exception) -> None:
         budget, now = self._definition.restarts, time.monotonic()
@@ -189,9 +246,10 @@ class Activation:
         return await _threads.invoke(getattr(self._instance, name), *arguments[:arity])
 
     def _ended(self, _: object) -> None:
-        error = {} if self._crash is None else {"error": _described(self._crash)}
-        self._connection.send({"type": "stopped", "id": self._id, **error})
-        self._on_end(self._id)
+        if not self._has_ended:
+            self._send("stopped", **({} if self._crash is None else {"error": _described(self._crash)}))
+            self._has_ended = True
+            self._on_end(self._id)
 
 
 def _described(error: BaseException) -> dict[str, Any]:

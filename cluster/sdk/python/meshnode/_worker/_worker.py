@@ -12,6 +12,7 @@ from typing import Any
 
 import aiohttp
 
+from .._actors import _calls
 from .._errors import ConnectionDenied, ConnectionFailed, MeshError, from_wire, node_too_old
 from .._network._address import Address
 from .._network._connection import Connection, Frame, clock
@@ -23,6 +24,7 @@ from .._state._system import FileSystem, StateMode
 from .._waiting import wait_for
 from ._activation import Activation
 from ._actor import ActorDefinition
+from ._blocked_loop import watching_loop
 from ._handler import Handler
 from ._runner import Runner
 
@@ -89,6 +91,10 @@ class Worker:
                 self.file_system.close()
 
     async def _run(self) -> None:
+        with watching_loop() if self.actors else contextlib.nullcontext():
+            await self._stay_attached()
+
+    async def _stay_attached(self) -> None:
         failures = 0
         while True:
             node, began = self._transport.nodes[0], time.monotonic()
@@ -162,6 +168,7 @@ class Worker:
                 *self._features,
                 _files.FEATURE,
                 "text_results",
+                _calls.FEATURE,
                 *(["standby"] if os.environ.get("MESHNODE_WORKER") else []),
             ],
             "agents": [handler.declaration for handler in self.agents.values()],
@@ -248,6 +255,11 @@ class _Attachment:
                 has_triggers = any(each.has_triggers for each in self._worker.agents.values())
                 if has_triggers and "triggers" not in self.connection.features:
                     self._end(node_too_old("an agent's schedule or channels"), is_final=True)
+                    return
+                new = next((each.name for each in self._worker.actors.values() if each.needs_new_node), None)
+                if new is not None and _calls.FEATURE not in self.connection.features:
+                    what = f"the methods, version, timeout, retry or watchable of the actor '{new}'"
+                    self._end(node_too_old(what), is_final=True)
                     return
                 self._worker.set_standby(frame.get("standby", False))
                 self._worker.attached.set()

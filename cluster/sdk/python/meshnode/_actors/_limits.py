@@ -13,6 +13,8 @@ from ._cron import check_cron
 _DELAY_MS_MAX = 366 * 86_400_000
 _MESSAGES_MAX = 1023
 _TIMERS_MAX = 256
+_STARTS_MAX = 256
+_CALLBACK_BYTES_MAX = 64 << 10
 _KEY_BYTES_MAX = 1024
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _CONTROL = re.compile("[\x00-\x1f]")
@@ -24,7 +26,7 @@ def check_key(key: str) -> None:
 
 def check_message(message: Mapping[str, Any], position: int) -> None:
     """`position` counts the turn's messages from 1."""
-    _check_path(path := _text(message.get("to"), "the path of a message", 1024))
+    _canonical(path := _text(message.get("to"), "the path of a message", 1024))
     what = f"the message to {path}"
     if position > _MESSAGES_MAX:
         raise ValueError(f"a turn can send at most {_MESSAGES_MAX} messages; send the rest from a timer's turn")
@@ -58,7 +60,27 @@ def check_timer(timer: Mapping[str, Any], position: int) -> None:
             raise ValueError(f"`cron` of {what} is invalid: {error}") from None
 
 
-def _check_path(path: str) -> None:
+def check_start(start: Mapping[str, Any], position: int) -> None:
+    """`position` counts the turn's runs from 1."""
+    if position > _STARTS_MAX:
+        raise ValueError(f"a turn can start at most {_STARTS_MAX} runs; start the rest from a timer's turn")
+    if not isinstance(session := start.get("session", "none"), str) or not session:
+        raise TypeError(f"a session is a string that is not empty, not {session!r:.80}")
+
+
+def check_callback(call: Mapping[str, Any], what: str) -> None:
+    if (size := len(_json.encode(call))) > _CALLBACK_BYTES_MAX:
+        raise ValueError(f"the call for {what} has {size} bytes, and the limit is 64 KiB; keep its data in the state")
+
+
+def check_path(path: str) -> str:
+    """The path as a node spells it."""
+    if not isinstance(path, str) or not path.startswith("/"):
+        raise ValueError(f"the path of an actor starts with '/'; {path!r} does not")
+    return _canonical(path)
+
+
+def _canonical(path: str) -> str:
     segments = [quote(unquote_to_bytes(each), safe="") for each in path.removeprefix("/").split("/")]
     if re.search("%(?![0-9A-Fa-f]{2})", path):
         problem = "it has a % without two hexadecimal digits; encode each id with urllib.parse.quote(id, safe='')"
@@ -69,7 +91,7 @@ def _check_path(path: str) -> None:
     elif max(map(len, segments)) > 128 or sum(len(each) + 1 for each in segments) > 512:
         problem = "percent-encoded, a segment has at most 128 bytes, and a path 512; use a digest of a long id"
     else:
-        return
+        return "/" + "/".join(segments)
     raise ValueError(f"{path!r} is not the path of an actor: {problem}")
 
 

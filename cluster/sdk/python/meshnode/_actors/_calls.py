@@ -1,0 +1,150 @@
+"""A call of an actor's method, as a value."""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import re
+import sys
+import warnings
+from collections.abc import Iterator, Mapping
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+
+from .._errors import InvalidOutput
+from .._values import _json
+from ._limits import check_path
+
+R = TypeVar("R")
+Reply = TypeVar("Reply", covariant=True)
+FEATURE = "actor_methods"
+METHOD_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]{0,63}")
+_USES = "give it to mesh.ask or mesh.tell, in a run to ctx.call or ctx.tell, or in an actor to self.ctx.send"
+
+
+class ActorCall(Generic[Reply]):
+    """A method, its arguments and the actor to execute it. It does nothing until it is sent.
+
+        balance = await mesh.ask(Account.at("ann").credit(5))
+        balance = await mesh.ask(ActorCall("/accounts/ann", "credit", {"amount": 5}, returns=int))
+
+    The second form needs no class, so it suits an actor in another language. Its `path` is already percent-encoded.
+    """
+
+    _is_used = True
+
+    @overload
+    def __init__(
+        self: ActorCall[R], path: str, method: str, args: Mapping[str, Any] | None = None, *, returns: type[R]
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: ActorCall[Any], path: str, method: str, args: Mapping[str, Any] | None = None, *, returns: Any = Any
+    ) -> None: ...
+    def __init__(self, path: str, method: str, args: Mapping[str, Any] | None = None, *, returns: Any = Any) -> None:
+        if not isinstance(method, str) or not METHOD_NAME.fullmatch(method):
+            raise ValueError(f"the name of a method has up to 64 ASCII letters, digits and '_', unlike {method!r}")
+        if not isinstance(args, Mapping | None):
+            raise TypeError(f"the arguments of {method} are a dict by name, not {args!r:.80}")
+        self.path = check_path(path)
+        """The actor's path."""
+        self.method = method
+        self.args: dict[str, Any] = _json.decode(_json.encode_input(dict(args or {}), f"the call of {method}"))
+        """The arguments by name, as JSON data."""
+        self._adapter = _json.adapter_for(returns)
+        self._is_internal = False
+        """The method has no `@method`, so only a timer or a callback can call it."""
+        self._place, self._is_used = _caller(), False
+        if (turn := _current_turn.get()) is not None and turn.is_open:
+            turn.calls.append(self)
+
+    def __repr__(self) -> str:
+        return f"<call of {self.method} on {self.path}>"
+
+    def __bool__(self) -> bool:
+        raise self._misused("is not its reply")
+
+    if not TYPE_CHECKING:  # Type checkers refuse the `await` only if they do not see this.
+
+        def __await__(self):
+            raise self._misused("cannot be awaited")
+
+    def __del__(self) -> None:
+        if not self._is_used:
+            warnings.warn_explicit(str(self._misused("was never sent")), RuntimeWarning, *self._place)
+
+    def _misused(self, problem: str) -> TypeError:
+        self._is_used = True
+        file, line = self._place
+        return TypeError(f"the call of {self.method} on {self.path} at {file}:{line} {problem}; {_USES}")
+
+    def _body(self) -> dict[str, Any]:
+        return {"$method": self.method, "args": self.args}
+
+    def _reply(self, value: Any) -> Any:
+        return _json.convert(value, self._adapter, f"the reply of {self.method} on {self.path}", InvalidOutput)
+
+
+def take_call(given: object, what: str, *, may_be_internal: bool = False) -> ActorCall[Any]:
+    """The call that a caller has given to `what`, which now counts as sent."""
+    if inspect.iscoroutine(given):
+        given.close()
+        name = given.__name__
+        raise TypeError(f"{what} got a coroutine; write self.me.{name}(...), or CLASS.at(...).{name}(...)")
+    if not isinstance(given, ActorCall):
+        raise TypeError(f'{what} takes a call with its arguments, such as Account.at("ann").pay(5), not {given!r:.80}')
+    given._is_used = True
+    if given._is_internal and not may_be_internal:
+        raise TypeError(f"{what} needs @method on {given.method}; without it, only a timer or a callback can call it")
+    return given
+
+
+def take_message(to: object, message: Any, what: str) -> ActorCall[Any]:
+    """Like `take_call`, where a call stands for both a path and a message."""
+    call = take_call(to, what)
+    if message is not None:
+        raise TypeError(f"{what} takes no message beside a call; give the arguments to {call.method}(...)")
+    return call
+
+
+@dataclass
+class _Turn:
+    method: str
+    calls: list[ActorCall[Any]] = field(default_factory=list)
+    is_open: bool = True
+
+
+_current_turn: ContextVar[_Turn | None] = ContextVar("meshnode_turn", default=None)
+
+
+@contextlib.contextmanager
+def executing(method: str) -> Iterator[None]:
+    """Surrounds a method. A call that it makes and does not send fails the turn, since its effect would be lost."""
+    token = _current_turn.set(turn := _Turn(method))
+    try:
+        yield
+        for call in turn.calls:
+            if not call._is_used:
+                raise call._misused("was never sent")
+    finally:
+        _current_turn.reset(token)
+        for call in turn.calls:
+            call._is_used = True
+        turn.is_open, turn.calls = False, []
+
+
+def refuse_in_method() -> None:
+    """A client's request is no part of a turn, so it would outlast a failed one, and a wait could deadlock."""
+    if (turn := _current_turn.get()) is not None and turn.is_open:
+        raise RuntimeError(
+            f"{turn.method} cannot use mesh.ask, tell, start or call, since they do not commit with its turn; "
+            "use self.ctx.send for an actor and self.ctx.start for an agent, with on_reply for the result"
+        )
+
+
+def _caller() -> tuple[str, int]:
+    frame = sys._getframe(1)
+    while frame.f_back and frame.f_globals.get("__package__") == __package__:
+        frame = frame.f_back
+    return frame.f_code.co_filename, frame.f_lineno

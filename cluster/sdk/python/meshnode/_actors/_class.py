@@ -1,0 +1,118 @@
+"""What the SDK knows about a subclass of `Actor`, and the references to its actors."""
+
+from __future__ import annotations
+
+import enum
+import functools
+import inspect
+import re
+import uuid
+from collections.abc import Mapping
+from typing import Any
+from urllib.parse import quote
+
+from ._limits import check_path
+from ._methods import BoundMethod, Method, Signature
+from ._model import StateModel
+
+HOOKS = ("on_receive", "on_timer", "on_reply", "on_failure", "on_started", "on_stopped", "on_restart")
+_RESERVED = ("at", "me", "state", "ctx")
+
+
+class ActorClass:
+    """`names` are the local variables at the declaration, which string annotations may refer to."""
+
+    def __init__(self, cls: type, state_type: Any, pattern: str | None, names: Mapping[str, Any]) -> None:
+        self.cls, self.state_type, self.pattern = cls, state_type, pattern
+        self._names = {**names, cls.__name__: cls}
+        self._members = {name: each for base in reversed(cls.__mro__) for name, each in vars(base).items()}
+        self._signatures: dict[str, Signature] = {}
+        self.marked = [name for name, each in self._members.items() if isinstance(each, Method)]
+        for name, member in vars(cls).items():
+            _check_member(cls, name, member)
+
+    @functools.cached_property
+    def model(self) -> StateModel:
+        return StateModel(self.state_type, self.cls.__name__)
+
+    def signature(self, name: object) -> Signature | None:
+        """That of a function of the class, with or without a mark. It is read on demand, for forward references."""
+        if not isinstance(name, str) or name in (*HOOKS, "migrate") or name.startswith("__"):
+            return None
+        member = self._members.get(name)
+        if name not in self._signatures and (isinstance(member, Method) or inspect.isfunction(member)):
+            self._signatures[name] = Signature(self.cls, name, member, self._names)
+        return self._signatures.get(name)
+
+    def path_of(self, values: tuple[Any, ...], named: Mapping[str, Any]) -> str:
+        name = self.cls.__name__
+        if self.pattern is None:
+            declared = f'class {name}(Actor, path="/things/{{id}}")'
+            raise TypeError(f"{name} has no path; register it with @mesh.actor(PATH), or declare it as `{declared}`")
+        placeholders = re.findall(r"(?<=/)\{([^/]*)\}(?=/|$)", self.pattern)
+        if len(values) > len(placeholders) or set(named) != set(placeholders[len(values) :]):
+            given = ", ".join([*map(repr, values), *(f"{key}={value!r}" for key, value in named.items())])
+            expected = f"{name}.at({', '.join(placeholders)})"
+            raise TypeError(f"{name}.at({given:.200}) does not fit the path {self.pattern}; write {expected}")
+        pairs = (*zip(placeholders, values, strict=False), *named.items())
+        texts = {f"{{{key}}}": _segment(key, value) for key, value in pairs}
+        return check_path("/".join(texts.get(part, part) for part in self.pattern.split("/")))
+
+
+class ActorRef:
+    """One actor, whose attributes are its methods. Its own names are hidden, so that they take none of theirs."""
+
+    def __init__(self, declared: ActorClass, path: str, *, is_own: bool = False) -> None:
+        self.__parts = declared, path, is_own
+
+    def __getattr__(self, name: str) -> BoundMethod:
+        if name.startswith(("__", "_ActorRef__")):
+            raise AttributeError(name)
+        declared, path, is_own = self.__parts
+        title = f"{declared.cls.__name__}.{name}"
+        if (signature := declared.signature(name)) is None:
+            advice = "; read the state with a method or with mesh.watch" if name == "state" else ""
+            raise AttributeError(f"{title} is not a method; the methods are {', '.join(declared.marked)}{advice}")
+        if not signature.is_marked and not is_own:
+            raise AttributeError(f"{title} has no @method, so only its own actor can call it, through self.me")
+        return BoundMethod(path, signature)
+
+    def __call__(self) -> None:
+        """Type checkers take a reference for a class."""
+        raise TypeError(f"{self!r} is not callable; call one of its methods")
+
+    def __str__(self) -> str:
+        return self.__parts[1]
+
+    def __repr__(self) -> str:
+        return f"<{self.__parts[0].cls.__name__} at {self}>"
+
+    @staticmethod
+    def _class_of(ref: ActorRef) -> ActorClass:
+        return ref.__parts[0]
+
+
+def _segment(placeholder: str, value: Any) -> str:
+    value = value.value if isinstance(value, enum.Enum) else value
+    if isinstance(value, bool) or not isinstance(value, str | int | uuid.UUID):
+        raise TypeError(f"{{{placeholder}}} of a path is a string, an integer or a UUID, not {value!r:.80}")
+    if value == "":
+        raise ValueError(f"{{{placeholder}}} of a path must not be empty")
+    return quote(str(value), safe="")
+
+
+def _check_member(cls: type, name: str, member: Any) -> None:
+    title = f"{cls.__name__}.{name}"
+    if name in _RESERVED:
+        advice = f"declare the state as `class {cls.__name__}(Actor[Model])`" if name == "state" else "rename it"
+        raise TypeError(f"{title} would hide the `{name}` that every Actor has; {advice}")
+    if isinstance(member, Method) and name in (*HOOKS, "migrate"):
+        raise TypeError(f"{title} is a hook, which takes no @method")
+    if isinstance(member, staticmethod | classmethod) and isinstance(member.__func__, Method):
+        raise TypeError(f"{title} has @method, so it takes self, and cannot be a static method or a class method")
+    is_shared = isinstance(member, list | dict | set | bytearray) and not (name.isupper() or name.startswith("__"))
+    if is_shared and "ClassVar" not in str(inspect.get_annotations(cls).get(name)):
+        raise TypeError(
+            f"{title} would be shared by all actors in a worker, and never stored; "
+            "make it a field of the state, or annotate it with ClassVar if it is meant to be shared"
+        )

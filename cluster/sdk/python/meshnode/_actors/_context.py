@@ -1,0 +1,218 @@
+"""What a turn of an actor can do."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Awaitable
+from datetime import datetime
+from typing import Any, Literal
+
+from .._derived_keys import digest
+from .._errors import MeshError, from_actor, node_too_old
+from .._values import _json
+from .._values._durations import Seconds, milliseconds
+from .._values._targets import Target, agent_name
+from ._calls import ActorCall, take_call, take_message
+from ._limits import check_callback, check_message, check_start, check_timer
+from ._methods import BoundMethod
+from ._state import State
+
+AnyCall = ActorCall[Any] | Awaitable[Any]
+"""Type checkers see `self.me.remind()` as the coroutine that `self.remind()` is."""
+
+
+class ActorContext:
+    """The actor and its current message. State, messages and timers commit together when the turn succeeds.
+
+    async def on_receive(self, item: str, ctx: ActorContext) -> int:
+        ctx.state.setdefault("items", []).append(item)
+        ctx.set_timer("abandoned", after=3600)
+        return len(ctx.state["items"])
+    """
+
+    def __init__(
+        self, path: str, params: dict[str, str], *, has_methods: bool = False, is_node_old: bool = False
+    ) -> None:
+        self.path = path
+        """The actor's own path."""
+        self.params = params
+        """The values of the pattern's placeholders."""
+        self.state = State()
+        """A mapping of JSON data, which is kept between turns."""
+        self.envelope: dict[str, Any] = {}
+        """The message with all its fields, such as `id`, `kind`, `sender`, `ref` and `in_reply_to`."""
+        self.outbox: list[dict[str, Any]] = []
+        self.timers: list[dict[str, Any]] = []
+        self.starts: list[dict[str, Any]] | None = None
+        self.is_stopping = False
+        self._has_methods, self._is_node_old = has_methods, is_node_old
+
+    @property
+    def message_id(self) -> str:
+        """The same when a message is delivered again."""
+        return str(self.envelope["id"])
+
+    @property
+    def kind(self) -> str:
+        """`ask`, `tell`, `timer`, `reply` or `failure`."""
+        return str(self.envelope["kind"])
+
+    @property
+    def sender(self) -> str | None:
+        return self.envelope.get("sender") or None
+
+    @property
+    def ref(self) -> str | None:
+        """For a reply or failure: the `ref` of the message that caused it."""
+        return self.envelope.get("ref")
+
+    @property
+    def reply(self) -> Any:
+        """In an `on_reply` callback: the actor's reply or the run's output, as JSON data."""
+        if self.kind != "reply":
+            raise RuntimeError(f"only an on_reply callback has ctx.reply, and this message's kind is '{self.kind}'")
+        return self.envelope.get("body")
+
+    @property
+    def error(self) -> MeshError:
+        """In an `on_error` callback: why the message or the run has failed, as in `self.ctx.error.code`."""
+        if self.kind != "failure":
+            raise RuntimeError(f"only an on_error callback has ctx.error, and this message's kind is '{self.kind}'")
+        body = self.envelope.get("body")
+        return from_actor(body if isinstance(body, dict) else {"code": "handler_error", "message": body})
+
+    def send(
+        self,
+        to: str | AnyCall,
+        body: Any = None,
+        *,
+        on_reply: AnyCall | None = None,
+        on_error: AnyCall | None = None,
+        ask: bool = False,
+        ref: str | None = None,
+        after: Seconds | None = None,
+        expires: Seconds | None = None,
+        priority: Literal["high", "normal", "low"] | None = None,
+    ) -> None:
+        """Sends a call, or a body to a path, exactly once if the turn commits.
+
+            self.ctx.send(Account.at(to).credit(amount), on_error=self.me.refund(amount))
+
+        `on_reply` and `on_error` are calls of this actor. One of them gets the outcome in a later turn, as `ctx.reply`
+        or `ctx.error`. A class without methods gives `ask` instead, and gets it at its hook `on_reply` or `on_failure`.
+        """
+        callbacks = self._callbacks(on_reply, on_error)
+        if isinstance(to, ActorCall | BoundMethod) or inspect.iscoroutine(to):
+            call = take_message(to, body, "ctx.send")
+            to, body = call.path, call._body()
+        if callbacks and (ask or ref is not None):
+            raise ValueError("ctx.send takes either on_reply and on_error, or ask and ref")
+        fields = {"ask": bool(ask) or None, "ref": ref, "after_ms": _ms(after), "expires_ms": _ms(expires)}
+        message = given(to=to, body=_copy(body, f"the message to {to}"), priority=priority, **fields, **callbacks)
+        check_message(message, len(self.outbox) + 1)
+        self.outbox.append(message)
+
+    def start(
+        self,
+        agent: Target,
+        input: Any = None,
+        *,
+        session: str | None = None,
+        on_reply: AnyCall | None = None,
+        on_error: AnyCall | None = None,
+    ) -> str:
+        """Starts a run, exactly once if the turn commits, and returns the run's id.
+
+            self.state.review = self.ctx.start(review, amount, on_reply=self.me.reviewed())
+
+        `on_reply` and `on_error` are as in `send`.
+        """
+        callbacks = self._callbacks(on_reply, on_error)
+        self._require("ctx.start")
+        if self.starts is None:
+            raise RuntimeError("only a turn can start a run; on_started, on_restart and on_stopped cannot")
+        name = agent_name(agent)
+        start = given(agent=name, input=_copy(input, f"the input for '{name}'"), session=session, **callbacks)
+        check_start(start, len(self.starts) + 1)
+        self.starts.append(start)
+        return digest("actor-run", self.path, self.message_id, str(len(self.starts) - 1))
+
+    def set_timer(
+        self,
+        name: str,
+        body: Any = None,
+        *,
+        after: Seconds | None = None,
+        at: datetime | None = None,
+        every: Seconds | None = None,
+        cron: str | None = None,
+        replace: bool = True,
+    ) -> None:
+        """Sets a durable timer. `body` is a call of this actor, or data for the hook `on_timer`.
+
+            self.ctx.set_timer("statement", self.me.statement(), after=3600, replace=False)
+
+        It replaces a timer of the same name. With `replace=False`, such a timer stays as it is.
+        """
+        if isinstance(body, ActorCall | BoundMethod) or inspect.iscoroutine(body) or inspect.ismethod(body):
+            body = self._own_call(body, f"the timer '{name}'")
+        elif self._has_methods and isinstance(body, dict) and "$method" in body:
+            raise ValueError(f"the data of the timer '{name}' cannot have the key '$method'; use self.me for a call")
+        if isinstance(at, int | float | str) and at:
+            raise TypeError(f"`at` of the timer '{name}' must be a datetime, not {at!r}")
+        when = given(after_ms=_ms(after), at_ms=at and round(at.timestamp() * 1000), every_ms=_ms(every), cron=cron)
+        if len(when) != 1:
+            raise ValueError(f"the timer '{name}' needs exactly one of after, at, every and cron")
+        if not replace:
+            self._require("ctx.set_timer with replace=False")
+            # A turn's answer has one change for each name.
+            earlier = next((timer for timer in self.timers if timer["name"] == name), None)
+            if earlier is None:
+                when["replace"] = False
+            elif not earlier.get("cancel"):
+                return
+        self._change_timer(name, **given(body=_copy(body, f"the body of the timer '{name}'"), **when))
+
+    def cancel_timer(self, name: str) -> None:
+        """Removes the timer, if it is set, and also its tick if that waits in the mailbox."""
+        self._change_timer(name, cancel=True)
+
+    def _change_timer(self, name: str, **fields: Any) -> None:
+        timers = [*(timer for timer in self.timers if timer["name"] != name), {"name": name, **fields}]
+        check_timer(timers[-1], len(timers))
+        self.timers = timers
+
+    def stop(self) -> None:
+        """Ends the activation after this turn. The state stays, and the next message starts a new one."""
+        self.is_stopping = True
+
+    def _callbacks(self, on_reply: object, on_error: object) -> dict[str, Any]:
+        calls = given(on_reply=on_reply, on_error=on_error)
+        return {name: self._own_call(call, name) for name, call in calls.items()}
+
+    def _own_call(self, value: object, what: str) -> dict[str, Any]:
+        call = take_call(value, what, may_be_internal=True)
+        if not self._has_methods:
+            raise TypeError(f"{what} can be a call only in a subclass of Actor")
+        if call.path != self.path:
+            raise ValueError(f"{what} must call this actor, as in self.me.{call.method}(...), and not {call.path}")
+        check_callback(call._body(), what)
+        return call._body()
+
+    def _require(self, what: str) -> None:
+        if self._is_node_old:
+            raise node_too_old(what)
+
+
+def given(**fields: Any) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def _ms(duration: Seconds | None) -> int | None:
+    if isinstance(duration, str):
+        raise TypeError(f"a duration is a number of seconds or a timedelta, not {duration!r}")
+    return None if duration is None else milliseconds(duration)
+
+
+def _copy(value: Any, what: str) -> Any:
+    return _json.decode(_json.encode_input(value, what))

@@ -1,0 +1,146 @@
+"""`@method`, and what a method's signature says about its calls."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import Callable, Coroutine, Mapping
+from typing import Annotated, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
+
+from pydantic import ConfigDict, Field, PydanticUserError, TypeAdapter, create_model
+
+from .._errors import InvalidInput
+from .._values import _json
+from ._calls import METHOD_NAME, ActorCall
+
+P = ParamSpec("P")
+R = TypeVar("R")
+Returned = TypeVar("Returned")
+_EMPTY = inspect.Parameter.empty
+
+
+class Method(Generic[P, R, Returned]):
+    """A marked function. On an instance it is an ordinary method.
+
+    For type checkers `at` returns the class, so access through the class has the type that it has through `at`.
+    """
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self.function, self.__doc__ = function, function.__doc__
+
+    @overload
+    def __get__(self, instance: None, owner: type, /) -> Callable[P, ActorCall[R]]: ...
+    @overload
+    def __get__(self, instance: object, owner: type | None = None, /) -> Callable[P, Returned]: ...
+    def __get__(self, instance: object, owner: type | None = None, /) -> Any:
+        return self if instance is None else self.function.__get__(instance, owner)
+
+    def __call__(self, *_: object, **__: object) -> None:
+        owner, _dot, name = self.function.__qualname__.rpartition("<locals>.")[2].rpartition(".")
+        raise TypeError(f"a call needs an actor: write {owner}.at(...).{name}(...)")
+
+
+@overload
+def method(  # type: ignore[overload-overlap]  # The first match counts.
+    function: Callable[Concatenate[Any, P], Coroutine[Any, Any, R]], /
+) -> Method[P, R, Coroutine[Any, Any, R]]: ...
+@overload
+def method(function: Callable[Concatenate[Any, P], R], /) -> Method[P, R, R]: ...
+def method(function: Callable[..., Any], /) -> Any:
+    """Lets clients, runs and other actors call this method of an `Actor`. A plain `def` runs in a thread.
+
+        @method
+        async def credit(self, amount: int) -> int:
+            self.state.balance += amount
+            return self.state.balance
+
+    The arguments and the reply travel as JSON, and are checked against the annotations. The docstring describes the
+    method to operators and models. A method that only timers and callbacks call needs no mark.
+    """
+    if not inspect.isfunction(function):
+        raise TypeError(f"@method goes directly above a `def` or `async def` that takes self, not above {function!r}")
+    return Method(function)
+
+
+class Signature:
+    """The arguments and the reply of one function of an actor's class."""
+
+    def __init__(self, owner: type, name: str, member: Any, names: Mapping[str, Any]) -> None:
+        self.name, self.title = name, f"{owner.__name__}.{name}"
+        self.is_marked = isinstance(member, Method)
+        function = member.function if self.is_marked else member
+        self.description = inspect.getdoc(function) or ""
+        whole = inspect.signature(function)
+        self._parameters = list(whole.parameters.values())[1:]
+        self._signature = whole.replace(parameters=self._parameters)
+        if not METHOD_NAME.fullmatch(name):
+            raise TypeError(f"the name of {self.title} must have at most 64 ASCII letters, digits and '_'")
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"{self.title} is a generator; return a list, or let callers use mesh.watch")
+        if not whole.parameters or any(
+            each.kind in (each.VAR_POSITIONAL, each.VAR_KEYWORD) for each in self._parameters
+        ):
+            raise TypeError(f"{self.title} must take self, and name each further argument, without *args or **kwargs")
+
+        def resolved(written: Any) -> Any:
+            return Any if written is _EMPTY else _json.resolve(written, function, names)
+
+        try:
+            # With an alias, a parameter may have a name that pydantic reserves.
+            fields: dict[str, Any] = {
+                f"field{index}": (
+                    Annotated[resolved(each.annotation), Field(alias=each.name)],
+                    ... if each.default is _EMPTY else each.default,
+                )
+                for index, each in enumerate(self._parameters)
+            }
+            model = create_model(name, __config__=ConfigDict(extra="forbid"), **fields)
+            self._arguments: TypeAdapter[Any] = TypeAdapter(model)
+            self.input_schema = self._arguments.json_schema()
+            # Nobody gets the result of a timer or a callback.
+            self.returns = resolved(whole.return_annotation) if self.is_marked else Any
+            self.reply_adapter = _json.adapter_for(self.returns)
+            self._output_schema = self.reply_adapter.json_schema(mode="serialization") if self.reply_adapter else {}
+        except (PydanticUserError, NameError) as error:
+            reason = str(error).splitlines()[0]
+            raise TypeError(f"{self.title} has an annotation that is not for JSON: {reason}") from error
+
+    @property
+    def contract(self) -> dict[str, Any]:
+        schemas = {"input_schema": self.input_schema, "output_schema": self._output_schema}
+        return {"name": self.name, "description": self.description, **schemas}
+
+    def named(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> dict[str, Any]:
+        """A caller's arguments by name. The defaults are left to the code that executes the call."""
+        try:
+            return dict(self._signature.bind(*args, **kwargs).arguments)
+        except TypeError as error:
+            raise TypeError(f"{self.title}(): {error}") from None
+
+    def bind(self, function: Callable[..., Any], args: Any) -> Callable[[], Any]:
+        """The function with the JSON arguments of a call, converted to their types. It raises `InvalidInput`."""
+        given = _json.convert(args, self._arguments, f"the call of {self.name}", InvalidInput)
+        values = [(each, getattr(given, f"field{index}")) for index, each in enumerate(self._parameters)]
+        positional = [value for each, value in values if each.kind is each.POSITIONAL_ONLY]
+        keywords = {each.name: value for each, value in values if each.kind is not each.POSITIONAL_ONLY}
+        return functools.partial(function, *positional, **keywords)
+
+
+class BoundMethod:
+    """`Account.at("ann").pay`: it makes calls, and it can be a model's tool."""
+
+    def __init__(self, path: str, signature: Signature) -> None:
+        self.path, self.signature = path, signature
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> ActorCall[Any]:
+        return self.with_arguments(self.signature.named(args, kwargs))
+
+    def with_arguments(self, args: Mapping[str, Any]) -> ActorCall[Any]:
+        call: ActorCall[Any] = ActorCall(self.path, self.signature.name, args, returns=self.signature.returns)
+        call._is_internal, call._is_used = not self.signature.is_marked, True
+        self.signature.bind(self, call.args)  # A wrong argument raises at the caller's own line.
+        call._is_used = False
+        return call
+
+    def __repr__(self) -> str:
+        return f"<method {self.signature.name} of {self.path}>"

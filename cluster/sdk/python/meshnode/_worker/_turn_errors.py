@@ -1,0 +1,55 @@
+"""Tells a refusal from a fault, and describes either to the node."""
+
+from __future__ import annotations
+
+import traceback
+from typing import Any
+
+from .._errors import MeshError
+from .._values import _exceptions, _json
+
+_DETAILS_BYTES_MAX = 16 << 10
+_PACKAGE = __name__.partition(".")[0]
+
+
+class Refusal(MeshError):
+    """The SDK refuses a message on behalf of the class, since another attempt could not succeed."""
+
+
+def is_refusal(error: BaseException) -> bool:
+    """Whether the handler's own code has made this MeshError. One that the SDK raised first is a fault."""
+    if isinstance(error, Refusal):
+        return True
+    if not isinstance(error, MeshError):
+        return False
+    *_, (origin, _line) = traceback.walk_tb(error.__traceback__)
+    return str(origin.f_globals.get("__name__")).partition(".")[0] != _PACKAGE
+
+
+def turn_error(error: Exception) -> dict[str, Any]:
+    """The `error` of an answer. Callers get its details, so the traceback stays in the worker's log."""
+    if not isinstance(error, MeshError):
+        described = _exceptions.describe(error)
+        return described | {"details": {"type": described["details"]["type"]}}
+    # The constructor of a subclass may have set only some attributes.
+    bare = MeshError(error.code, getattr(error, "message", "") or "", hint=_text(getattr(error, "hint", None)))
+    described = _exceptions.describe(bare)
+    details = _sendable(getattr(error, "details", None) or {})
+    if is_refusal(error):
+        return described | {"details": details, "final": True}
+    return described | {"details": {name: each for name, each in details.items() if name not in ("traceback", "mro")}}
+
+
+def _text(hint: object) -> str | None:
+    return None if hint is None else str(hint)
+
+
+def _sendable(details: Any) -> dict[str, Any]:
+    try:
+        data = _json.encode(dict(details))
+        decoded: dict[str, Any] = _json.decode(data)
+    except (TypeError, ValueError):
+        return {"note": "the details were dropped, since they are not a JSON object"}
+    if len(data) > _DETAILS_BYTES_MAX:
+        return {"note": f"the details were dropped, since they have {len(data)} bytes, and the limit is 16 KiB"}
+    return decoded
