@@ -69,7 +69,7 @@ class FirstHour(MeshCase):
             self.assertIn(fix, self.execute("meshnode", "worker", name).stderr)
         for name, text in LOADABLE.items():
             self.save({"own/other.ts": "export const other = 1;", name: text})
-            self.refuse(self.execute("meshnode", "worker", name), 2, "no agent is exported")
+            self.refuse(self.execute("meshnode", "worker", name), 2, "no agent or actor is exported")
         self.save({"own/use.ts": 'export { Client } from "meshnode";\nexport { agent } from "meshnode/worker";\n'})
         older = ("--noEmit", "--skipDefaultLibCheck", "--module", "commonjs", "--target", "es2020")
         types = npm_archive.SDK / "types/node.d.ts"

@@ -1,14 +1,15 @@
 // What `meshnode worker FILE...` and `meshnode dev` run.
 
 import { existsSync } from "node:fs";
+import { ActorDefinition } from "./actors/definition.ts";
 import { MeshError } from "./errors.ts";
 import { load } from "./loader.ts";
-import type { Agent } from "./worker/agent.ts";
 import { collectServed, serve } from "./worker/serve.ts";
+import type { Served } from "./worker/worker.ts";
 
 const USAGE = `usage: meshnode worker FILE... [--slots N] [--check]
 
-Serves the agents that the files export or pass to serve(), until SIGTERM or SIGINT.
+Serves the agents and actors that the files export or pass to serve(), until SIGTERM or SIGINT.
 
   --slots N  how many runs to execute at once
   --check    replay the open runs against this code without executing a step; exit with 1 if some would stall`;
@@ -60,13 +61,14 @@ async function work(words: string[]): Promise<void> {
     }
   }
   const { agents, options } = await collectServed(async (add) => {
-    for await (const exported of load(files)) add(Object.values(exported).flat().filter(isAgent));
+    for await (const exported of load(files)) add(Object.values(exported).flat().filter(isServed));
   });
   if (agents.length === 0) {
-    const hint = "write `export const NAME = agent({...})`";
-    throw new MeshError("usage", `no agent is exported by ${files.join(", ")}`, { hint });
+    const hint = "write `export const NAME = agent({...})`, or `actor({...})`";
+    throw new MeshError("usage", `no agent or actor is exported by ${files.join(", ")}`, { hint });
   }
   await serve(agents, { ...options, ...flags });
 }
 
-const isAgent = (value: unknown): value is Agent => "hasTextChunks" in Object(value);
+const isServed = (value: unknown): value is Served =>
+  value instanceof ActorDefinition || "hasTextChunks" in Object(value);

@@ -19,8 +19,8 @@ export interface Crash {
 }
 
 export interface CrashOptions extends Pick<TestMeshOptions, "replies" | "flags" | "env"> {
-  /** The other agents that the run calls. */
-  agents?: Iterable<Agent>;
+  /** The other agents and the actors that the run calls. */
+  agents?: TestMeshOptions["agents"];
   /** A list to which the code under test appends what it does. Each trial starts with it empty. */
   effects?: unknown[];
   /** Plays the person who is asked. */

@@ -23,6 +23,7 @@ export type ErrorCode =
   | "suspended"
   | "timeout"
   | "too_large"
+  | "unknown_method"
   | (string & {});
 
 export interface MeshErrorOptions {
@@ -61,6 +62,17 @@ export class MeshError extends Error {
   }
 }
 
+const raised = new WeakSet<MeshError>();
+
+/** An error of this package. If an actor's method lets one escape, that is a fault, and not the method's own refusal. */
+export function sdkError(code: ErrorCode, message?: string, options?: MeshErrorOptions): MeshError {
+  const error = new MeshError(code, message, options);
+  raised.add(error);
+  return error;
+}
+
+export const isFromSdk = (error: MeshError): boolean => raised.has(error);
+
 /** An error as the HTTP API and the worker protocol send it. */
 export interface WireError {
   code: string;
@@ -79,5 +91,11 @@ const HTTP_CODES = new Map([
 
 export function fromWire(error: WireError, origin: Pick<MeshErrorOptions, "agent" | "run"> = {}): MeshError {
   const options = { ...origin, hint: error.hint || undefined, details: error.details ?? undefined };
-  return new MeshError(HTTP_CODES.get(error.code) ?? error.code, error.message, options);
+  return sdkError(HTTP_CODES.get(error.code) ?? error.code, error.message, options);
+}
+
+/** A refusal keeps its code, also if the HTTP API has one of that name. */
+export function fromActor({ code, message, hint, details }: WireError): MeshError {
+  const options = { hint: hint || undefined, details: details ?? undefined };
+  return sdkError(code === "handler_failed" ? "handler_error" : code, message, options);
 }

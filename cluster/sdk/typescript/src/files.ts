@@ -7,7 +7,7 @@ import { type Member, readArchive, writeArchive } from "./client/tar.ts";
 import type { BaseInfo, PutResult } from "./client/types.ts";
 import type { PathOptions, PutOptions, SessionWorkspace, Workspace } from "./client/workspace.ts";
 import { Comparison } from "./comparison.ts";
-import { MeshError } from "./errors.ts";
+import { sdkError } from "./errors.ts";
 import { checkOptions, text } from "./worker/options.ts";
 
 export interface KeepOptions {
@@ -103,7 +103,7 @@ async function unpack(
     const [, parent, name] = /^(?:(.*)\/)?(.*)$/s.exec(member.path) as (string | undefined)[];
     const isPlain = !/^\.{0,2}$/.test(name ?? "") && !(process.platform === "win32" && /[\\:]/.test(name ?? ""));
     if (!isPlain || (parent !== undefined && !directories.has(parent) && !isKept)) {
-      throw new MeshError("mesh_error", `the archive's path ${JSON.stringify(member.path)} is not in the directory`);
+      throw sdkError("mesh_error", `the archive's path ${JSON.stringify(member.path)} is not in the directory`);
     }
     const path = `${directory}/${member.path}`;
     const old = await fs.lstat(path).catch(() => undefined);
@@ -123,7 +123,7 @@ async function unpack(
       if (!isDirectory) await fs.rm(path, { force: true }).then(() => fs.mkdir(path, { mode: 0o700 }));
       directories.set(member.path, member);
     } else if (isDirectory && !comparison) {
-      throw new MeshError("conflict", `${path} is a directory, and a file in the workspace`, { hint: "move it away" });
+      throw sdkError("conflict", `${path} is a directory, and a file in the workspace`, { hint: "move it away" });
     } else if (await replace(path, member, comparison)) {
       count++;
     }

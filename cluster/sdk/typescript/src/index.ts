@@ -1,5 +1,9 @@
-// The client, for servers and browsers. Agents are defined with "meshnode/worker".
+// The client, for servers and browsers. Agents and actors are defined with "meshnode/worker".
 
+export { type Call, rawCall } from "./actors/call.ts";
+export { remoteActor } from "./actors/interface.ts";
+export type { Actor } from "./actors/types.ts";
+export type { MessageOptions, TellOptions } from "./client/actors.ts";
 export type { Base, BasePutOptions } from "./client/base.ts";
 export {
   type CallOptions,

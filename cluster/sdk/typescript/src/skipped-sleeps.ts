@@ -6,7 +6,7 @@ import type { Tap } from "./worker/connection.ts";
 import type { Fields, RunFrame } from "./worker/frames.ts";
 
 /** What ends by itself, or by the test's answer. A signal may never come, so a `receive` does not hold the time up. */
-const BUSY = ["step", "call", "chat", "search", "ask", "sleep"];
+const BUSY = ["step", "call", "actor", "chat", "search", "ask", "sleep"];
 
 /** It outlives an execution. */
 interface Clock {

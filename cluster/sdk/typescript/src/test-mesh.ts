@@ -4,14 +4,13 @@ import { Client } from "./client/client.ts";
 import { type ChatRequest, type Replies, startModel } from "./scripted-model.ts";
 import { skippingSleeps } from "./skipped-sleeps.ts";
 import { startNode, type TemporaryNode, type TemporaryNodeOptions } from "./temporary-node.ts";
-import type { Agent } from "./worker/agent.ts";
 import type { Tap } from "./worker/connection.ts";
 import { checkOptions } from "./worker/options.ts";
-import { Worker } from "./worker/worker.ts";
+import { type Served, Worker } from "./worker/worker.ts";
 
 export interface TestMeshOptions extends TemporaryNodeOptions {
-  /** A worker in this process serves them. */
-  agents: Iterable<Agent>;
+  /** Agents and actors. A worker in this process serves them. */
+  agents: Iterable<Served>;
   /** What the models `openai:`, `anthropic:` and `ollama:` answer. `env` can name a real endpoint instead. */
   replies?: Replies;
   /** A sleep ends as soon as its run waits for nothing but later sleeps and signals. */
@@ -24,7 +23,7 @@ export interface TestMesh extends Client {
   /** What the model has been asked. */
   readonly chats: readonly ChatRequest[];
   /** Drops the worker without draining, as a crash does, and attaches a new one. Open runs are replayed on it. */
-  restartWorker(agents?: Iterable<Agent>): Promise<void>;
+  restartWorker(agents?: Iterable<Served>): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -63,7 +62,7 @@ export async function startTappedMesh(options: TestMeshOptions, tap?: Tap, log?:
   try {
     node = await startNode({ flags: options.flags, env: { ...model.env, ...options.env } });
     const { url, token } = node;
-    const restartWorker = async (others: Iterable<Agent> = agents) => {
+    const restartWorker = async (others: Iterable<Served> = agents) => {
       agents = [...others];
       await worker?.close({ drainTimeoutMs: 0 });
       worker = new Worker(agents, { url, token, log }, tap);

@@ -1,6 +1,6 @@
 // What passes between callers and agents is JSON. A value that JSON would change is refused.
 
-import { type ErrorCode, MeshError } from "./errors.ts";
+import { type ErrorCode, type MeshError, sdkError } from "./errors.ts";
 
 export const DEPTH_MAX = 200;
 const FIXES = new Map([
@@ -28,7 +28,7 @@ export function isExactNumber(value: number): boolean {
 export function refusal(part: unknown, path: readonly (string | number)[], what: string, code: ErrorCode): MeshError {
   const [problem, fix] = path.length > DEPTH_MAX ? ["a cycle, or too many levels", "send a tree"] : problemOf(part);
   const place = path.length === 0 || path.length > DEPTH_MAX ? "" : ` at /${path.join("/").slice(0, 200)}`;
-  return new MeshError(code, `${what} ${path.length === 0 ? "is" : "has"} ${problem}${place}; ${fix}`);
+  return sdkError(code, `${what} ${path.length === 0 ? "is" : "has"} ${problem}${place}; ${fix}`);
 }
 
 function problemOf(value: unknown): [problem: string, fix: string] {
@@ -94,7 +94,7 @@ export function decode(text: string): unknown {
 /** Returns a part of what `decode` has read, unless it has an integer that a number cannot hold. */
 export function exact<T>(value: T, what: string, code: ErrorCode = "invalid_output"): T {
   if (typeof value === "bigint") {
-    throw new MeshError(code, `${what} has the integer ${value}, which is beyond 2^53; send it as a string`);
+    throw sdkError(code, `${what} has the integer ${value}, which is beyond 2^53; send it as a string`);
   }
   if (typeof value === "object" && value !== null) for (const item of Object.values(value)) exact(item, what, code);
   return value;

@@ -1,4 +1,4 @@
-import { MeshError } from "../errors.ts";
+import { type MeshError, sdkError } from "../errors.ts";
 import { canonical } from "../values.ts";
 
 /**
@@ -62,7 +62,7 @@ export class ChunkFilter {
 export function sequenceError(agent: string, run: string): MeshError {
   const message = `'${agent}' was interrupted, and then streamed something other than it had before`;
   const hint = "give stream() an `onReset` that clears what it has shown, or wait for the run's result";
-  return new MeshError("chunk_sequence_error", message, { agent, run, hint });
+  return sdkError("chunk_sequence_error", message, { agent, run, hint });
 }
 
 /** A further try of a step replaces the chunks of the one before. */

@@ -1,11 +1,15 @@
+import type { Call } from "../actors/call.ts";
+import { clientOf } from "../actors/interface.ts";
+import type { Actor, ActorClient, Address, Ids, Methods } from "../actors/types.ts";
 import type { Agent } from "../agent-type.ts";
-import { MeshError } from "../errors.ts";
+import { MeshError, sdkError } from "../errors.ts";
 import type { NodeOptions } from "../nodes.ts";
 import { encode } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
+import { ask, type MessageOptions, type TellOptions, tell, watch } from "./actors.ts";
 import { Base, pathOfBases } from "./base.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
-import { currentStep, idempotencyKey } from "./keys.ts";
+import { derivedKey, idempotencyKey, refuseInTurn } from "./keys.ts";
 import { KVStore } from "./kv.ts";
 import { KeyPrefixes } from "./prefixes.ts";
 import { chunksOf, outcome, pathOf, Run, type StreamOptions } from "./run.ts";
@@ -101,8 +105,8 @@ const FILE_BYTES_MAX = 20 << 20;
 const CALL_MS = 300_000;
 
 /**
- * Calls agents, from a server or a browser. It moves on to the next node when one fails, and repeats a request only in
- * ways that cannot start a second run.
+ * Calls agents and actors, from a server or a browser. It moves on to the next node when one fails, and repeats a request
+ * only in ways that cannot start a second run or send a second message.
  *
  * @example
  * const mesh = new Client({ url: ["https://a.example:7950", "https://b.example:7950"], token });
@@ -181,6 +185,45 @@ export class Client {
       throw attributed(error, agent, request);
     });
     return new Run(this.#transport, run.id);
+  }
+
+  /**
+   * One actor, whose methods wait for their replies for 30 s unless `timeoutMs` is given. It makes no request.
+   * A refusal has the method's own code, and a fault that outlasts its tries has `handler_error`.
+   *
+   * @example
+   * const balance = await mesh.actor(account, "ann").credit({ amount: 5 });
+   */
+  actor<Path extends string, M extends Methods>(
+    actor: Actor<Path, unknown, M>,
+    ...ids: Ids<NoInfer<Path>>
+  ): ActorClient<M, MessageOptions> {
+    return clientOf<MessageOptions>(actor, ids, (call, options) => this.ask(call, options));
+  }
+
+  /** Sends a call to its actor, and returns the reply. */
+  ask<Reply>(call: Call<Reply>, options: MessageOptions = {}): Promise<Reply> {
+    return ask(this.#transport, call, options) as Promise<Reply>;
+  }
+
+  /**
+   * Sends a call to its actor, and returns the message's id as soon as it is durable.
+   *
+   * @example
+   * await mesh.tell(account.at("ann").credit({ amount: 5 }), { delayMs: 60_000 });
+   */
+  tell(call: Call, options: TellOptions = {}): Promise<string> {
+    return tell(this.#transport, call, options);
+  }
+
+  /**
+   * Yields an actor's state now and after each change, and may skip states. It has no limit unless `timeoutMs` is given.
+   *
+   * @example
+   * for await (const { balance } of mesh.watch(account.at("ann"))) console.log(balance);
+   */
+  watch<State>(actor: Address<State>, options: WaitOptions = {}): AsyncGenerator<State> {
+    return watch(this.#transport, actor, options);
   }
 
   /** A handle to an existing run. It makes no request. */
@@ -289,6 +332,7 @@ export class Client {
   }
 
   async #runRequest(agent: Named, input: unknown, options: StartOptions): Promise<Request> {
+    refuseInTurn(`a client cannot run '${nameOf(agent)}'`);
     const path = `/v1/agents/${segment(nameOf(agent), "an agent's name")}/run`;
     const fields = [`"input":${encode(input, `the input for '${nameOf(agent)}'`)}`];
     for (const [name, value] of Object.entries(options)) {
@@ -298,7 +342,7 @@ export class Client {
     if (options.files !== undefined) fields.push(`"files":${JSON.stringify(await encodeFiles(options.files))}`);
     const prefix = this.#prefixes.of(path, options.session);
     const body = `{${fields.join(",")}}`;
-    const derived = options.idempotencyKey === undefined ? currentStep.take?.(path, body) : undefined;
+    const derived = options.idempotencyKey === undefined ? derivedKey(path, body) : undefined;
     const headers = { "Idempotency-Key": derived?.key ?? idempotencyKey(options.idempotencyKey, prefix) };
     const onHeaders = (answer: Headers) => this.#prefixes.note(path, answer);
     return { method: "POST", path, body, headers, onHeaders, onRefusal: derived?.giveBack };
@@ -315,7 +359,7 @@ async function encodeFiles(given: Iterable<Blob>): Promise<object[]> {
     throw new TypeError('files is a list of File or Blob, such as [new File([bytes], "photo.jpg")]');
   }
   if (files.reduce((sum, { size }) => sum + size, 0) > FILE_BYTES_MAX) {
-    throw new MeshError("too_large", `the files of a run have at most ${FILE_BYTES_MAX >> 20} MiB in all`);
+    throw sdkError("too_large", `the files of a run have at most ${FILE_BYTES_MAX >> 20} MiB in all`);
   }
   return Promise.all(
     files.map(async (file) => {
@@ -343,5 +387,5 @@ function attributed(error: unknown, agent: Named, request: Request, run?: string
     details = { ...details, idempotency_key: key };
     hint = `the run may go on, and waits if no worker serves it; repeat the request with the idempotencyKey '${key}' to attach to it`;
   }
-  return new MeshError(error.code, error.message, { agent: nameOf(agent), run, hint, details });
+  return sdkError(error.code, error.message, { agent: nameOf(agent), run, hint, details });
 }

@@ -1,4 +1,4 @@
-import { MeshError } from "../errors.ts";
+import { type MeshError, sdkError } from "../errors.ts";
 
 export interface WaitOptions {
   /** Stops the waiting, and rejects with the signal's reason. The run goes on; `cancel` ends it. */
@@ -35,12 +35,16 @@ export class Deadline {
     return this.#signal?.aborted === true;
   }
 
+  get leftMs(): number {
+    return this.#end - performance.now();
+  }
+
   /** Throws if the caller has aborted, or if no time is left. */
   check(): void {
     this.#signal?.throwIfAborted();
     if (performance.now() < this.#end) return;
     const last = this.cause ? `; last error: ${this.cause.message}` : "";
-    throw new MeshError("timeout", `${this.#what} did not finish within ${this.#timeoutMs / 1000} s${last}`, {
+    throw sdkError("timeout", `${this.#what} did not finish within ${this.#timeoutMs / 1000} s${last}`, {
       details: { accepted: this.wasRefused ? "no" : "unknown" },
     });
   }

@@ -21,5 +21,25 @@ export interface DerivedKey {
   giveBack(): void;
 }
 
-/** The worker sets `take`. The client also runs in browsers, so it cannot find the current step itself. */
-export const currentStep: { take?: (path: string, body: string) => DerivedKey | undefined } = {};
+interface KeySource {
+  take(path: string, body: string, delay?: string): DerivedKey | undefined;
+}
+
+/** The worker sets these. The client also runs in browsers, so it cannot find the current step or turn itself. */
+export const currentStep: Partial<KeySource> = {};
+export const currentTurn: { find?: () => { path: string; keys: KeySource | undefined } | undefined } = {};
+
+/** The key for a request without one, in a step or in an actor's turn. */
+export function derivedKey(path: string, body: string, delay?: string): DerivedKey | undefined {
+  const turn = currentTurn.find?.();
+  return (turn ? turn.keys : currentStep)?.take?.(path, body, delay);
+}
+
+/** Such a request would not commit with the turn, and two actors that wait for each other would deadlock. */
+export function refuseInTurn(problem: string): void {
+  const turn = currentTurn.find?.();
+  if (!turn) return;
+  throw new TypeError(
+    `${problem} in a method of ${turn.path}; use ctx.send or ctx.start, which commit with the turn and take onReply`,
+  );
+}

@@ -1,6 +1,6 @@
 // The key-value store.
 
-import { MeshError } from "../errors.ts";
+import { MeshError, sdkError } from "../errors.ts";
 import { checkOptions } from "../worker/options.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
 import { idempotencyKey } from "./keys.ts";
@@ -66,7 +66,7 @@ export class KVStore {
   async create(key: string, value: unknown, options: WaitOptions = {}): Promise<number> {
     return await this.put(key, value, { ...options, revision: 0 }).catch((error) => {
       if (error?.code !== "conflict") throw error;
-      throw new MeshError("kv_key_exists", `the key '${key}' already exists`, { details: { key } });
+      throw sdkError("kv_key_exists", `the key '${key}' already exists`, { details: { key } });
     });
   }
 

@@ -1,9 +1,9 @@
-import { fromWire, MeshError } from "../errors.ts";
+import { fromWire, sdkError } from "../errors.ts";
 import { encode, exact } from "../values.ts";
 import { checkOptions } from "../worker/options.ts";
 import { ChunkFilter, sequenceError } from "./chunks.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
-import { currentStep, idempotencyKey } from "./keys.ts";
+import { derivedKey, idempotencyKey } from "./keys.ts";
 import { segment, type Transport, withQuery } from "./transport.ts";
 import type { AgentInfo, Question, RetryPreview, RunEvent, RunInfo, StepDetail } from "./types.ts";
 import { Workspace } from "./workspace.ts";
@@ -146,7 +146,7 @@ export class Run<Output = unknown, Chunk = unknown> {
     const deadline = this.#deadline(options, ["idempotencyKey"]);
     const path = `${this.#path}/signals/${segment(name, "a signal's name")}`;
     const body = `{"input":${encode(input, `the signal '${name}'`)}}`;
-    const derived = options.idempotencyKey === undefined ? currentStep.take?.(path, body) : undefined;
+    const derived = options.idempotencyKey === undefined ? derivedKey(path, body) : undefined;
     const headers = { "Idempotency-Key": derived?.key ?? idempotencyKey(options.idempotencyKey) };
     await this.#transport.json({ method: "POST", path, body, headers, onRefusal: derived?.giveBack }, deadline);
   }
@@ -242,20 +242,15 @@ function resume(transport: Transport, id: string, answer: unknown, options: Resu
 /** @internal The output of a run that has ended or needs input. Throws its error. */
 export function outcome({ id: run, agent, status, output, error, questions }: RunInfo): unknown {
   if (status === "completed") return exact(output, `the output of the run ${run}`);
-  if (status === "canceled")
-    throw new MeshError("canceled", `the run ${run} of '${agent}' was canceled`, { agent, run });
+  if (status === "canceled") throw sdkError("canceled", `the run ${run} of '${agent}' was canceled`, { agent, run });
   if (status === "failed")
     throw fromWire(error ?? { code: "mesh_error", message: `the run ${run} has failed` }, { agent, run });
-  throw new MeshError(
-    "input_required",
-    `the run ${run} of '${agent}' waits for an answer to: ${questions[0]?.prompt}`,
-    {
-      agent,
-      run,
-      details: { questions },
-      hint: "answer it with mesh.run(error.run).resume(...) or `meshnode runs resume`",
-    },
-  );
+  throw sdkError("input_required", `the run ${run} of '${agent}' waits for an answer to: ${questions[0]?.prompt}`, {
+    agent,
+    run,
+    details: { questions },
+    hint: "answer it with mesh.run(error.run).resume(...) or `meshnode runs resume`",
+  });
 }
 
 /** @internal The chunks of a run and of the runs that continue it. `current` gets its id from the first event. */

@@ -1,6 +1,6 @@
 // Messages on subjects, with the headers of OpenAgentMesh.
 
-import { fromWire, MeshError, type WireError } from "../errors.ts";
+import { fromWire, sdkError, type WireError } from "../errors.ts";
 import { decode } from "../values.ts";
 import { checkOptions, duration } from "../worker/options.ts";
 import type { WaitOptions } from "./deadline.ts";
@@ -53,7 +53,7 @@ export async function* subscribe(store: Store, options: SubscribeOptions): Async
   const path = `/v1/subjects/${segment(subject, "a subject")}${queueGroup ? `?group=${encodeURIComponent(queueGroup)}` : ""}`;
   const timeoutMs = options.timeoutMs === Infinity ? undefined : duration(options.timeoutMs, "timeoutMs");
   const silence = new AbortController();
-  const expire = () => silence.abort(new MeshError("timeout", `no message on ${subject} within ${timeoutMs} ms`));
+  const expire = () => silence.abort(sdkError("timeout", `no message on ${subject} within ${timeoutMs} ms`));
   const arm = () => timeoutMs && setTimeout(expire, Math.min(timeoutMs, 2 ** 31 - 1));
   const signal = options.signal ? AbortSignal.any([options.signal, silence.signal]) : silence.signal;
   let timer = arm();
@@ -66,7 +66,7 @@ export async function* subscribe(store: Store, options: SubscribeOptions): Async
       const value = decoded(payload);
       if (event.headers["X-Mesh-Status"] === "error") {
         const error = value as WireError & { agent?: string };
-        throw error?.code ? fromWire(error, { agent: error.agent }) : new MeshError("mesh_error", String(value));
+        throw error?.code ? fromWire(error, { agent: error.agent }) : sdkError("mesh_error", String(value));
       }
       if (payload.length > 0) yield value;
       if (event.headers["X-Mesh-Stream-End"] === "true") return;

@@ -1,6 +1,6 @@
 // Tar archives in the pax format, as far as workspaces need them.
 
-import { MeshError } from "../errors.ts";
+import { sdkError } from "../errors.ts";
 import type { WorkspaceEntry } from "./types.ts";
 
 export interface Member {
@@ -37,7 +37,7 @@ export async function* writeArchive(members: Iterable<Member> | AsyncIterable<Me
       if (left >= 0) yield piece;
       else break;
     }
-    if (left !== 0) throw new MeshError("conflict", `${path} has changed while it was read`, { hint: "put it again" });
+    if (left !== 0) throw sdkError("conflict", `${path} has changed while it was read`, { hint: "put it again" });
     yield new Uint8Array(paddingAfter(size));
   }
   yield new Uint8Array(2 * BLOCK);
@@ -74,7 +74,7 @@ export async function* readArchive(stream: ReadableStream<Uint8Array>): AsyncGen
           if (error?.name === "TypeError" || error?.code === "ECONNRESET") return { value: undefined };
           throw error;
         });
-        if (!value) throw new MeshError("connection_failed", "the archive has ended early", { hint: "get it again" });
+        if (!value) throw sdkError("connection_failed", "the archive has ended early", { hint: "get it again" });
         buffer = value;
       }
       const piece = buffer.subarray(0, left);
@@ -103,7 +103,7 @@ export async function* readArchive(stream: ReadableStream<Uint8Array>): AsyncGen
       } else {
         const type = (["file", "link", "directory"] as const).find((each) => FLAGS[each] === flag);
         const [path, modified] = [fields.get("path"), Number(fields.get("mtime"))];
-        if (!type || !path) throw new MeshError("mesh_error", "the node has not sent an archive of a workspace");
+        if (!type || !path) throw sdkError("mesh_error", "the node has not sent an archive of a workspace");
         yield { path, type, mode, modified, size, target: fields.get("linkpath"), content: pieces(size) };
         fields.clear();
       }

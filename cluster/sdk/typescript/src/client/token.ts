@@ -1,4 +1,4 @@
-import { MeshError } from "../errors.ts";
+import { sdkError } from "../errors.ts";
 import { Deadline } from "./deadline.ts";
 
 /** Gets a new token, usually from the application's backend. */
@@ -17,7 +17,7 @@ export class RenewedToken {
   current(): Promise<string> {
     this.#current ??= this.#fetch().catch((cause) => {
       this.#current = undefined;
-      throw new MeshError("connection_denied", `cannot get a token: ${cause?.message ?? cause}`, { cause });
+      throw sdkError("connection_denied", `cannot get a token: ${cause?.message ?? cause}`, { cause });
     });
     return this.#current;
   }

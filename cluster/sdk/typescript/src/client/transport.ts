@@ -1,6 +1,6 @@
 // HTTP and server-sent events to a list of nodes, with failover.
 
-import { fromWire, MeshError } from "../errors.ts";
+import { fromActor, fromWire, MeshError, sdkError } from "../errors.ts";
 import { connectionHint, findNodes, NO_NODE_HINT, type NodeAddress, type NodeOptions } from "../nodes.ts";
 import { decode } from "../values.ts";
 import type { Deadline } from "./deadline.ts";
@@ -25,6 +25,8 @@ export interface Request {
   onHeaders?: (headers: Headers) => void;
   /** Is called if the request fails because a node has not accepted it, for another reason than a timeout. */
   onRefusal?: (() => void) | undefined;
+  /** Is called with the error's message if the key belongs to an accepted request that has no outcome to repeat. */
+  onConflict?: (message: string) => void;
 }
 
 /** A node sends a comment after 15 s of silence. */
@@ -70,7 +72,7 @@ export class Transport {
       return decode(text) as T;
     } catch {
       const message = `${this.#nodes[0]?.url} did not answer with JSON: ${text.slice(0, 200)}`;
-      throw new MeshError("mesh_error", message, { hint: "check that this is the URL of a node" });
+      throw sdkError("mesh_error", message, { hint: "check that this is the URL of a node" });
     }
   }
 
@@ -111,7 +113,7 @@ export class Transport {
       try {
         const response = await this.#send(node, { ...next, headers }, deadline, connection, STREAM_SILENCE_MS);
         if (!response.body || !response.headers.get("Content-Type")?.startsWith("text/event-stream")) {
-          throw new MeshError("mesh_error", `${node?.url} did not answer with events`, { hint: "check the URL" });
+          throw sdkError("mesh_error", `${node?.url} did not answer with events`, { hint: "check the URL" });
         }
         const [reader, parser] = [response.body.getReader(), new EventParser()];
         while (true) {
@@ -148,7 +150,7 @@ export class Transport {
     const { method, path, body, headers: own, onHeaders } = request;
     deadline.check();
     if (!node) {
-      const error = new MeshError("connection_failed", "no node is running here", { hint: NO_NODE_HINT });
+      const error = sdkError("connection_failed", "no node is running here", { hint: NO_NODE_HINT });
       throw new Setback(error, "unreachable", true);
     }
     const headers = { ...own };
@@ -176,6 +178,8 @@ export class Transport {
       this.#token?.discard(renewed);
       if (!isRenewed && !isStream(body)) return this.#send(node, request, deadline, connection, limitMs, true);
     }
+    if (status === 422 && problem.accepted === "yes") throw fromActor(problem);
+    if (status === 409 && problem.accepted === "yes") request.onConflict?.(problem.message);
     const isBusy = status === 429 && problem.accepted !== "yes" && problem.code !== "budget_exceeded";
     // A proxy answers 502 for a node that has died.
     const isDown = status === 503 || status === 504 || (status === 502 && !problem.accepted);
@@ -215,7 +219,7 @@ function setbackOf(error: unknown, node: NodeAddress | undefined, connection: Ab
   const inner = ((error as Error | undefined)?.cause ?? error ?? {}) as { code?: string; message?: string };
   const reason = inner.message || inner.code;
   const hint = typeof process === "undefined" ? BROWSER_HINT : connectionHint(`${reason}`);
-  const failed = new MeshError("connection_failed", `cannot reach the node at ${node?.url}: ${reason}`, { hint });
+  const failed = sdkError("connection_failed", `cannot reach the node at ${node?.url}: ${reason}`, { hint });
   const kind = connection.signal.aborted ? "silent" : "unreachable";
   return new Setback(failed, kind, NOT_CONNECTED.test(`${inner.code} ${reason}`));
 }

@@ -127,7 +127,7 @@ export class Chat<Context extends { readonly files: readonly RunFile[] }> {
     const { conversation } = execution.frame;
     if (steer || toolsOf !== undefined) execution.requireConversation(`ctx.chat with ${steer ? "steer" : "toolsOf"}`);
     if (!Array.isArray(tools) || !tools.every((each) => each?.parameters)) {
-      throw new TypeError("tools is a list of what `tool` returns");
+      throw new TypeError("tools is a list of what `tool` returns, or of methods such as cart.at(user).add");
     }
     if (tools.some((each) => each.strict)) execution.requireConversation("a strict tool");
     [this.#context, this.#scope, this.#options] = [context, scope, options];

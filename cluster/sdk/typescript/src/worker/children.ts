@@ -1,5 +1,6 @@
-// Calls of other agents.
+// Calls of other agents, and of actors.
 
+import type { Call } from "../actors/call.ts";
 import type { Agent } from "../agent-type.ts";
 import { MeshError } from "../errors.ts";
 import { encode, exact } from "../values.ts";
@@ -29,6 +30,26 @@ export interface TraverseOptions<Settle extends boolean = boolean> extends CallO
   retry?: number | Retry;
   /** Return each child's outcome as `Promise.allSettled` does, instead of failing with the first error. */
   settle?: Settle;
+}
+
+export interface ActorCallOptions {
+  /** By default the call waits without a limit. A timeout does not take the message back. */
+  timeoutMs?: number;
+  /** Ends the wait, which then rejects with the signal's reason. The message is not taken back. */
+  signal?: AbortSignal;
+}
+
+/** Those of an `actor` frame. */
+export function actorFields(
+  { path, method, json }: Call,
+  options: { timeoutMs?: number; delayMs?: number },
+  wait: boolean,
+) {
+  const times = {
+    timeout_ms: timeLeft(options.timeoutMs, "timeoutMs"),
+    delay_ms: timeLeft(options.delayMs, "delayMs", 0),
+  };
+  return { name: method?.name ?? "message", path, method: method?.name, args: JSON.parse(json), wait, ...times };
 }
 
 /** Those of a `call` frame. They are a copy, since a replay may send them after the caller has changed the input. */

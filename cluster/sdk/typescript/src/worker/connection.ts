@@ -1,6 +1,8 @@
-// One connection to a node, and the executions that it has brought.
+// One connection to a node, and the executions and activations that it has brought.
 
 import { setImmediate } from "node:timers";
+import { type ActivateFrame, Activation } from "../actors/activation.ts";
+import type { ActorDefinition } from "../actors/definition.ts";
 import { fromWire, MeshError, type WireError } from "../errors.ts";
 import { decode } from "../values.ts";
 import type { Definition } from "./definition.ts";
@@ -25,6 +27,7 @@ export type Tap = (send: (frame: Fields) => void) => {
 export interface Service {
   tap?: Tap | undefined;
   readonly definitions: ReadonlyMap<string, Definition>;
+  readonly actors: ReadonlyMap<string, ActorDefinition>;
   readonly hello: Fields;
   log(message: string): void;
 }
@@ -40,7 +43,7 @@ export class Connection implements Link {
   readonly log: (message: string) => void;
   readonly #service: Service;
   readonly #name: string;
-  readonly #executions = new Map<number, Execution>();
+  readonly #executions = new Map<number, Execution | Activation>();
   readonly #tap: ReturnType<Tap> | undefined;
   #idle: PromiseWithResolvers<void> | undefined;
   #unsent = "";
@@ -128,6 +131,8 @@ export class Connection implements Link {
       execution.receive(frame);
     } else if (frame.type === "run") {
       this.#begin(frame);
+    } else if (frame.type === "activate") {
+      this.#activate(frame as RunFrame & ActivateFrame);
     } else if (frame.type === "error") {
       this.ending[frame.retry ? "resolve" : "reject"](fromWire(frame.error as WireError));
       void this.leave("has refused this worker");
@@ -140,21 +145,34 @@ export class Connection implements Link {
   }
 
   #begin(frame: RunFrame): void {
-    const execution = new Execution(this, frame, this.#service.definitions.get(frame.agent) as Definition, () => {
-      this.#executions.delete(frame.id);
-      if (this.#executions.size > 0) return;
-      this.#idle?.resolve();
-      this.#idle = undefined;
-    });
+    const definition = this.#service.definitions.get(frame.agent) as Definition;
+    const execution = new Execution(this, frame, definition, () => this.#remove(frame.id));
     this.#executions.set(frame.id, execution);
     execution.start();
   }
 
+  #activate(frame: ActivateFrame): void {
+    const definition = this.#service.actors.get(frame.actor) as ActorDefinition;
+    this.#executions.set(frame.id, new Activation(this, frame, definition, () => this.#remove(frame.id)));
+  }
+
+  #remove(id: number): void {
+    this.#executions.delete(id);
+    if (this.#executions.size > 0) return;
+    this.#idle?.resolve();
+    this.#idle = undefined;
+  }
+
   /** The node would close the connection for such a frame, and the run would go on to the next worker. */
-  #refuse({ type, id, key, clock }: Fields): void {
+  #refuse({ type, id, key, clock, answer }: Fields): void {
     const message = `a value exceeds ${VALUE_BYTES_MAX >> 20} MiB`;
     const error = { code: "too_large", message, hint: "store it elsewhere, and pass its address" };
     const execution = this.#executions.get(id as number);
+    if (execution instanceof Activation) {
+      this.send({ type, id, answer: { id: (answer as Fields).id, error } });
+      // Its copy of the state has the changes of the failed turn.
+      return void execution.stop();
+    }
     if (type === "end") execution?.replaceOutcome(key as string, { error });
     if (type === "end" || type === "finish") this.send({ type, id, key, clock, error });
     else execution?.fail(fromWire(error));

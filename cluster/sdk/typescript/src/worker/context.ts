@@ -1,11 +1,21 @@
 // What an agent's function takes its steps with.
 
 import { Buffer } from "node:buffer";
+import { Call, checkCall } from "../actors/call.ts";
+import { clientOf } from "../actors/interface.ts";
+import type { Actor, ActorClient, Ids, Methods } from "../actors/types.ts";
 import type { Agent } from "../agent-type.ts";
 import { fromWire, MeshError } from "../errors.ts";
 import { checkJson, encode, exact } from "../values.ts";
 import { Chat, type ChatOptions, type Message } from "./chat.ts";
-import { type CallOptions, childFields, type TraverseOptions, traverse } from "./children.ts";
+import {
+  type ActorCallOptions,
+  actorFields,
+  type CallOptions,
+  childFields,
+  type TraverseOptions,
+  traverse,
+} from "./children.ts";
 import type { Answer, AskOptions, Passage, RunFile, SearchOptions, Typed, WaitOptions } from "./context-types.ts";
 import type { Item } from "./feeds.ts";
 import { clipped, escaped, type Fields, type Frame } from "./frames.ts";
@@ -118,7 +128,7 @@ export class Context {
   }
 
   /**
-   * Runs an agent as a child, and returns its output.
+   * Runs an agent as a child, and returns its output. It also takes the call of an actor, as `ctx.actor` does.
    *
    * @example
    * const [text, rank] = await Promise.all([ctx.call(summarize, page), ctx.call<number>("rank", page)]);
@@ -126,13 +136,38 @@ export class Context {
   call<Input, Output>(agent: Agent<Input, Output>, input: NoInfer<Input>, options?: CallOptions): Promise<Output>;
   call<Output>(agent: Agent<undefined, Output>): Promise<Output>;
   call<Output = unknown>(agent: string, input?: unknown, options?: CallOptions): Promise<Output>;
-  call(agent: Agent | string, input?: unknown, options: CallOptions = {}): Promise<unknown> {
+  call<Reply>(call: Call<Reply>, options?: ActorCallOptions): Promise<Reply>;
+  call(agent: Agent | Call | string, input?: unknown, options: CallOptions = {}): Promise<unknown> {
+    if (agent instanceof Call) return this.#message(agent, input ?? {}, true);
     checkOptions(options, "session context timeoutMs budget signal", "ctx.call");
     const fields = childFields(agent, input, options);
     return this.#take(`the call of '${fields.agent}'`, options.signal, async (scope) => {
       const answer = await this.#execution.wait(scope, "call", scope.key(fields.agent), fields, options.signal);
       return exact(answer.value ?? null, `the output of '${fields.agent}'`);
     });
+  }
+
+  /**
+   * One actor. Each call of a method is a step that has its effect exactly once, and the run waits without a slot.
+   *
+   * @example
+   * const balance = await ctx.actor(account, "ann").credit({ amount: 5 });
+   */
+  actor<Path extends string, M extends Methods>(
+    actor: Actor<Path, unknown, M>,
+    ...ids: Ids<NoInfer<Path>>
+  ): ActorClient<M, ActorCallOptions> {
+    return clientOf<ActorCallOptions>(actor, ids, (call, options) => this.call(call, options));
+  }
+
+  /**
+   * Sends a call to its actor exactly once, and does not wait for the reply.
+   *
+   * @example
+   * await ctx.tell(account.at("ann").credit({ amount: 5 }), { delayMs: 60_000 });
+   */
+  tell(call: Call, options: { delayMs?: number } = {}): Promise<void> {
+    return this.#message(call, options, false) as Promise<void>;
   }
 
   /**
@@ -424,6 +459,21 @@ export class Context {
         () => {},
       );
     return scope.unawaited.track(result, what, kind, signal);
+  }
+
+  #message(call: Call, options: ActorCallOptions & { delayMs?: number }, waits: boolean): Promise<unknown> {
+    const what = waits ? "the call of an actor" : "ctx.tell";
+    checkCall(call, what);
+    checkOptions(options, waits ? "timeoutMs signal" : "delayMs", what);
+    this.#execution.require("actor_methods", "calls of actors");
+    const [fields, { signal }] = [actorFields(call, options, waits), options];
+    // Steps are counted by name, so the order of calls with one name matters also if their actors differ.
+    return this.#take(`the call of '${fields.name}'`, signal, async (scope) => {
+      const answer = await this.#execution.wait(scope, "actor", scope.key(fields.name), fields, signal);
+      if (!waits) return undefined;
+      const reply = `the reply of ${call}`;
+      return await this.#accept(answer, exact(answer.value ?? null, reply), call.method?.reply, reply, true);
+    });
   }
 
   #recorded<T>(kind: string, body: () => T): Promise<T> {

@@ -17,8 +17,8 @@ export class DerivedKeys {
   }
 
   /** The key with the lowest free number, unless there are too many different requests. */
-  take(path: string, body: string): DerivedKey | undefined {
-    const request = digest(path, "", body);
+  take(path: string, body: string, delay = ""): DerivedKey | undefined {
+    const request = digest(path, delay, body);
     const numbers = this.#requests.get(request) ?? { count: 0, returned: [] };
     if (numbers.count === 0 && this.#requests.size >= REQUESTS_MAX) return undefined;
     this.#requests.set(request, numbers);
@@ -27,7 +27,8 @@ export class DerivedKeys {
   }
 }
 
-function digest(...parts: string[]): string {
+/** The `hash` of the worker protocol. */
+export function digest(...parts: string[]): string {
   const encoder = new TextEncoder();
   return hash("sha256", parts.map((part) => `${encoder.encode(part).length}:${part}`).join("")).slice(0, 32);
 }

@@ -1,7 +1,7 @@
 // One execution of a run: calls the agent's function, and matches the node's answers to its requests.
 
 import { setImmediate } from "node:timers";
-import { fromWire, MeshError } from "../errors.ts";
+import { fromActor, fromWire, MeshError } from "../errors.ts";
 import { checkJson, exact } from "../values.ts";
 import "./combinators.ts";
 import { Context } from "./context.ts";
@@ -231,6 +231,7 @@ export class Execution implements Host<Scope> {
   async wait(scope: Scope, type: string, key: string, fields: Fields, signal?: AbortSignal): Promise<Frame> {
     const answer = await scope.request(type, key, fields, signal);
     if (!answer.error) return answer;
+    if (type === "actor") throw this.blame(fromActor(answer.error), key);
     throw this.blame(fromWire(answer.error, { agent: type === "call" ? (fields.agent as string) : undefined }), key);
   }
 

@@ -1,9 +1,16 @@
-// What a process needs to define agents and to serve them.
+// What a process needs to define agents and actors, and to serve them.
 
+export { type Call, rawCall } from "../actors/call.ts";
+export { actor, type Method, method } from "../actors/define.ts";
+export type { ActorOptions, ActorRetry } from "../actors/definition.ts";
+export { remoteActor } from "../actors/interface.ts";
+export type { TimerOptions } from "../actors/limits.ts";
+export type { ActorContext, Callbacks, SendOptions } from "../actors/turn.ts";
+export type { Actor } from "../actors/types.ts";
 export { type ErrorCode, MeshError } from "../errors.ts";
 export { type Agent, agent } from "./agent.ts";
 export type { Message, ToolCall } from "./chat.ts";
-export type { CallOptions, TraverseOptions } from "./children.ts";
+export type { ActorCallOptions, CallOptions, TraverseOptions } from "./children.ts";
 export type { Context } from "./context.ts";
 export type { Answer, AskOptions, Passage, RunFile, SearchOptions, WaitOptions } from "./context-types.ts";
 export type { AgentOptions } from "./definition.ts";

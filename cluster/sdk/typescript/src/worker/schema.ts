@@ -1,6 +1,6 @@
 // Contracts: a JSON Schema, or a schema of a library that implements Standard Schema and Standard JSON Schema.
 
-import { type ErrorCode, MeshError } from "../errors.ts";
+import { type ErrorCode, sdkError } from "../errors.ts";
 import { checkJson, isPlainObject } from "../values.ts";
 import { checkKeywords, target, violations } from "./json-schema.ts";
 
@@ -116,5 +116,5 @@ export async function parse(
     problems = violations(schema, value ?? null);
     if (problems.length === 0) return value;
   }
-  throw new MeshError(code, `${what} does not match its schema: ${problems.slice(0, 10).join("; ")}`);
+  throw sdkError(code, `${what} does not match its schema: ${problems.slice(0, 10).join("; ")}`);
 }

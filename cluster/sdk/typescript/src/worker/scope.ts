@@ -35,7 +35,7 @@ if (!isTimer(AbortSignal.any([AbortSignal.timeout(0)]))) {
 /** The node parks a run after 2 s. */
 const BUSY_MS = 500;
 /** The frames that may have `serves`. */
-const SERVING = ["step", "mcp", "ask", "call"];
+const SERVING = ["step", "mcp", "ask", "call", "actor"];
 
 /** The scope of the running code, and the number of the last call that this chain of awaits has made in it. */
 export const place = new AsyncLocalStorage<{ scope: Scope; call: number }>();
@@ -178,7 +178,7 @@ export class Scope {
     request.trace = step?.plan.trace ?? (changed || earlier?.length ? new Error() : undefined);
     this.#awaited.set(key, request);
     if (this.step) execution.onceGuard.note(request);
-    if (!signal && ["step", "call", "chat"].includes(type)) this.#fresh.push(key);
+    if (!signal && ["step", "call", "chat", "actor"].includes(type)) this.#fresh.push(key);
     if (this.#passed.has(key)) this.#first.push(request);
     if (execution.journal.ended.has(key) || (this.isLive && this.#held.length === 0)) execution.send(request);
     else this.#held.push({ key, request });

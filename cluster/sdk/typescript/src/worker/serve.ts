@@ -2,14 +2,13 @@
 
 import { MeshError } from "../errors.ts";
 import { NO_NODE_HINT } from "../nodes.ts";
-import type { Agent } from "./agent.ts";
 import { Connection } from "./connection.ts";
 import { defaultLog } from "./log.ts";
 import { handledLate } from "./pending.ts";
 import { place } from "./scope.ts";
 import { Socket } from "./socket.ts";
 import { isUnwound } from "./unwinding.ts";
-import { addressesOf, serviceOf, Worker, type WorkerOptions } from "./worker.ts";
+import { addressesOf, type Served, serviceOf, Worker, type WorkerOptions } from "./worker.ts";
 
 const CHECK_SILENCE_MS = 120_000;
 
@@ -24,12 +23,12 @@ export interface CheckedRun {
   attached?: boolean;
 }
 
-type Collector = (agents: Iterable<Agent>, options?: WorkerOptions) => void;
+type Collector = (agents: Iterable<Served>, options?: WorkerOptions) => void;
 let collector: Collector | undefined;
 
 /** @internal While `load` imports files, their calls of `serve` return at once, so that one worker serves them all. */
 export async function collectServed(load: (add: Collector) => Promise<void>) {
-  const found = { agents: [] as Agent[], options: {} as WorkerOptions };
+  const found = { agents: [] as Served[], options: {} as WorkerOptions };
   collector = (agents, options) => {
     found.agents.push(...agents);
     Object.assign(found.options, options);
@@ -40,7 +39,7 @@ export async function collectServed(load: (add: Collector) => Promise<void>) {
 }
 
 /**
- * Serves agents until SIGTERM or SIGINT, and then drains. A second signal ends the process at once.
+ * Serves agents and actors until SIGTERM or SIGINT, and then drains. A second signal ends the process at once.
  *
  * If the process has the argument `--check`, it prints the open runs that would stall on this code instead, and sets the
  * exit code to 1 if there are any.
@@ -48,7 +47,7 @@ export async function collectServed(load: (add: Collector) => Promise<void>) {
  * @example
  * await serve([triage, refund]);
  */
-export async function serve(agents: Iterable<Agent>, options: WorkerOptions = {}): Promise<void> {
+export async function serve(agents: Iterable<Served>, options: WorkerOptions = {}): Promise<void> {
   if (collector) return collector(agents, options);
   if (process.argv.includes("--check")) return report(await check(agents, options));
   const worker = new Worker(agents, options);
@@ -87,7 +86,7 @@ export async function serve(agents: Iterable<Agent>, options: WorkerOptions = {}
  * @example
  * const stalled = (await check([refund])).filter((run) => run.stalled);
  */
-export async function check(agents: Iterable<Agent>, options: WorkerOptions = {}): Promise<CheckedRun[]> {
+export async function check(agents: Iterable<Served>, options: WorkerOptions = {}): Promise<CheckedRun[]> {
   // A run that fails in the check does not fail in the mesh.
   const service = serviceOf(agents, { ...options, log: () => {} });
   let failure: unknown = new MeshError("connection_failed", "no node runs on this machine", { hint: NO_NODE_HINT });

@@ -18,7 +18,7 @@ import type { Schema } from "./schema.ts";
 import { place, Scope } from "./scope.ts";
 import { Site } from "./site.ts";
 
-currentStep.take = (path, body) => place.getStore()?.scope.step?.keys?.take(path, body);
+currentStep.take = (path, body, delay) => place.getStore()?.scope.step?.keys?.take(path, body, delay);
 
 /** What a step's function is given. */
 export interface Step {

@@ -1,6 +1,9 @@
-// Keeps a set of agents attached to the mesh.
+// Keeps a set of agents and actors attached to the mesh.
 
 import { hostname } from "node:os";
+import { watchEventLoop } from "../actors/blocking.ts";
+import { ActorDefinition } from "../actors/definition.ts";
+import type { AnyActor } from "../actors/types.ts";
 import { fetchFrom } from "../client/fetch.ts";
 import { MeshError } from "../errors.ts";
 import { findNodes, NO_NODE_HINT, type NodeAddress, type NodeOptions } from "../nodes.ts";
@@ -21,6 +24,9 @@ const FEATURES = {
   flow_control: ["rate", "concurrencyKey"],
   undo_on_failure: ["undoOnFailure"],
 } as const;
+
+/** What `agent` or `actor` returns. */
+export type Served = Agent | AnyActor;
 
 export interface WorkerOptions extends NodeOptions {
   /** How many runs this process executes at once. A run that only waits takes no slot. The default is 64. */
@@ -45,32 +51,44 @@ async function probe(node: NodeAddress): Promise<number | undefined> {
   return await answer.then((response) => response.text().then(() => response.status)).catch(() => undefined);
 }
 
-export function serviceOf(agents: Iterable<Agent>, options: WorkerOptions): Service {
+export function serviceOf(agents: Iterable<Served>, options: WorkerOptions): Service {
   checkOptions(options, "url token data caFile namespace slots drainTimeoutMs log", "a worker");
   const definitions = new Map<string, Definition>();
-  for (const definition of (Symbol.iterator in Object(agents) ? agents : []) as Iterable<Definition>) {
-    if (!definition?.contract) throw new TypeError("a worker serves a list of what `agent` returns");
+  const actors = new Map<string, ActorDefinition>();
+  for (const definition of (Symbol.iterator in Object(agents) ? agents : []) as Iterable<
+    Definition | ActorDefinition
+  >) {
+    if (!definition?.contract) throw new TypeError("a worker serves a list of what `agent` and `actor` return");
+    if (definition instanceof ActorDefinition) {
+      const known = actors.get(definition.name) ?? definition;
+      if (known !== definition)
+        throw new TypeError(`two actors have the name '${known.name}'; give one another \`name\``);
+      actors.set(definition.name, definition);
+      continue;
+    }
     const known = definitions.get(definition.name) ?? definition;
     if (known !== definition) throw new TypeError(`two agents have the name '${definition.name}'; rename one of them`);
     definitions.set(definition.name, definition);
   }
-  if (definitions.size === 0) throw new TypeError("a worker needs a list of agents, as in serve([shout])");
+  if (definitions.size + actors.size === 0)
+    throw new TypeError("a worker needs a list of agents or actors, as in serve([shout])");
   const hello = {
     type: "hello",
     protocol: 1,
     instance: `${hostname()}-${process.pid}-${crypto.randomUUID().slice(0, 8)}`,
     slots: count(options.slots ?? 64, "slots"),
-    features: ["order", "diagnostics", "retries"],
+    features: ["order", "diagnostics", "retries", "actor_methods"],
     agents: [...definitions.values()].map((each) => ({ ...each.contract, source: sourceDigest(each) })),
+    actors: [...actors.values()].map((each) => each.contract),
     worker: process.env.MESHNODE_WORKER || undefined,
     replica: process.env.MESHNODE_REPLICA || undefined,
   };
   markConsole();
-  return { definitions, hello, log: options.log ?? defaultLog };
+  return { definitions, actors, hello, log: options.log ?? defaultLog };
 }
 
 /**
- * Serves agents from now on, and moves to the next node whenever its connection ends. `serve` does the same for a
+ * Serves agents and actors from now on, and moves to the next node whenever its connection ends. `serve` does the same for a
  * whole process.
  *
  * @example
@@ -90,15 +108,16 @@ export class Worker {
   #isClosing = false;
   #wasWelcomed = false;
 
-  constructor(agents: Iterable<Agent>, options?: WorkerOptions);
+  constructor(agents: Iterable<Served>, options?: WorkerOptions);
   /** @internal */
-  constructor(agents: Iterable<Agent>, options: WorkerOptions, tap: Tap | undefined);
-  constructor(agents: Iterable<Agent>, options: WorkerOptions = {}, tap?: Tap) {
+  constructor(agents: Iterable<Served>, options: WorkerOptions, tap: Tap | undefined);
+  constructor(agents: Iterable<Served>, options: WorkerOptions = {}, tap?: Tap) {
     this.#service = { ...serviceOf(agents, options), tap };
     this.#options = options;
     duration(options.drainTimeoutMs, "drainTimeoutMs", 0);
     addressesOf(options);
-    this.closed = this.#run();
+    const endWatch = this.#service.actors.size > 0 ? watchEventLoop(this.#service.log) : undefined;
+    this.closed = this.#run().finally(endWatch);
     const closedEarly = async () => {
       await this.closed;
       throw new MeshError("connection_failed", "the worker was closed before it reached a node");
@@ -171,9 +190,13 @@ export class Worker {
   }
 
   #greet(connection: Connection, node: string): void {
-    const { definitions, log } = this.#service;
-    for (const [feature, names] of Object.entries(FEATURES)) {
-      const used = names.find((name) => [...definitions.values()].some((each) => each[name]));
+    const { definitions, actors, log } = this.#service;
+    const needs = Object.entries(FEATURES).map(([feature, names]): [string, string | undefined] => [
+      feature,
+      names.find((name) => [...definitions.values()].some((each) => each[name])),
+    ]);
+    if (actors.size > 0) needs.push(["actor_methods", "actors with methods"]);
+    for (const [feature, used] of needs) {
       if (!used || connection.features.includes(feature)) continue;
       connection.ending.reject(
         new MeshError("unsupported", `the node is too old for ${used}`, { hint: "upgrade the mesh" }),
@@ -181,7 +204,7 @@ export class Worker {
       return void connection.leave("is too old");
     }
     this.#wasWelcomed = true;
-    log(`serving ${[...definitions.keys()].join(", ")} through the node ${node}`);
+    log(`serving ${[...definitions.keys(), ...actors.keys()].join(", ")} through the node ${node}`);
     this.#welcome.resolve();
   }
 

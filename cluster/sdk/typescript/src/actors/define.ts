@@ -1,0 +1,88 @@
+// The definition of an actor. It imports no code from Node, so a browser may load one to call it with types.
+
+import { checkOptions } from "../worker/options.ts";
+import type { Accepted, Parsed, Schema } from "../worker/schema.ts";
+import { ActorDefinition, type ActorOptions } from "./definition.ts";
+import type { ActorContext } from "./turn.ts";
+import type { Actor, ArgsOf, MethodTypes, StateOf } from "./types.ts";
+
+/**
+ * What `method` returns. The compiler resolves a call that returns a function after the arguments beside it, and so
+ * knows the actor's `state` when it gives `ctx` its type. That works only for a type literal, not for an interface.
+ */
+export type Method<Context = ActorContext, Types extends MethodTypes = MethodTypes> = {
+  (args: never, ctx: Context): unknown;
+  /** Only for the compiler. */
+  readonly "~types": Types;
+};
+
+type Sent<T> = T extends void ? null : T;
+/** With a schema the reply is not inferred, since that would widen the literals of an enum to `string`. */
+type Body<Args, Context, O, R> = [O] extends [undefined]
+  ? (args: Args, ctx: Context) => R
+  : (args: Args, ctx: Context) => Accepted<O> | Promise<Accepted<O>>;
+
+/**
+ * Defines a method of an actor. Its state, messages, timers and runs commit together when `run` returns.
+ * A `MeshError` that `run` makes is a refusal, which is final. Any other error is a fault, and the message is tried again.
+ *
+ * If the expression that `run` returns mentions its own actor, the compiler needs a return type on `run`.
+ *
+ * @example
+ * const credit = method({ input: z.object({ amount: z.number() }), run: ({ amount }, ctx) => (ctx.state.balance += amount) });
+ */
+export function method<
+  Context = ActorContext,
+  const I extends Schema | undefined = undefined,
+  const O extends Schema | undefined = undefined,
+  const Private extends boolean = false,
+  R = unknown,
+>(definition: {
+  /** It tells operators and models what the method does. */
+  description?: string;
+  /** The schema of an object. Without one, the method takes no arguments. */
+  input?: I;
+  output?: O;
+  /** Only the actor's own timers and callbacks can call it. */
+  private?: Private;
+  run: Body<I extends Schema ? Parsed<I> : Record<string, never>, Context, O, R>;
+}): Method<
+  Context,
+  {
+    args: ArgsOf<I>;
+    reply: Sent<O extends Schema ? Parsed<O> : Awaited<R>>;
+    isPrivate: [Private] extends [true] ? true : false;
+  }
+> {
+  checkOptions(definition, "description input output private run", "a method");
+  const { run, ...options } = definition;
+  if (typeof run !== "function") throw new TypeError("a method needs a function: run(args, ctx) { ... }");
+  return Object.assign((args: never, ctx: Context) => run(args, ctx), { options }) as never;
+}
+
+/**
+ * Defines a type of actor. Each path that matches `path` is one actor, which has its own durable state and handles one
+ * message at a time. Each field of `state` is one stored key, and needs a default unless it is optional.
+ *
+ * @example
+ * export const account = actor({
+ *   path: "/accounts/{user}",
+ *   state: z.object({ balance: z.number().default(0) }),
+ *   methods: {
+ *     credit: method({ input: z.object({ amount: z.number() }), run: ({ amount }, ctx) => (ctx.state.balance += amount) }),
+ *   },
+ * });
+ */
+export function actor<
+  const Path extends string,
+  M extends Record<string, Method<never>>,
+  const S extends Schema | undefined = undefined,
+>(
+  definition: ActorOptions & {
+    path: Path;
+    state?: S;
+    methods: M & Record<string, Method<ActorContext<StateOf<NoInfer<S>>, NoInfer<Path>>>>;
+  },
+): Actor<Path, StateOf<S>, { [Name in keyof M]: M[Name]["~types"] }> {
+  return new ActorDefinition(definition) as never;
+}

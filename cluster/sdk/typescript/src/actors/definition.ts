@@ -1,0 +1,105 @@
+// The options of an actor, and what a worker knows of it.
+
+import { isPlainObject } from "../values.ts";
+import { checkOptions, count, duration, text } from "../worker/options.ts";
+import { jsonSchemaOf, type Schema } from "../worker/schema.ts";
+import { ActorInterface, type Signature } from "./interface.ts";
+
+type Stored = Record<string, unknown>;
+
+/** How a fault is retried. Each pause is three times as long as the one before. */
+export interface ActorRetry {
+  /** The number of tries in all. The default is 10. */
+  attempts?: number;
+  /** The first pause. The default is 100. */
+  delayMs?: number;
+  /** The default is 300,000. */
+  maxDelayMs?: number;
+}
+
+export interface ActorOptions {
+  /** The name that operators see. The default is made of the fixed segments of `path`. */
+  name?: string;
+  description?: string;
+  /** Actors move to the newest version between turns. It is stored with the state, for `migrate`. */
+  version?: string;
+  /** Converts the stored keys of an older version, in the first turn on this code. Keys that it drops are deleted. */
+  migrate?: (stored: Stored, fromVersion: string | undefined) => Stored | Promise<Stored>;
+  /** A turn that takes longer is a fault, and its `ctx.signal` aborts. The default is 30,000, and the limit is a day. */
+  timeoutMs?: number;
+  /** The number of tries, or a policy. */
+  retry?: number | ActorRetry;
+  /** Whether every caller may watch the state. Otherwise only an admin may. */
+  watchable?: boolean;
+  /** How many messages may wait for one actor. */
+  mailboxLimit?: number;
+}
+
+/** What `method` returns at run time. */
+interface Handler {
+  (args: unknown, ctx: object): unknown;
+  readonly options: Signature & { private?: boolean };
+}
+
+const OPTIONS = "path state methods name description version migrate timeoutMs retry watchable mailboxLimit";
+const DAY_MS = 86_400_000;
+
+export class ActorDefinition extends ActorInterface {
+  readonly version: string | undefined;
+  readonly migrate: ActorOptions["migrate"];
+  readonly handlers: ReadonlyMap<string, Handler>;
+  /** Its element of `hello`. */
+  readonly contract: Record<string, unknown>;
+
+  constructor(options: ActorOptions & { path: string; state?: Schema | undefined; methods: object }) {
+    checkOptions(options, OPTIONS, "an actor");
+    const { path, state, methods, version, migrate, timeoutMs } = options;
+    super(path, state, options.name);
+    const what = `the actor ${path}`;
+    if (!/^[\w-]+(\.[\w-]+)*$/.test(this.name)) {
+      throw new TypeError(
+        `${what} needs a \`name\` of letters, digits, '_' and '-', with single dots between its parts`,
+      );
+    }
+    if (migrate !== undefined && (typeof migrate !== "function" || version === undefined)) {
+      throw new TypeError(`\`migrate\` of ${what} is a function, and needs a \`version\``);
+    }
+    if (timeoutMs !== undefined && timeoutMs > DAY_MS) throw new RangeError(`timeoutMs of ${what} is at most a day`);
+    this.version = version === undefined ? undefined : text(version, "a version");
+    this.migrate = migrate;
+    this.handlers = new Map(Object.entries(isPlainObject(methods) ? methods : {}) as [string, Handler][]);
+    for (const [name, handler] of this.handlers) {
+      if (!handler?.options) throw new TypeError(`write the method ${name} of ${what} as method({ input, run })`);
+      this.declare(name, handler.options, { isPrivate: Boolean(handler.options.private) });
+    }
+    const offered = [...this.methods.values()].filter((each) => !each.isPrivate);
+    if (offered.length === 0) throw new TypeError(`${what} needs a method in \`methods\` that is not private`);
+    this.contract = {
+      name: this.name,
+      path,
+      description: options.description,
+      version,
+      mailbox_limit: count(options.mailboxLimit, "mailboxLimit"),
+      timeout_ms: duration(timeoutMs, "timeoutMs"),
+      retry: retryFields(options.retry),
+      watchable: options.watchable,
+      state_schema: state && this.state.json,
+      methods: offered.map(({ name, description, parameters }) => {
+        const output = this.handlers.get(name)?.options.output;
+        const outputSchema = output && jsonSchemaOf(output, "output", `the output of ${name} of ${path}`);
+        return { name, description, input_schema: parameters, output_schema: outputSchema };
+      }),
+    };
+  }
+}
+
+function retryFields(retry: ActorOptions["retry"]): object | undefined {
+  if (retry === undefined) return undefined;
+  const policy = typeof retry === "number" ? { attempts: retry } : retry;
+  checkOptions(policy, "attempts delayMs maxDelayMs", "an actor's retry");
+  return {
+    attempts: count(policy.attempts, "the number of attempts"),
+    first_ms: duration(policy.delayMs, "delayMs"),
+    max_ms: duration(policy.maxDelayMs, "maxDelayMs"),
+  };
+}

@@ -1,0 +1,47 @@
+// The schema of an object whose fields have names: an actor's state, or the arguments of a method.
+
+import { type ErrorCode, sdkError } from "../errors.ts";
+import { exact } from "../values.ts";
+import { isStandard, type JsonSchema, jsonSchemaOf, parse, type Schema } from "../worker/schema.ts";
+
+type Values = Record<string, unknown>;
+
+export class FieldSchema {
+  readonly json: JsonSchema;
+  /** Whether it takes fields that it does not list. */
+  readonly isOpen: boolean;
+  readonly #schema: Schema;
+  readonly #properties: Record<string, JsonSchema>;
+
+  constructor(schema: Schema, what: string) {
+    this.#schema = schema;
+    this.json = jsonSchemaOf(schema, "input", what);
+    if (this.json.type !== "object") throw new TypeError(`${what} must be the schema of an object`);
+    const { properties, additionalProperties } = this.json;
+    this.isOpen = Boolean(additionalProperties ?? !properties);
+    this.#properties = (properties ?? {}) as Record<string, JsonSchema>;
+  }
+
+  has(name: string): boolean {
+    return this.isOpen || Object.hasOwn(this.#properties, name);
+  }
+
+  /** A library would drop an unknown field, which hides a misspelled name. */
+  async parse(values: Values, what: string, code: ErrorCode): Promise<Values> {
+    const unknown = Object.keys(values).find((name) => !this.has(name));
+    if (unknown !== undefined) {
+      const known = Object.keys(this.#properties).join(", ") || "none";
+      throw sdkError(code, `${what} has the unknown field '${unknown.slice(0, 80)}'; the fields are: ${known}`);
+    }
+    return (await parse(this.#schema, exact(values, what, code), what, code)) as Values;
+  }
+
+  /** Parses a copy of the stored keys that it knows. A JSON Schema's defaults apply too, since an actor begins empty. */
+  parseStored(stored: Values, what: string): Promise<Values> {
+    const defaults = Object.entries(isStandard(this.#schema) ? {} : this.#properties)
+      .filter(([, field]) => field.default !== undefined)
+      .map(([name, field]) => [name, field.default]);
+    const known = Object.entries(stored).filter(([name]) => this.has(name));
+    return this.parse(structuredClone(Object.fromEntries([...defaults, ...known])), what, "invalid_state");
+  }
+}

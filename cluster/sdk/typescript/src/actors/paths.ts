@@ -1,0 +1,65 @@
+// The paths of actors. Every SDK spells them as the node does, so that the same text reaches the same actor.
+
+const isPlaceholder = (segment: string) => /^\{\w+\}$/.test(segment);
+const percent = (sign: string) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`;
+const escaped = (text: string) => encodeURIComponent(text).replace(/[!'()*]/g, percent);
+
+/** The node's spelling of a path. Throws `TypeError` for one that the node would refuse. */
+export function canonicalPath(path: string): string {
+  const refuse = (problem: string) => new TypeError(`'${path}' is not the path of an actor: ${problem}`);
+  if (typeof path !== "string" || !path.startsWith("/")) throw refuse("it must start with '/'");
+  if (!path.isWellFormed()) throw refuse("it has half of a surrogate pair");
+  if (/%(?![\da-f]{2})/i.test(path)) throw refuse("it has a % without two hexadecimal digits; use encodeURIComponent");
+  const respell = (part: string, hex?: string) => {
+    if (!hex) return escaped(part);
+    const sign = String.fromCharCode(Number.parseInt(hex, 16));
+    return /[\w.~-]/.test(sign) ? sign : part.toUpperCase();
+  };
+  const canonical = path.replace(/%(..)|[^%/]+/g, respell);
+  const segments = canonical.slice(1).split("/");
+  if (segments.includes("")) throw refuse("it has an empty segment");
+  if (segments.length > 8) throw refuse("it has more than 8 segments");
+  if (canonical.length > 512 || segments.some((each) => each.length > 128)) {
+    throw refuse("percent-encoded, a segment has at most 128 bytes, and a path 512; use a digest of a long id");
+  }
+  return canonical;
+}
+
+/** A path with placeholders, such as `/carts/{user}`. */
+export class Pattern {
+  readonly #text: string;
+  readonly #segments: string[];
+
+  constructor(text: string) {
+    canonicalPath(text);
+    [this.#text, this.#segments] = [text, text.split("/")];
+    const odd = this.#segments.find((each) => /[{}*]/.test(each) && !isPlaceholder(each));
+    if (odd) throw new TypeError(`the path '${text}' has '${odd}'; a placeholder is a whole segment, such as {user}`);
+  }
+
+  /** Its fixed segments, as in `shops-carts` for `/shops/{shop}/carts/{user}`. */
+  get name(): string {
+    const fixed = this.#segments.filter((each) => !isPlaceholder(each)).join(" ");
+    return (fixed.toLowerCase().match(/[a-z\d]+/g) ?? []).join("-");
+  }
+
+  fill(ids: readonly string[]): string {
+    const names = this.#segments.filter(isPlaceholder);
+    if (ids.length !== names.length || !ids.every((id) => typeof id === "string" && id !== "" && id.isWellFormed())) {
+      const needed = names.length > 0 ? `a text that is not empty for ${names.join(" and ")}` : "no id";
+      throw new TypeError(`${this.#text} takes ${needed}, and got ${ids.map((id) => `'${id}'`).join(", ") || "none"}`);
+    }
+    const rest = [...ids];
+    return canonicalPath(
+      this.#segments.map((each) => (isPlaceholder(each) ? escaped(rest.shift() ?? "") : each)).join("/"),
+    );
+  }
+
+  /** The values of the placeholders. Bytes that are not UTF-8 become U+FFFD. */
+  params(path: string): Record<string, string> {
+    const values = path.split("/").map((each) => new URLSearchParams(`v=${each}`).get("v") ?? "");
+    return Object.fromEntries(
+      this.#segments.flatMap((each, index) => (isPlaceholder(each) ? [[each.slice(1, -1), values[index] ?? ""]] : [])),
+    );
+  }
+}

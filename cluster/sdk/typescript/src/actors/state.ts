@@ -1,0 +1,86 @@
+// An actor's stored keys, and the typed state that a turn makes of them.
+
+import { sdkError } from "../errors.ts";
+import { checkJson, exact, isPlainObject } from "../values.ts";
+import type { ActorDefinition } from "./definition.ts";
+import { checkSize } from "./limits.ts";
+
+type Values = Record<string, unknown>;
+
+/** The fields of an `answer` frame. */
+export interface StateChanges {
+  set: Values;
+  delete: string[];
+}
+
+/** A turn's own copy of the state. */
+export interface Draft {
+  state: Values;
+  /** Throws if the state that the method has left is not valid. */
+  changes(state: unknown): Promise<StateChanges>;
+}
+
+const VERSION = "$version";
+
+export class StoredState {
+  readonly #definition: ActorDefinition;
+  readonly #what: string;
+  readonly #newerVersions: readonly unknown[];
+  #stored = new Map<string, unknown>();
+
+  constructor(definition: ActorDefinition, path: string, newerVersions: readonly string[]) {
+    [this.#definition, this.#what, this.#newerVersions] = [definition, `the state of ${path}`, newerVersions];
+  }
+
+  load(stored: Values): void {
+    this.#stored = new Map(Object.entries(stored));
+  }
+
+  commit(changes: StateChanges): void {
+    for (const [key, value] of Object.entries(changes.set)) this.#stored.set(key, value);
+    for (const key of changes.delete) this.#stored.delete(key);
+  }
+
+  async open(): Promise<Draft> {
+    const [{ state: schema, version }, what] = [this.#definition, this.#what];
+    const from = this.#stored.get(VERSION);
+    const isOlder = version !== undefined && from !== version && !this.#newerVersions.includes(from);
+    const stored = Object.fromEntries([...this.#stored].filter(([key]) => key !== VERSION));
+    const base = isOlder && this.#stored.size > 0 ? await this.#migrated(stored, from) : stored;
+    const state = await schema.parseStored(base, what);
+    const initial = this.#stored.size === 0 ? JSON.stringify(state) : undefined;
+    const changes = async (left: unknown) => {
+      const fields = copyOf(left, what);
+      await schema.parse(structuredClone(fields), what, "invalid_state");
+      if (JSON.stringify(fields) === initial) return { set: {}, delete: [] };
+      // A newer version may have stored keys that this one does not know.
+      const kept = Object.entries(base).filter(([key]) => !schema.has(key));
+      const next = new Map([...kept, ...Object.entries(fields)]);
+      if (isOlder || from !== undefined) next.set(VERSION, isOlder ? version : from);
+      return this.#changesTo(next);
+    };
+    return { state, changes };
+  }
+
+  async #migrated(stored: Values, from: unknown): Promise<Values> {
+    const { migrate } = this.#definition;
+    if (!migrate) return stored;
+    const result = await migrate(structuredClone(exact(stored, this.#what, "invalid_state")), from?.toString());
+    return copyOf(result, `${this.#what} after \`migrate\``);
+  }
+
+  #changesTo(next: Map<string, unknown>): StateChanges {
+    const differs = (one: unknown, other: unknown) => one !== other && JSON.stringify(one) !== JSON.stringify(other);
+    const set = [...next].filter(([key, value]) => differs(value, this.#stored.get(key)));
+    for (const [key] of set) checkSize(key, `a key of ${this.#what}`, 1024);
+    return { set: Object.fromEntries(set), delete: [...this.#stored.keys()].filter((key) => !next.has(key)) };
+  }
+}
+
+/** The method may still hold parts of the original. */
+function copyOf(state: unknown, what: string): Values {
+  if (!isPlainObject(state)) throw sdkError("invalid_state", `${what} must be a plain object`);
+  if (VERSION in state) throw sdkError("invalid_state", `${what} has the key '${VERSION}', which is reserved`);
+  checkJson(state, what, "invalid_state");
+  return JSON.parse(JSON.stringify(state));
+}

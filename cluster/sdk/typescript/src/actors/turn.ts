@@ -1,0 +1,170 @@
+// What a method of an actor can do in its turn.
+
+import type { Agent } from "../agent-type.ts";
+import { fromActor, type MeshError, type WireError } from "../errors.ts";
+import { encode, exact } from "../values.ts";
+import { digest } from "../worker/derived-keys.ts";
+import { checkOptions, text } from "../worker/options.ts";
+import { Call, checkCall } from "./call.ts";
+import type { ActorDefinition } from "./definition.ts";
+import { checkName, checkRoom, checkSize, delay, scheduleOf, type TimerOptions } from "./limits.ts";
+import type { Calls, Methods, Params } from "./types.ts";
+
+/** The `message` of a `turn` frame. */
+export interface Envelope {
+  id: string;
+  kind: "ask" | "tell" | "timer" | "reply" | "failure";
+  sender?: string;
+  body?: unknown;
+  callback?: unknown;
+}
+
+/** One delivery of a message, and what its method has asked for. */
+export interface Turn {
+  readonly definition: ActorDefinition;
+  readonly path: string;
+  readonly message: Envelope;
+  readonly signal: AbortSignal;
+  readonly send: object[];
+  readonly start: object[];
+  readonly timers: Map<string, { name: string; cancel?: true }>;
+  hasReturned: boolean;
+}
+
+/** Calls of the actor's own methods, from `ctx.me`. */
+export interface Callbacks {
+  /** Gets the reply or the run's output as `ctx.reply`. */
+  onReply?: Call;
+  /** Gets the refusal, or the fault after its last try, as `ctx.error`. */
+  onError?: Call;
+}
+
+export interface SendOptions extends Callbacks {
+  /** The message is delivered after this time, of up to 366 days. */
+  delayMs?: number;
+  /** The message fails if its turn has not begun within this time. By default it waits without a limit. */
+  expiresMs?: number;
+}
+
+/** The second argument of a method's `run`. Everything that it does commits with the turn, or not at all. */
+export class ActorContext<State = Record<string, unknown>, Path extends string = string> {
+  /** Change it in place, or assign another. */
+  state: State;
+  readonly path: string;
+  /** The values of the placeholders in `path`. */
+  readonly params: Params<Path>;
+  /** The same when the message is delivered again. */
+  readonly messageId: string;
+  /** The caller's name, or the path of the actor that has sent the message. */
+  readonly sender: string | undefined;
+  /** Aborts when the turn times out or the actor leaves this worker. Pass it to `fetch`. */
+  readonly signal: AbortSignal;
+  /** In an `onError` callback, why the message or the run has failed. */
+  readonly error: MeshError | undefined;
+  readonly #turn: Turn;
+
+  /** @internal */
+  constructor(turn: Turn, state: State) {
+    const { message, path } = turn;
+    [this.#turn, this.state, this.path, this.signal] = [turn, state, path, turn.signal];
+    this.params = turn.definition.pattern.params(path) as Params<Path>;
+    this.messageId = message.id;
+    this.sender = message.sender || undefined;
+    this.error = message.kind === "failure" ? fromActor(message.body as WireError) : undefined;
+  }
+
+  /** In an `onReply` callback, the reply or the run's output. */
+  get reply(): unknown {
+    const { kind, body = null } = this.#turn.message;
+    return kind === "reply" ? exact(body, `the reply for ${this.path}`) : undefined;
+  }
+
+  /** Makes calls of this actor's own methods, also the private ones. It takes the actor's definition for its types. */
+  me<M extends Methods>(actor: { readonly "~types"?: { methods: M } }): Calls<M> {
+    const { definition } = this.#turn;
+    if ((actor as object) !== definition)
+      throw new TypeError(`ctx.me takes the definition of ${definition.path} itself`);
+    return definition.calls(this.path) as never;
+  }
+
+  /**
+   * Sends a message exactly once. A turn never waits for an actor, so the outcome comes back as a callback.
+   *
+   * @example
+   * ctx.send(account.at(to).credit({ amount }), { onError: ctx.me(account).refund({ amount }) });
+   */
+  send(call: Call, options: SendOptions = {}): void {
+    checkCall(call, "ctx.send");
+    checkOptions(options, "onReply onError delayMs expiresMs", "ctx.send");
+    const { send } = this.#open("ctx.send");
+    checkRoom(send.length, 1023, "messages");
+    const times = { after_ms: delay(options.delayMs, "delayMs"), expires_ms: delay(options.expiresMs, "expiresMs", 1) };
+    send.push({ to: call.path, body: call.body, ...times, ...this.#callbacks(options) });
+  }
+
+  /**
+   * Starts a run if the turn commits, and returns its id.
+   *
+   * @example
+   * ctx.state.review = ctx.start(review, order, { onReply: ctx.me(account).reviewed() });
+   */
+  start<Input = unknown>(
+    agent: Agent<Input> | string,
+    input: NoInfer<Input>,
+    options: Callbacks & { session?: string } = {},
+  ): string {
+    checkOptions(options, "onReply onError session", "ctx.start");
+    const { start } = this.#open("ctx.start");
+    checkRoom(start.length, 256, "runs to start");
+    const name = text(typeof agent === "object" ? agent?.name : agent, "the agent or its name");
+    const session = options.session === undefined ? undefined : text(options.session, "a session");
+    const copy = JSON.parse(encode(input, `the input for '${name}'`));
+    start.push({ agent: name, input: copy, session, ...this.#callbacks(options) });
+    return digest("actor-run", this.path, this.messageId, `${start.length - 1}`);
+  }
+
+  /**
+   * Sets or replaces a durable timer.
+   *
+   * @example
+   * ctx.setTimer("statement", ctx.me(account).statement(), { afterMs: 3_600_000, replace: false });
+   */
+  setTimer(name: string, call: Call, options: TimerOptions): void {
+    const timers = this.#timers(name, "ctx.setTimer");
+    const what = `the timer '${name}'`;
+    const timer = { name, ...scheduleOf(options, what), body: this.#own(call, what) };
+    const earlier = timers.get(name);
+    if (options.replace !== false || earlier?.cancel) timers.set(name, timer);
+    else if (!earlier) timers.set(name, Object.assign(timer, { replace: false }));
+  }
+
+  cancelTimer(name: string): void {
+    this.#timers(name, "ctx.cancelTimer").set(name, { name, cancel: true });
+  }
+
+  #timers(name: string, what: string): Turn["timers"] {
+    const { timers } = this.#open(what);
+    checkName(name, "the name of a timer", 128);
+    if (!timers.has(name)) checkRoom(timers.size, 256, "timers to set or cancel");
+    return timers;
+  }
+
+  #callbacks({ onReply, onError }: Callbacks): object {
+    const body = (call: Call | undefined, what: string) => (call === undefined ? call : this.#own(call, what));
+    return { on_reply: body(onReply, "onReply"), on_error: body(onError, "onError") };
+  }
+
+  #own(call: Call, what: string): unknown {
+    if (!(call instanceof Call && call.method && call.path === this.path)) {
+      throw new TypeError(`${what} takes a call of this actor's own method, such as ctx.me(account).remind()`);
+    }
+    const { body } = call;
+    checkSize(JSON.stringify(body), `the call for ${what}`, 64 << 10);
+    return body;
+  }
+
+  #open(what: string): Turn {
+    if (!this.#turn.hasReturned) return this.#turn;
+    throw new TypeError(`${what} comes after the method of ${this.path} has returned; await the code that calls it`);
+  }
+}

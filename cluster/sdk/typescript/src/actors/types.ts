@@ -1,0 +1,83 @@
+// The types of an actor as its callers see it. They are apart from the worker, so that a browser may use them.
+
+import type { Accepted, JsonSchema, Parsed, Schema, StandardSchema } from "../worker/schema.ts";
+import type { Call } from "./call.ts";
+
+/** What the compiler knows of a method. */
+export interface MethodTypes {
+  args: unknown;
+  reply: unknown;
+  isPrivate: boolean;
+}
+
+export type Methods = Record<string, MethodTypes>;
+
+/** One text for each placeholder of a path such as `/carts/{user}`. */
+export type Ids<Path extends string> = string extends Path
+  ? string[]
+  : Path extends `${string}{${string}}${infer Rest}`
+    ? [id: string, ...Ids<Rest>]
+    : [];
+
+type Placeholder<Path> = Path extends `${string}{${infer Name}}${infer Rest}` ? Name | Placeholder<Rest> : never;
+export type Params<Path extends string> = Readonly<Record<string extends Path ? string : Placeholder<Path>, string>>;
+
+type Defaulted<S> = S extends { properties: infer All }
+  ? { [Key in keyof All]: All[Key] extends { default: unknown } ? Key : never }[keyof All]
+  : never;
+/** A field with a default is always there. */
+export type StateOf<S> = S extends StandardSchema
+  ? Parsed<S>
+  : S extends Schema
+    ? Parsed<S & { required: (Defaulted<S> | (S extends { required: readonly (infer Key)[] } ? Key : never))[] }>
+    : Record<string, unknown>;
+
+type NoArgs = Record<string, never>;
+export type ArgsOf<I> = I extends Schema ? Accepted<I> : NoArgs;
+
+/** The arguments may be left out if none is required. */
+type Arguments<Args, Rest extends unknown[]> = NoArgs extends Args ? Optional<Args, Rest> : [args: Args, ...Rest];
+type Optional<Args, Rest extends unknown[]> = [args?: Args, ...Rest];
+type Public<M extends Methods> = { [Name in keyof M]: M[Name]["isPrivate"] extends true ? never : Name }[keyof M];
+
+/** What `ctx.chat` needs of a tool. */
+interface MethodTool {
+  readonly name: string;
+  readonly description: string;
+  readonly input: undefined;
+  readonly parameters: JsonSchema;
+  readonly run: (args: never, ctx: { call(call: Call): Promise<unknown> }) => unknown;
+}
+
+/** Functions that make calls, and send nothing. Each is also a tool for `ctx.chat`. */
+export type Calls<M extends Methods, Names extends keyof M = keyof M> = {
+  readonly [Name in Names]: ((...args: Arguments<M[Name]["args"], []>) => Call<M[Name]["reply"]>) & MethodTool;
+};
+
+/** Functions that call the methods, and wait for their replies. */
+export type ActorClient<M extends Methods, Options> = {
+  readonly [Name in Public<M>]: (...args: Arguments<M[Name]["args"], [options?: Options]>) => Promise<M[Name]["reply"]>;
+};
+
+/** The address of one actor. */
+export interface Address<State = unknown> {
+  readonly "~actor": { readonly path: string; parseState(stored: Record<string, unknown>): Promise<State> };
+}
+
+/** A type of actor. Pass it to `serve`, or to `client.actor` and `ctx.actor` for its types. */
+export interface Actor<Path extends string = string, State = unknown, M extends Methods = Methods> {
+  readonly name: string;
+  readonly path: Path;
+  /**
+   * One actor of this type. Its methods make calls, which `send`, `tell` and `ask` take.
+   *
+   * @example
+   * await client.tell(account.at("ann").credit({ amount: 5 }), { delayMs: 60_000 });
+   */
+  at(...ids: Ids<Path>): Address<State> & Calls<M, Public<M>>;
+  /** Only for the compiler. */
+  readonly "~types"?: { methods: M };
+}
+
+/** Any type of actor. */
+export type AnyActor = Pick<Actor, "name" | "path" | "~types">;

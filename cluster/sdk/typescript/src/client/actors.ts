@@ -1,0 +1,103 @@
+// Calls actors, and watches their state.
+
+import { type Call, checkCall } from "../actors/call.ts";
+import type { Address } from "../actors/types.ts";
+import { MeshError, sdkError } from "../errors.ts";
+import { exact } from "../values.ts";
+import { checkOptions, duration } from "../worker/options.ts";
+import { parse } from "../worker/schema.ts";
+import { Deadline, type WaitOptions } from "./deadline.ts";
+import { derivedKey, idempotencyKey, refuseInTurn } from "./keys.ts";
+import { type Transport, withQuery } from "./transport.ts";
+
+export interface MessageOptions extends WaitOptions {
+  /** Requests with the same key have their effect once, and get the same reply. A step derives one if none is given. */
+  idempotencyKey?: string;
+}
+
+export interface TellOptions extends MessageOptions {
+  /** The message is delivered after this time, of up to a year. */
+  delayMs?: number;
+}
+
+const CONSUMED_KEYS_MAX = 100;
+const ERASED = "was deleted before it had processed the message";
+const DEADLINE_MS_MAX = 3_600_000;
+
+export async function ask(transport: Transport, call: Call, options: MessageOptions): Promise<unknown> {
+  checkOptions(options, "idempotencyKey signal timeoutMs", "the call of an actor");
+  const reply = await post(transport, "call", call, options);
+  const what = `the reply of ${call}`;
+  return await parse(call.method?.reply, exact(reply, what), what, "invalid_output");
+}
+
+export async function tell(transport: Transport, call: Call, options: TellOptions): Promise<string> {
+  checkOptions(options, "delayMs idempotencyKey signal timeoutMs", "tell");
+  return ((await post(transport, "send", call, options)) as { id: string }).id;
+}
+
+export async function* watch<State>(transport: Transport, actor: Address<State>, options: WaitOptions) {
+  checkOptions(options, "signal timeoutMs", "watch");
+  const address = actor?.["~actor"];
+  if (!address) throw new TypeError('watch takes one actor, such as account.at("ann")');
+  const deadline = new Deadline(`the watch of ${address.path}`, options, Infinity);
+  let latest: string | undefined;
+  for await (const event of transport.events({ path: routeOf("watch", address.path) }, deadline)) {
+    const { name, id, state } = event as { name: string; id?: string; state?: Record<string, unknown> };
+    // A new connection begins with the current state.
+    if (name !== "state" || id === latest) continue;
+    latest = id;
+    yield await address.parseState(state ?? {});
+  }
+}
+
+async function post(transport: Transport, verb: "call" | "send", call: Call, options: TellOptions): Promise<unknown> {
+  checkCall(call, verb === "call" ? "ask" : "tell");
+  refuseInTurn(`a client cannot send ${call}`);
+  const path = withQuery(routeOf(verb, call.path), { method: call.method?.name });
+  const deadline = new Deadline(`the ${verb} of ${call}`, options);
+  const delay = `${duration(options.delayMs, "delayMs", 0) || ""}`;
+  for (let consumed = 0; ; consumed++) {
+    const derived = options.idempotencyKey === undefined ? derivedKey(path, call.json, delay) : undefined;
+    const key = derived?.key ?? idempotencyKey(options.idempotencyKey);
+    const headers = { "Idempotency-Key": key, ...(delay && { "Meshnode-Delay-Ms": delay }) };
+    if (verb === "call") {
+      // Each try of the request tells the node the time that is left then.
+      const get = () => `${Math.min(Math.max(Math.ceil(deadline.leftMs), 1), DEADLINE_MS_MAX)}`;
+      Object.defineProperty(headers, "Meshnode-Deadline-Ms", { get, enumerable: true });
+    }
+    let isConsumed = false;
+    const onConflict = (message: string) => {
+      isConsumed = !message.includes(ERASED);
+    };
+    try {
+      const request = {
+        path,
+        body: call.json,
+        headers,
+        waits: verb === "call",
+        onRefusal: derived?.giveBack,
+        onConflict,
+      };
+      return await transport.json({ method: "POST", ...request }, deadline);
+    } catch (error) {
+      // An earlier execution of the step has sent this message, and it has ended without an effect.
+      if (!(derived && isConsumed && consumed < CONSUMED_KEYS_MAX)) throw withKey(error, key);
+    }
+  }
+}
+
+/** `URL` would resolve a segment of dots, and the request would go to another actor or route. */
+function routeOf(verb: string, path: string): string {
+  if (/\/\.\.?(\/|$)/.test(path)) throw new TypeError(`a client cannot reach ${path}, since URLs have no '.' or '..'`);
+  return `/v1/${verb}${path}`;
+}
+
+/** If the client gave up, the error says how to repeat the request safely. A refusal has no `accepted` in its details. */
+function withKey(error: unknown, key: string): unknown {
+  if (!(error instanceof MeshError)) return error;
+  if (error.code !== "connection_failed" && !(error.code === "timeout" && error.details.accepted)) return error;
+  const repeat = `repeat the request with the idempotencyKey '${key}', so that it has its effect only once`;
+  const details = { ...error.details, idempotency_key: key };
+  return sdkError(error.code, error.message, { hint: error.hint ?? repeat, details });
+}

@@ -1,0 +1,272 @@
+// The turns of an actor, frame by frame, without a node.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Activation } from "../src/actors/activation.ts";
+import { watchEventLoop } from "../src/actors/blocking.ts";
+import { checkCron } from "../src/actors/cron.ts";
+import type { ActorDefinition } from "../src/actors/definition.ts";
+import { Client, rawCall } from "../src/index.ts";
+import { digest } from "../src/worker/derived-keys.ts";
+import { type ActorContext, type ActorOptions, actor, MeshError, method } from "../src/worker/index.ts";
+import { serviceOf } from "../src/worker/worker.ts";
+import { until } from "./helpers.ts";
+
+type Wallet = { balance: number; tags: string[]; note?: string };
+// biome-ignore lint/suspicious/noExplicitAny: a test reads the frames as it expects them
+type Frame = Record<string, any>;
+
+const state = {
+  type: "object",
+  properties: {
+    balance: { type: "integer", minimum: 0, default: 0 },
+    tags: { type: "array", items: { type: "string" }, default: [] },
+    note: { type: "string" },
+  },
+} as const;
+const money = { type: "object", properties: { amount: { type: "integer" } }, required: ["amount"] } as const;
+// No request of this client leaves the process.
+const client = new Client({ url: "http://127.0.0.1:1", token: "" });
+
+let script: (ctx: ActorContext<Wallet>) => unknown;
+const accountWith = (options: ActorOptions = {}) =>
+  actor({
+    ...options,
+    path: "/accounts/{user}",
+    state,
+    methods: {
+      credit: method({ description: "Adds.", input: money, run: ({ amount }, ctx) => (ctx.state.balance += amount) }),
+      act: method({ run: (_, ctx) => script(ctx) }),
+      heard: method({ private: true, input: money, run: ({ amount }, ctx) => [amount, ctx.reply ?? ctx.error?.code] }),
+    },
+  });
+const account = accountWith();
+
+function activate(definition: object = account, stored: object = {}, newer: string[] = []) {
+  const [frames, logged] = [[] as Frame[], [] as string[]];
+  const send = (frame: Frame) => void frames.push(JSON.parse(JSON.stringify(frame)));
+  const log = (line: string) => void logged.push(line);
+  const link = { features: [], isDraining: false, send, log, flush() {}, backlog: () => undefined };
+  const frame = { id: 7, actor: "accounts", path: "/accounts/a%2F%C3%A9", newer_versions: newer };
+  const activation = new Activation(link, frame, definition as ActorDefinition, () => {});
+  let state: object | undefined = stored;
+  const deliver = (message: object) => {
+    activation.receive({ type: "turn", message: { id: "m1", kind: "ask", ...message }, state } as { type: string });
+    state = undefined;
+    return until("the turn has ended", () => frames.shift());
+  };
+  const call = ($method: string, args: unknown = {}) => deliver({ body: { $method, args } });
+  const act = (body: typeof script) => {
+    script = body;
+    return call("act");
+  };
+  return { activation, frames, logged, deliver, call, act };
+}
+
+test("the contract lists the public methods, and closes their arguments", () => {
+  const retry = { attempts: 4, delayMs: 20 };
+  const { hello } = serviceOf([accountWith({ version: "2", timeoutMs: 500, retry, watchable: true })], {});
+  assert.deepEqual(JSON.parse(JSON.stringify(hello.actors)), [
+    {
+      name: "accounts",
+      path: "/accounts/{user}",
+      version: "2",
+      timeout_ms: 500,
+      retry: { attempts: 4, first_ms: 20 },
+      watchable: true,
+      state_schema: state,
+      methods: [
+        { name: "credit", description: "Adds.", input_schema: { ...money, additionalProperties: false } },
+        { name: "act", input_schema: { type: "object", properties: {}, additionalProperties: false } },
+      ],
+    },
+  ]);
+});
+
+test("a wrong definition is refused where it stands", () => {
+  const methods = { get: method({ run: () => 1 }) };
+  const cases: [object, RegExp][] = [
+    [{ path: "carts" }, /must start with '\/'/],
+    [{ path: "/carts/x{user}" }, /a placeholder is a whole segment/],
+    [{ path: "/{user}" }, /needs a `name`/],
+    [{ state: { type: "string" } }, /must be the schema of an object/],
+    [{ methods: { get: () => 1 } }, /as method\(/],
+    [{ methods: { "a-b": methods.get } }, /cannot have a method 'a-b'/],
+    [{ methods: { tick: method({ private: true, run() {} }) } }, /that is not private/],
+    [{ migrate: () => ({}) }, /needs a `version`/],
+    [{ timeout: 5 }, /no option 'timeout'/],
+    [{ timeoutMs: 86_400_001 }, /at most a day/],
+  ];
+  for (const [given, message] of cases) assert.throws(() => actor({ path: "/c/{id}", methods, ...given }), message);
+  assert.throws(() => serviceOf([account, accountWith()], {}), /two actors have the name 'accounts'/);
+});
+
+test("any text is one segment, in the node's spelling", async () => {
+  assert.equal(account.at("a/é !'()*~%41").act().path, "/accounts/a%2F%C3%A9%20%21%27%28%29%2A~%2541");
+  assert.equal(rawCall("/x/%41%2f é").path, "/x/A%2F%20%C3%A9");
+  for (const id of ["", "\ud800", 7]) assert.throws(() => account.at(id as string), /not empty for \{user\}/);
+  assert.throws(() => account.at("é".repeat(22)), /at most 128 bytes/);
+  await assert.rejects(client.actor(account, "..").act(), /URLs have no/);
+  await assert.rejects(async () => await account.at("ann").act(), /awaiting act of \/accounts\/ann sends nothing/);
+  assert.deepEqual((await activate().act((ctx) => ctx.params)).answer.reply, { user: "a/é" });
+});
+
+test("a turn writes only what differs, and keeps unknown keys", async () => {
+  const fresh = activate();
+  assert.deepEqual((await fresh.act((ctx) => ctx.state.balance)).set, {});
+  assert.deepEqual((await fresh.call("credit", { amount: 5 })).set, { balance: 5, tags: [] });
+  assert.deepEqual((await fresh.act((ctx) => ctx.state.tags.push("a"))).set, { tags: ["a"] });
+  const old = await activate(account, { balance: 1, note: "n", later: 2n ** 60n }).act((ctx) => delete ctx.state.note);
+  assert.deepEqual([old.set, old.delete], [{ tags: [] }, ["note"]]);
+});
+
+test("only the method's own MeshError is final, and no failed turn changes the state", async () => {
+  const { act, logged } = activate(account, { balance: 3, tags: [] });
+  const failure = async (body: typeof script) => {
+    const { answer, set } = await act((ctx) => ctx.state.tags.push("lost") && body(ctx));
+    assert.deepEqual([set, Object.keys(answer)], [undefined, ["id", "error"]]);
+    return answer.error;
+  };
+  const own = new MeshError("no_funds", "too low", { hint: "pay in", details: { left: 3 } });
+  const refusal = { code: "no_funds", message: "too low", hint: "pay in", details: { left: 3 }, final: true };
+  assert.deepEqual(await failure(() => Promise.reject(own)), refusal);
+  assert.deepEqual(logged, []);
+  const large = new MeshError("no", "no", { details: { text: "x".repeat(20_000) } });
+  assert.match((await failure(() => Promise.reject(large))).details.dropped, /the limit is 16384/);
+  const faults: [typeof script, string, RegExp][] = [
+    [() => JSON.parse("{"), "handler_error", /^SyntaxError/],
+    [() => rawCall("/a", new Date()), "invalid_input", /instance of Date/],
+    [() => new Map(), "invalid_output", /the reply of act .* instance of Map/],
+    [(ctx) => (ctx.state.balance = -1), "invalid_state", /\/balance: must be at least 0/],
+    [(ctx) => Object.assign(ctx.state, { ballance: 1 }), "invalid_state", /unknown field 'ballance'/],
+    [() => client.actor(account, "bob").act(), "handler_error", /use ctx.send or ctx.start/],
+    [() => client.tell(account.at("bob").act()), "handler_error", /use ctx.send or ctx.start/],
+    [() => client.start("review", 1), "handler_error", /cannot run 'review' .* use ctx.send or ctx.start/],
+  ];
+  for (const [body, code, message] of faults) {
+    const error = await failure(body);
+    assert.deepEqual([error.code, error.final], [code, undefined]);
+    assert.match(error.message, message);
+  }
+  assert.deepEqual((await failure(() => JSON.parse("{"))).details, { type: "SyntaxError" });
+  assert.deepEqual((await act((ctx) => ctx.state)).answer.reply, { balance: 3, tags: [] });
+  const { error } = (await activate(account, { balance: "3" }).call("credit", { amount: 1 })).answer;
+  assert.deepEqual([error.code, error.final], ["invalid_state", undefined]);
+});
+
+test("callers reach only public methods, and timers and callbacks reach all", async () => {
+  const { call, deliver } = activate();
+  const refusals: [() => Promise<Frame>, string, RegExp][] = [
+    [() => call("heard", { amount: 1 }), "unknown_method", /no method 'heard'; it has credit, act$/],
+    [() => call("constructor"), "unknown_method", /no method 'constructor'/],
+    [() => deliver({ body: "tea" }), "unknown_method", /only calls of its methods/],
+    [() => call("credit"), "invalid_input", /must have 'amount'/],
+    [() => call("credit", { amount: "1" }), "invalid_input", /\/amount/],
+    [() => call("credit", { amount: 1, memo: "" }), "invalid_input", /unknown field 'memo'/],
+    [() => call("credit", [1]), "invalid_input", /must be an object/],
+  ];
+  for (const [send, code, message] of refusals) {
+    const { error } = (await send()).answer;
+    assert.deepEqual([error.code, error.final], [code, true]);
+    assert.match(error.message, message);
+  }
+  const callback = { $method: "heard", args: { amount: 2 } };
+  assert.deepEqual((await deliver({ kind: "reply", callback, body: 9 })).answer.reply, [2, 9]);
+  const body = { code: "forbidden", message: "no" };
+  assert.deepEqual((await deliver({ kind: "failure", callback, body })).answer.reply, [2, "forbidden"]);
+  assert.deepEqual((await deliver({ kind: "failure", body: "expired" })).answer, { id: "m1" });
+  const { error } = (await deliver({ kind: "timer", body: { $method: "gone", args: {} } })).answer;
+  assert.deepEqual([error.code, error.final], ["handler_error", undefined]);
+});
+
+test("messages, runs and timers are part of the answer", async () => {
+  const { answer } = await activate().act((ctx) => {
+    const heard = ctx.me(account).heard({ amount: 1 });
+    ctx.send(account.at("bob").credit({ amount: 1 }), { onError: heard, delayMs: 5 });
+    ctx.setTimer("a", heard, { afterMs: 1, replace: false });
+    ctx.setTimer("a", heard, { afterMs: 2, replace: false });
+    ctx.cancelTimer("b");
+    ctx.setTimer("b", heard, { cron: "@daily", replace: false });
+    ctx.setTimer("c", heard, { everyMs: 1000 });
+    ctx.cancelTimer("c");
+    return ctx.start("review", 4, { onReply: heard });
+  });
+  const body = { $method: "heard", args: { amount: 1 } };
+  assert.deepEqual(answer, {
+    id: "m1",
+    reply: digest("actor-run", "/accounts/a%2F%C3%A9", "m1", "0"),
+    send: [{ to: "/accounts/bob", body: { ...body, $method: "credit" }, after_ms: 5, on_error: body }],
+    start: [{ agent: "review", input: 4, on_reply: body }],
+    timers: [
+      { name: "a", after_ms: 1, body, replace: false },
+      { name: "b", cron: "@daily", body },
+      { name: "c", cancel: true },
+    ],
+  });
+});
+
+test("what the node would refuse throws at the method's line", async () => {
+  let late = () => {};
+  const { answer } = await activate().act((ctx) => {
+    const [own, other] = [ctx.me(account).act(), account.at("bob").act()];
+    assert.throws(() => ctx.setTimer("", own, { afterMs: 1 }), /name of a timer/);
+    assert.throws(() => ctx.cancelTimer("é".repeat(65)), /has 130 bytes/);
+    assert.throws(() => ctx.cancelTimer("a\n"), /control characters/);
+    assert.throws(() => ctx.setTimer("t", own, {}), /exactly one of/);
+    assert.throws(() => ctx.setTimer("t", own, { everyMs: 999 }), /from 1000 up to 366 days/);
+    assert.throws(() => ctx.setTimer("t", own, { at: new Date("never") }), /valid Date/);
+    assert.throws(() => ctx.setTimer("t", own, { cron: "61 * * * *" }), /the minute '61'/);
+    assert.throws(() => ctx.setTimer("t", other, { afterMs: 1 }), /this actor's own method/);
+    assert.throws(() => ctx.send(other, { onReply: other }), /this actor's own method/);
+    assert.throws(() => ctx.send(other, { expiresMs: 0 }), /expiresMs/);
+    assert.throws(() => ctx.send(ctx.me(account).heard({ amount: 1 })), /is private/);
+    assert.throws(() => ctx.me(accountWith()), /itself/);
+    for (let count = 0; count < 1023; count++) ctx.send(other);
+    assert.throws(() => ctx.send(other), /at most 1023 messages/);
+    late = () => ctx.cancelTimer("t");
+  });
+  assert.deepEqual([answer.error, answer.send.length], [undefined, 1023]);
+  assert.throws(late, /after the method .* has returned/);
+  for (const good of ["*/5 * * * *", "0 30 4 * * MON-SUN", "0 0 31 2 FRI", "0 0 29 feb *", "@Hourly"])
+    checkCron(good, "");
+  for (const bad of ["* * * *", "0 0 30 2 *", "5-1 * * * *", "*/0 * * * *", "* * * * 8", "@often", "1,,2 * * * *"]) {
+    assert.throws(() => checkCron(bad, "it"), /it is invalid/, bad);
+  }
+});
+
+test("state migrates once, and never backwards", async () => {
+  const seen: unknown[] = [];
+  const second = accountWith({
+    version: "2",
+    migrate: ({ cents, ...others }, from) => (seen.push(from) ? { ...others, balance: Number(cents) / 100 } : {}),
+  });
+  const old = activate(second, { cents: 500, extra: 1 });
+  assert.equal((await old.act(() => Promise.reject(new MeshError("no")))).set, undefined);
+  const first = await old.act(() => {});
+  assert.deepEqual([first.set, first.delete], [{ balance: 5, tags: [], $version: "2" }, ["cents"]]);
+  assert.deepEqual((await old.call("credit", { amount: 1 })).set, { balance: 6 });
+  await activate(second, { cents: 0, $version: "1" }).act(() => {});
+  assert.deepEqual((await activate(second).call("credit", { amount: 1 })).set, { balance: 1, tags: [], $version: "2" });
+  for (const definition of [second, account]) {
+    const back = await activate(definition, { tags: [], extra: 1, $version: "3" }, ["3"]).call("credit", { amount: 1 });
+    assert.deepEqual([back.set, back.delete], [{ balance: 1 }, []]);
+  }
+  assert.deepEqual(seen, [undefined, undefined, "1"]);
+});
+
+test("a stop aborts the turn, and does not wait for a method that ignores that", async () => {
+  const { act, activation } = activate();
+  const began = Promise.withResolvers<AbortSignal>();
+  const ended = act((ctx) => new Promise(() => began.resolve(ctx.signal)));
+  const signal = await began.promise;
+  activation.receive({ type: "stop" });
+  assert.equal(signal.aborted, true);
+  assert.deepEqual(await ended, { type: "stopped", id: 7 });
+});
+
+test("a blocked event loop is logged with its method", async (context) => {
+  const lines: string[] = [];
+  context.after(watchEventLoop((line) => lines.push(line)));
+  await activate().act(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1300));
+  await until("it is logged", () => lines.some((line) => /blocked for \d.* s, during .*act of \/accounts/.test(line)));
+});
