@@ -8,8 +8,9 @@ for trial in await crash_at_every_step(mesh, "checkout", order, effects=charges)
 """
 
 from ._crashes import Trial, crash_at_every_step
+from ._messages import DeadLetter
 from ._model import ChatRequest, ToolCall
 from ._node import FakeNode
 from ._runs import Boundary
 
-__all__ = ["Boundary", "ChatRequest", "FakeNode", "ToolCall", "Trial", "crash_at_every_step"]
+__all__ = ["Boundary", "ChatRequest", "DeadLetter", "FakeNode", "ToolCall", "Trial", "crash_at_every_step"]

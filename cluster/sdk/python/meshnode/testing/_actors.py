@@ -1,91 +1,99 @@
-"""The fake node's actors: a mailbox, a state and timers for each path, in memory."""
+"""The fake node's actors: their turns, and what a turn commits."""
 
 from __future__ import annotations
 
 import asyncio
-import uuid
-from collections import deque
+import math
 from typing import Any, Protocol
 
+from .._derived_keys import digest
+from .._errors import from_actor
 from .._network._connection import Frame
-from ._keys import Accepted, MessageKeys
+from ._keys import MessageKeys
+from ._mailboxes import Mailbox
+from ._messages import DeadLetter, Message, Rules, callback, handler_failed
 from ._peer import Peer
-from ._runs import failure
-
-_DELIVERIES_MAX = 5
+from ._runs import FakeRun, RunHost, failure
 
 
-class ActorHost(Protocol):
+class ActorHost(RunHost, Protocol):
     """What an actor uses of its `FakeNode`."""
 
     peers: list[Peer]
+    dead_letters: list[DeadLetter]
+    _actor_contracts: dict[str, Frame]
 
-    def now(self) -> float: ...
     def actor(self, path: str) -> FakeActor | None: ...
+    def work(self) -> None: ...
 
 
 class FakeActor:
     def __init__(self, node: ActorHost, name: str, path: str) -> None:
         self.node, self.name, self.path = node, name, path
         self.state: dict[str, Any] = {}
+        self.version = 0
+        self.changed = asyncio.Event()
         self.peer: Peer | None = None
-        self.mailbox: deque[tuple[Frame, asyncio.Future[Frame]]] = deque()
-        self._timers: dict[str, tuple[float, Frame]] = {}
-        self._delayed: list[tuple[float, Frame]] = []
+        self.mailbox = Mailbox()
         self.keys = MessageKeys()
-        self._arriving: list[tuple[float, Frame, asyncio.Future[Frame]]] = []
-        self._ephemeral: set[str] = set()
-        self._id = self._crashes = 0
-        self._is_in_turn = False
+        self.crashes: list[str | None] = []
+        """The methods whose next turns crash before they commit. None stands for any."""
+        self.current: Message | None = None
+        """The message of the turn in progress."""
+        self._id = 0
+        self._turn_ends = 0.0
+        self._retry_at = 0.0
+        """When the first message has its next attempt, or 0 if it does not wait for one."""
+        self._started: list[tuple[FakeRun, Frame]] = []
 
-    def post(self, kind: str, body: Any, **fields: Any) -> asyncio.Future[Frame]:
-        """Queues a message; the future gets its answer."""
-        answer: asyncio.Future[Frame] = asyncio.get_running_loop().create_future()
-        message = {"v": 1, "id": uuid.uuid4().hex, "kind": kind, "path": self.path, "sender": "", "body": body}
-        self.mailbox.append(({**message, **fields}, answer))
-        return answer
+    @property
+    def contract(self) -> Frame:
+        return self.node._actor_contracts[self.name]
 
-    def admit(self, accepted: Accepted, kind: str, body: Any, delay_ms: float, *, is_ephemeral: bool) -> None:
-        """Queues a client's message after its delay."""
-        message = {"v": 1, "id": accepted.id, "kind": kind, "path": self.path, "sender": "", "body": body}
-        self._arriving.append((self.node.now() + delay_ms / 1000, message, accepted.answer))
-        if is_ephemeral:
-            self._ephemeral.add(accepted.id)
+    @property
+    def rules(self) -> Rules:
+        return Rules(self.contract)
 
-    def post_later(self, delay_ms: float, message: Frame) -> None:
-        self._delayed.append((self.node.now() + delay_ms / 1000, message))
+    @property
+    def is_busy(self) -> bool:
+        """A turn is in progress, or can begin now."""
+        can_begin = not self._retry_at and any(peer.serves(self.name, "actors") for peer in self.node.peers)
+        return self.current is not None or (bool(self.mailbox.messages) and can_begin)
+
+    @property
+    def keeps_someone_waiting(self) -> bool:
+        """A caller waits for the next attempt of its message, or of one before it."""
+        return bool(self._retry_at) and any(message.is_awaited for message in self.mailbox.messages)
+
+    def due_times(self) -> list[float]:
+        """When something happens next, unless a turn is in progress."""
+        waits = [self._retry_at] if self._retry_at else []
+        return [*self.mailbox.due_times(), *waits, *(message.expires for message in self.mailbox.messages)]
+
+    def post(self, message: Message) -> None:
+        self.mailbox.post(message, self.node.now())
 
     def work(self) -> None:
         """Fires what is due, and starts the next turn."""
         now = self.node.now()
-        for name, (due, timer) in list(self._timers.items()):
-            if due <= now:
-                del self._timers[name]
-                self.post("timer", timer.get("body"), timer=name)
-                if "every_ms" in timer:
-                    self._timers[name] = (now + timer["every_ms"] / 1000, timer)
-        for delayed in [each for each in self._delayed if each[0] <= now]:
-            self._delayed.remove(delayed)
-            self._deliver(delayed[1])
-        self.mailbox += [(message, answer) for due, message, answer in self._arriving if due <= now]
-        self._arriving = [each for each in self._arriving if each[0] > now]
-        if self._is_in_turn:
+        self.mailbox.fire(now)
+        self._hear_runs()
+        for message in [each for each in self.mailbox.messages if each.expires <= now and each is not self.current]:
+            self.keys.free(message.id)
+            # A client would repeat the call after a node's 504, since its own clock has not moved.
+            self._refuse(message, {"code": "deadline_exceeded", "message": f"the message to {self.path} expired"}, 408)
+        if self.current is not None and self._turn_ends <= now:
+            message = self.current
+            self.deactivate()
+            self._fault(message, {"code": "timeout", "message": f"a turn of {self.path} exceeded its timeout"})
+        if self.current is not None:
             return
         if self.peer is not None and self.peer.is_draining:
             self.deactivate()
-        if not self.mailbox:
-            return
-        state = {}
-        if self.peer is None:
-            self.peer = next((each for each in self.node.peers if each.serves(self.name, "actors")), None)
-            if self.peer is None:
-                return
-            self._id, state = self.peer.add(self), {"state": self.state}
-            self.peer.send({"type": "activate", "id": self._id, "actor": self.name, "path": self.path})
-        self._is_in_turn = True
-        message = self.mailbox[0][0]
-        tried = {} if message["id"] in self._ephemeral else {"try": "0"}  # An error is never retried here.
-        self.peer.send({"type": "turn", "id": self._id, "message": message, **tried, **state})
+        if self._retry_at <= now:
+            self._retry_at = 0
+        if self.mailbox.messages and not self._retry_at:
+            self._begin(self.mailbox.messages[0])
 
     def deactivate(self) -> None:
         if self.peer is not None:
@@ -95,48 +103,125 @@ class FakeActor:
     def interrupt(self) -> None:
         if self.peer is not None:
             del self.peer.work[self._id]
-        self.peer, self._is_in_turn = None, False
+        self.peer = self.current = None
 
     def receive(self, frame: Frame) -> None:
-        if frame["type"] == "answer":
-            self._commit(frame)
-            return
-        self._crashes += self._is_in_turn and "error" in frame
-        if self._crashes >= _DELIVERIES_MAX:
-            self._commit({"answer": failure("handler_error", f"{self.path} crashed: {frame['error']['message']}")})
-        self.interrupt()
+        message, self.current = self.current, None
+        if message is None or frame["type"] != "answer":
+            self.interrupt()
+            if message is not None and "error" in frame:
+                self._fault(
+                    message, {"code": "crashed", "message": f"{self.path} crashed: {frame['error']['message']}"}
+                )
+        elif planned := [method for method in self.crashes if method in (None, message.method)]:
+            self.crashes.remove(planned[0])
+            self.deactivate()
+        elif (error := frame["answer"].get("error")) is None:
+            self._commit(message, frame)
+        elif not self.rules.is_typed:
+            self._give_up(message, error)
+        elif error.get("final"):
+            self._refuse(message, {name: value for name, value in error.items() if name != "final"}, 422)
+        else:
+            message.errors += 1
+            self._fault(message, error)
 
-    def _commit(self, frame: Frame) -> None:
-        answer, self._is_in_turn, self._crashes = frame["answer"], False, 0
-        message, waiting = self.mailbox.popleft()
-        self._ephemeral.discard(message["id"])
-        if not waiting.done():
-            waiting.set_result(answer)
-        if "error" in answer:
+    def _begin(self, message: Message) -> None:
+        state = {}
+        if self.peer is None:
+            self.peer = next((each for each in self.node.peers if each.serves(self.name, "actors")), None)
+            if self.peer is None:
+                return
+            self._id, state = self.peer.add(self), {"state": self.state}
+            self.peer.send({"type": "activate", "id": self._id, "actor": self.name, "path": self.path})
+        self.current, self._turn_ends = message, self.node.now() + self.rules.timeout
+        envelope = {"v": 1, "id": message.id, "kind": message.kind, "path": self.path, "sender": ""}
+        envelope |= {"body": message.body, **message.fields}
+        tried = {} if message.is_ephemeral else {"try": str(message.errors)}
+        self.peer.send({"type": "turn", "id": self._id, "message": envelope, **tried, **state})
+
+    def _fault(self, message: Message, error: Frame) -> None:
+        message.faults += 1
+        pause = None if message.is_ephemeral else self.rules.pause(message.faults)
+        if pause is not None and not (message.is_awaited and self.node.now() + pause > message.expires):
+            self._retry_at = pause and self.node.now() + pause
             return
+        if self.rules.is_typed and message.is_awaited:
+            self.keys.free(message.id)
+        self._give_up(message, error)
+
+    def _give_up(self, message: Message, error: Frame) -> None:
+        self._end(message, {"error": handler_failed(error), "status": 502}, is_buried=not message.is_awaited)
+
+    def _refuse(self, message: Message, error: Frame, status: int) -> None:
+        is_heard = message.is_awaited or message.has_on_error
+        self._end(message, {"error": error, "status": status}, is_buried=not is_heard)
+
+    def _end(self, message: Message, outcome: Frame, is_buried: bool = False) -> None:
+        if message is self.mailbox.messages[0]:
+            self._retry_at = 0
+        self.mailbox.messages.remove(message)
+        if is_buried and not message.is_ephemeral:
+            letter = DeadLetter(self.path, message.kind, message.method, message.body, from_actor(outcome["error"]))
+            self.node.dead_letters.append(letter)
+        message.on_end(outcome)
+
+    def _commit(self, message: Message, frame: Frame) -> None:
+        answer = frame["answer"]
         self.state.update(frame.get("set", {}))
         for key in frame.get("delete", ()):
             self.state.pop(key, None)
+        if frame.get("set") or frame.get("delete"):
+            self.version += 1
+            self.changed.set()
+            self.changed = asyncio.Event()
+        self._end(message, {"reply": answer.get("reply")})
         for timer in answer.get("timers", ()):
-            self._timers.pop(timer["name"], None)
-            if "at_ms" in timer:
-                self._timers[timer["name"]] = (timer["at_ms"] / 1000, timer)
-            elif (delay := timer.get("after_ms", timer.get("every_ms"))) is not None:
-                self._timers[timer["name"]] = (self.node.now() + delay / 1000, timer)
-        for message in answer.get("send", ()):
-            self.post_later(message.get("after_ms", 0), message)
+            self.mailbox.change_timer(timer, self.node.now())
+        for send in answer.get("send", ()):
+            self._send(send)
+        for index, start in enumerate(answer.get("start", ())):
+            self._start(start, digest("actor-run", self.path, message.id, str(index)))
 
-    def _deliver(self, message: Frame) -> None:
-        if (target := self.node.actor(message["to"])) is None:
+    def _send(self, send: Frame) -> None:
+        if (target := self.node.actor(send["to"])) is None:
             return
-        answer = target.post("ask" if message.get("ask") else "tell", message.get("body"), sender=self.path)
 
-        def answered(_: object) -> None:
-            fields = {"sender": target.path, **({"ref": message["ref"]} if "ref" in message else {})}
-            if error := answer.result().get("error"):
-                self.post("failure", error["message"], **fields)
+        def ended(outcome: Frame) -> None:
+            fields = {"sender": target.path, **({"ref": send["ref"]} if "ref" in send else {})}
+            if not send.get("ask"):
+                self._call_back(send, outcome, target.path)
+            elif error := outcome.get("error"):
+                self.post(Message("failure", error["message"], fields))
             else:
-                self.post("reply", answer.result().get("reply"), **fields)
+                self.post(Message("reply", outcome["reply"], fields))
 
-        if message.get("ask"):
-            answer.add_done_callback(answered)
+        message = Message("ask" if send.get("ask") else "tell", send.get("body"), {"sender": self.path}, on_end=ended)
+        message.due = self.node.now() + send.get("after_ms", 0) / 1000
+        message.expires = message.due + send.get("expires_ms", math.inf) / 1000
+        message.is_awaited, message.has_on_error = bool(send.get("ask")), "on_error" in send
+        target.post(message)
+
+    def _start(self, start: Frame, id: str) -> None:
+        if start["agent"] in self.node.contracts:
+            request = {"input": start.get("input"), "session": start.get("session"), "actor": self.path}
+            self._started.append((FakeRun(self.node, start["agent"], request, id=id), start))
+            return
+        refusal = failure("not_found", f"there is no agent '{start['agent']}'")
+        if "on_error" not in start:
+            self.node.dead_letters.append(DeadLetter(self.path, "tell", None, start, from_actor(refusal["error"])))
+        self._call_back(start, refusal, "")
+
+    def _hear_runs(self) -> None:
+        for run, start in list(self._started):
+            if (outcome := run.latest().outcome) is not None:
+                self._started.remove((run, start))
+                if outcome["status"] == "canceled":
+                    outcome = failure("canceled", f"run {run.id} was canceled")
+                if error := outcome.get("error"):
+                    error = {**error, "details": {**error.get("details", {}), "run": run.id}}
+                self._call_back(start, {"reply": outcome.get("output"), "error": error}, "")
+
+    def _call_back(self, request: Frame, outcome: Frame, sender: str) -> None:
+        if (message := callback(request, outcome, sender)) is not None:
+            self.post(message)

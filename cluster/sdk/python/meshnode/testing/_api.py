@@ -2,30 +2,28 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 from typing import Protocol
 
 from aiohttp import web
 
 from .._network._connection import Frame
+from ._actor_calls import ActorRoutes
 from ._actors import ActorHost
-from ._runs import FakeRun, RunHost
+from ._runs import FakeRun
 from ._schemas import fits
 
 
-class Served(RunHost, ActorHost, Protocol):
+class Served(ActorHost, Protocol):
     """What the routes use of their `FakeNode`."""
 
     app: web.Application
     keys: dict[tuple[str, str], FakeRun]
     published: list[tuple[str, bytes]]
 
-    def work(self) -> None: ...
-
 
 def add_routes(node: Served) -> None:
-    api = _API(node)
+    api, actors = _API(node), ActorRoutes(node)
     node.app.add_routes(
         [
             web.get("/v1/agents", api.agents),
@@ -45,7 +43,8 @@ def add_routes(node: Served) -> None:
             web.route("*", "/v1/{what:versions|sessions|schedules.*}", _unsupported),
             web.route("*", "/v1/agents/{name}/sessions/{rest:.+}", _unsupported),
             web.post("/v1/subjects/{subject}", api.publish),
-            web.post("/v1/{verb:call|send}/{path:.*}", api.message),
+            web.post("/v1/{verb:call|send}/{path:.*}", actors.message),
+            web.get("/v1/watch/{path:.*}", actors.watch),
         ]
     )
 
@@ -68,9 +67,9 @@ def _matches(view: Frame, name: str, value: str) -> bool:
         return value in (f"{label}={text}" for label, text in view["labels"].items())
     if name == "parent":
         return bool((view[name] or "none") == value)
-    if name not in ("agent", "session", "status", "version", "user"):
+    if name not in ("agent", "session", "status", "version", "user", "actor"):
         raise lacking(f"the filter '{name}'")
-    return bool(view[name] == value)
+    return bool(view.get(name) == value)
 
 
 def _identity(request: Frame) -> list[object]:
@@ -182,28 +181,6 @@ class _API:
         if payload := await request.read():
             self._node.published.append((request.match_info["subject"], payload))
         return web.Response(status=204)
-
-    async def message(self, request: web.Request) -> web.Response:
-        path, body = "/" + request.raw_path.split("/", 3)[3], await request.json()
-        if (actor := self._node.actor(path)) is None:
-            raise _refusal(web.HTTPNotFound, "not_found", f"no actor has the path {path}")
-        headers, data, is_send = request.headers, await request.read(), request.match_info["verb"] == "send"
-        message, is_new = actor.keys.accept(headers.get("Idempotency-Key"), data, self._node.now())
-        if message.body != data:
-            raise _refusal(web.HTTPConflict, "conflict", f"this idempotency key was used at {path} with another body")
-        if is_new:
-            delay, is_ephemeral = (
-                int(headers.get("Meshnode-Delay-Ms", 0)),
-                headers.get("Meshnode-Delivery") == "ephemeral",
-            )
-            actor.admit(message, "tell" if is_send else "ask", body, delay, is_ephemeral=is_ephemeral)
-            self._node.work()
-        if is_send:
-            return web.json_response({"id": message.id, "path": path}, status=202)
-        # A caller that hangs up must leave the answer for a repeat.
-        if "error" in (answer := await asyncio.shield(message.answer)):
-            raise _refusal(web.HTTPBadGateway, "handler_failed", answer["error"]["message"], "yes")
-        return web.json_response(answer.get("reply"))
 
     def _contract(self, name: str) -> Frame:
         if name not in self._node.contracts:

@@ -16,7 +16,7 @@ from ._peer import Peer
 from ._replay import differs, first_unasked, version_of
 from ._runs import FakeRun, Step, failure
 
-_ANSWERED = ("step", "call", "chat", "mcp", "search", "sleep", "ask", "receive")
+_ANSWERED = ("step", "call", "chat", "mcp", "search", "sleep", "ask", "receive", "actor")
 _CATCH_UP_SECONDS = 2
 
 
@@ -233,6 +233,8 @@ class FakeAttempt:
             return
         if (delay := frame.get("ms", frame.get("timeout_ms"))) is not None:
             step.due = run.node.now() + delay / 1000
+        if frame["type"] == "actor":
+            run.node._call_actor(run, key)
         if frame["type"] == "ask":
             run.emit("input_required", key, next(each for each in run.questions() if each["step"] == key))
         run.deliver_signals()

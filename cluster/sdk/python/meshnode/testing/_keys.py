@@ -34,3 +34,7 @@ class MessageKeys:
         message = Accepted(body, now)
         first = self._messages.setdefault(key, message) if key else message
         return first, first is message
+
+    def free(self, id: str) -> None:
+        """Forgets the key of a message that has ended without an effect."""
+        self._messages = {key: message for key, message in self._messages.items() if message.id != id}

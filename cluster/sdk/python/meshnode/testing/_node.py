@@ -5,22 +5,29 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import math
 import re
 import tempfile
 import time
 from collections import defaultdict
+from typing import Any, TypeVar, cast
+from urllib.parse import quote, unquote_to_bytes
 
 from aiohttp import web
 
+from .._actors._actor import Actor
+from .._actors._class import ActorRef
 from .._mesh._local import serving_through
 from .._mesh._mesh import AgentMesh
 from .._network._connection import Frame
 from .._network._http import MESSAGE_BYTES_MAX
 from .._state import _volume
 from .._state._files import in_process
+from ._actor_calls import call_from_run
 from ._actors import FakeActor
 from ._api import add_routes, lacking
 from ._attempts import FakeAttempt
+from ._messages import DeadLetter
 from ._model import ChatRequest, FakeModel, MCPTools, Replies
 from ._pacing import Pacing
 from ._peer import Peer
@@ -30,12 +37,21 @@ from ._runs import Boundary, FakeRun, failure
 from ._store import FakeStore
 from ._volumes import FakeVolume
 
+S = TypeVar("S")
 _TICK_SECONDS = 0.005
 _QUIET_SECONDS = 0.02
+_SETTLE_SECONDS = 0.001
 _EXPIRED: dict[str, Frame] = {
     "sleep": {"value": None},
     "ask": failure("question_expired", "nobody answered"),
     "receive": failure("signal_timeout", "the signal did not come in time"),
+    "actor": {
+        "error": {
+            "code": "step_timeout",
+            "message": "the actor did not reply in time",
+            "details": {"outcome": "unknown"},
+        }
+    },
 }
 
 
@@ -51,11 +67,13 @@ class FakeNode:
     of their paragraphs.
 
     With `skip_sleeps`, the clock jumps to the end of the next `ctx.sleep` whenever all runs wait and no question is
-    open. Other timers need `advance`. Unlike a real node, it does not queue a session's runs, limit concurrency or
-    rates, or fire cron timers, and a run whose code has diverged fails instead of stalling. It checks only answers
-    against their JSON Schemas, and only for types, choices and required fields. Its sessions keep only the runs that
-    completed, and it never shortens a conversation. It refuses what operates runs: retries, bulk changes, versions,
-    schedules, bases, `on_busy`, `worker --check` and the methods for sessions.
+    open. It also jumps to an actor's next attempt if a caller waits for that. Other timers need `elapse` or `advance`.
+
+    Unlike a real node, it does not queue a session's runs, limit concurrency, rates or mailboxes, order messages by
+    priority, or fire cron timers, and a run whose code has diverged fails instead of stalling. It checks only answers
+    and methods' arguments against their JSON Schemas, and only for types, choices and required fields. Its sessions
+    keep only the runs that completed, and it never shortens a conversation. It refuses what operates runs: retries,
+    bulk changes, versions, schedules, bases, `on_busy`, `worker --check` and the methods for sessions.
     """
 
     def __init__(
@@ -80,6 +98,7 @@ class FakeNode:
         self.contracts: dict[str, Frame] = {}
         self.peers: list[Peer] = []
         self._patterns: dict[str, str] = {}
+        self._actor_contracts: dict[str, Frame] = {}
         self._offset = 0.0
         self._exits = contextlib.AsyncExitStack()
         self.runs: dict[str, FakeRun] = {}
@@ -97,6 +116,8 @@ class FakeNode:
         self.files: defaultdict[tuple[str, str | None], dict[str, bytes]] = defaultdict(dict)
         """The files below `/state`, by agent and session. The shared ones of runs without a session have no agent."""
         self.actors: dict[str, FakeActor] = {}
+        self.dead_letters: list[DeadLetter] = []
+        """The messages that have failed while nobody waited for them, in order."""
         self.frames: list[tuple[str, Frame]] = []
         """All frames so far, each with its sender: `worker` or `node`."""
         self.executed: list[tuple[str, str]] = []
@@ -150,6 +171,44 @@ class FakeNode:
         self._offset += seconds
         self.work()
 
+    async def settle(self, timeout: float = 60) -> None:
+        """Waits until actors and runs have done all that they can do without the clock or the test."""
+        deadline = time.monotonic() + timeout
+        while True:
+            self.work()
+            busy = [path for path, actor in self.actors.items() if actor.is_busy]
+            busy += [run.label for run in self.runs.values() if self._is_busy(run)]
+            if not busy:
+                return
+            if time.monotonic() > deadline:
+                raise AssertionError(f"still busy after {timeout:g} s: {', '.join(busy[:10])}")
+            await asyncio.sleep(_SETTLE_SECONDS)
+
+    async def elapse(self, seconds: float) -> None:
+        """Like `advance`, but stops at each timer, delayed message and retry on the way, and settles there.
+
+        await mesh.ask(Cart.at("ann").add("tea"))
+        await node.elapse(3600)  # The reminder has fired, and whatever it sent has been processed.
+        """
+        offset = self._offset + seconds
+        await self.settle()
+        while (due := self._next_due() - time.time()) <= offset:
+            self._offset = max(self._offset, due)
+            await self.settle()
+        self._offset = max(self._offset, offset)
+        await self.settle()
+
+    def crash_next_turn(self, actor: str | type[Actor[Any]], method: str | None = None) -> None:
+        """Crashes the actor's next turn, or the next of one method, after its code has run and before it commits.
+
+        The turn then runs again in a new activation, as it does after the death of a worker.
+        """
+        self._existing(actor).crashes.append(method)
+
+    def state(self, actor: type[Actor[S]]) -> S:
+        """What an actor has committed: `node.state(Account.at("ann")).balance`."""
+        return cast(S, ActorRef._class_of(cast(ActorRef, actor)).model.load(self._existing(actor).state))
+
     def crash(self) -> None:
         """Interrupts all runs that are executing, so that they are replayed."""
         for run in self.runs.values():
@@ -169,7 +228,8 @@ class FakeNode:
         return True
 
     def actor(self, path: str) -> FakeActor | None:
-        """The actor at a path; its `state` is what it has committed."""
+        """The actor at a path. Its `state` has the stored keys, which a test can assign before the first message."""
+        path = _canonical(path)
         for pattern, name in self._patterns.items():
             if path not in self.actors and re.fullmatch(pattern, path):
                 self.actors[path] = FakeActor(self, name, path)
@@ -193,6 +253,25 @@ class FakeNode:
         for actor in list(self.actors.values()):
             actor.work()
 
+    def _existing(self, path: object) -> FakeActor:
+        if (actor := self.actor(str(path))) is None:
+            raise ValueError(f"no actor has the path {path}")
+        return actor
+
+    def _call_actor(self, run: FakeRun, key: str) -> None:
+        call_from_run(self, run, key)
+
+    def _is_busy(self, run: FakeRun) -> bool:
+        can_begin = run.peer is not None or any(peer.serves(run.agent) for peer in self.peers)
+        return run.outcome is None and can_begin and not _only_waits(run)
+
+    def _next_due(self) -> float:
+        runs = [run for run in self.runs.values() if run.outcome is None]
+        times = [due for actor in self.actors.values() for due in actor.due_times()]
+        times += [due for run in runs for due, _ in run.timers()]
+        times += [due for run in runs for due in (run.delay_end, run.due) if due and due > self.now()]
+        return min(times, default=math.inf)
+
     def _place(self, run: FakeRun) -> None:
         peers = [peer for peer in self.peers if peer.serves(run.agent)]
         if run.code is not None:
@@ -211,9 +290,14 @@ class FakeNode:
         while True:
             await asyncio.sleep(_TICK_SECONDS)
             runs = [run for run in self.runs.values() if run.outcome is None]
+            # A jump of the clock would end these turns at their timeout.
+            is_quiet = not any(actor.is_busy and actor.rules.timeout < math.inf for actor in self.actors.values())
+            is_quiet = is_quiet and self._skips_sleeps and all(map(_only_waits, runs))
             if self.pacing is not None and self.pacing.held:
                 self.pacing.tick([run for run in runs if run.peer is not None])
-            elif self._skips_sleeps and all(map(_only_waits, runs)) and not any(run.questions() for run in runs):
+            elif is_quiet and any(actor.keeps_someone_waiting for actor in self.actors.values()):
+                self._offset += max(0, self._next_due() - self.now())
+            elif is_quiet and not any(run.questions() for run in runs):
                 sleeps = [due for run in runs for due, key in run.timers() if run.steps[key].frame["type"] == "sleep"]
                 timers = [due for run in runs for due, _ in run.timers()]
                 sleeps += [run.delay_end for run in runs if run.delay_end > self.now()]
@@ -253,8 +337,11 @@ class FakeNode:
         self.peers.append(peer)
         self.contracts.update({agent["name"]: agent for agent in hello.get("agents", ())})
         for actor in hello.get("actors", ()):
-            parts = ("[^/]+" if part.startswith("{") else re.escape(part) for part in actor["path"].split("/"))
+            parts = (
+                "[^/]+" if part.startswith("{") else re.escape(_canonical(part)) for part in actor["path"].split("/")
+            )
             self._patterns["/".join(parts)] = actor["name"]
+            self._actor_contracts[actor["name"]] = actor
         peer.send(
             {
                 "type": "welcome",
@@ -270,6 +357,7 @@ class FakeNode:
                     "flow_control",
                     "triggers",
                     "end_user",
+                    "actor_methods",
                 ],
             }
         )
@@ -281,6 +369,10 @@ class FakeNode:
             work.interrupt()
             if isinstance(work, FakeAttempt) and work.run.request.get("ephemeral"):
                 work.run.end(failure("agent_died", f"the worker of '{work.run.agent}' died"))
+
+
+def _canonical(path: str) -> str:
+    return "/".join(quote(unquote_to_bytes(segment), safe="") for segment in path.split("/"))
 
 
 def _only_waits(run: FakeRun) -> bool:

@@ -55,7 +55,7 @@ def version_of(contract: Frame) -> str | None:
 def differs(recorded: Frame, asked: Frame) -> bool:
     """Ignores the second part of a digest, which a real node compares only after a change of code."""
     digests = [frame.get("digest", "").partition(".")[0] for frame in (recorded, asked)]
-    names = ("type", "kind", "prompt", "agent", "pipeline", "query", "top_k", "filter")
+    names = ("type", "kind", "prompt", "agent", "pipeline", "query", "top_k", "filter", "path", "method", "args")
     return (digests[0] != digests[1] and "*" not in digests) or any(
         recorded.get(name) != asked.get(name) for name in names
     )

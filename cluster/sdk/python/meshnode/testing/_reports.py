@@ -68,6 +68,5 @@ class Reports:
 
 
 def _input(frame: Frame) -> Frame:
-    return {
-        name: frame[name] for name in ("agent", "input", "prompt", "messages", "pipeline", "query") if name in frame
-    }
+    names = ("agent", "input", "prompt", "messages", "pipeline", "query", "path", "method", "args")
+    return {name: frame[name] for name in names if name in frame}

@@ -89,6 +89,7 @@ class RunHost(Protocol):
 
     def now(self) -> float: ...
     def passes(self, boundary: Boundary) -> bool: ...
+    def _call_actor(self, run: FakeRun, key: str) -> None: ...
 
 
 def failure(code: str, message: str) -> Frame:
@@ -96,9 +97,11 @@ def failure(code: str, message: str) -> Frame:
 
 
 class FakeRun:
-    def __init__(self, node: RunHost, agent: str, request: Frame, parent: FakeRun | None = None, key: str = "") -> None:
+    def __init__(
+        self, node: RunHost, agent: str, request: Frame, parent: FakeRun | None = None, key: str = "", id: str = ""
+    ) -> None:
         self.node, self.agent, self.request, self.parent, self.key = node, agent, request, parent, key
-        self.id = uuid.uuid4().hex
+        self.id = id or uuid.uuid4().hex
         self.label: str = f"{parent.label} > {key}" if parent else agent
         if previous := node.runs.get(request.get("continued_from", "")):
             self.label = f"{previous.label}+"
@@ -192,6 +195,7 @@ class FakeRun:
             **{"user": self.request.get("user"), "stalled": None, "forked_from": None},
             "version": version_of(contract),
             "waiting_for": self._waiting_for(),
+            **({"actor": self.request["actor"]} if "actor" in self.request else {}),
             **({"continued_from": self.request["continued_from"]} if "continued_from" in self.request else {}),
             **({"continued_as": self.successor.id} if self.successor else {}),
             **({"latest": self.latest().id} if self.successor and "continued_from" not in self.request else {}),

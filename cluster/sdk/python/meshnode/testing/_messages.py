@@ -1,0 +1,85 @@
+"""The fake node's messages to actors, and what becomes of those that fail."""
+
+from __future__ import annotations
+
+import math
+import uuid
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+from .._errors import MeshError
+from .._network._connection import Frame
+
+_RETRY = {"attempts": 10, "first_ms": 100, "max_ms": 300_000}
+_TIMEOUT_MS = 30_000
+_RELEASED_DELIVERIES_MAX = 5
+
+
+@dataclass(eq=False)
+class Message:
+    kind: str
+    body: Any
+    fields: Frame = field(default_factory=dict)
+    """Further fields of its envelope, such as `sender` and `callback`."""
+    id: str = field(default_factory=lambda: uuid.uuid4().hex)
+    due: float = 0
+    expires: float = math.inf
+    on_end: Callable[[Frame], object] = lambda outcome: None
+    """Gets the outcome, which has a `reply`, or an `error` with its HTTP `status`."""
+    is_awaited: bool = False
+    """A client, a run or an untyped `ask` gets its error, so it does not become a dead letter."""
+    has_on_error: bool = False
+    is_ephemeral: bool = False
+    faults: int = 0
+    errors: int = 0
+    """The faults that were not crashes or timeouts."""
+
+    @property
+    def method(self) -> str | None:
+        call = self.fields.get("callback", self.body)
+        return call.get("$method") if isinstance(call, dict) else None
+
+
+@dataclass(frozen=True)
+class DeadLetter:
+    """A message that has failed while nobody waited for it."""
+
+    path: str
+    kind: str
+    """`tell`, `timer`, `reply` or `failure`."""
+    method: str | None
+    body: Any
+    error: MeshError
+
+
+class Rules:
+    """How an actor's contract treats failed turns."""
+
+    def __init__(self, contract: Frame) -> None:
+        self.is_typed = "methods" in contract or "retry" in contract
+        self.timeout: float = contract.get("timeout_ms", _TIMEOUT_MS if "methods" in contract else math.inf) / 1000
+        self._retry = _RETRY | contract.get("retry", {})
+
+    def pause(self, faults: int) -> float | None:
+        """The seconds until the next attempt, or None after the last."""
+        if not self.is_typed:
+            return 0 if faults < _RELEASED_DELIVERIES_MAX else None
+        if faults >= self._retry["attempts"]:
+            return None
+        return float(min(self._retry["first_ms"] * 3 ** (faults - 1), self._retry["max_ms"]) / 1000)
+
+
+def handler_failed(error: Frame) -> Frame:
+    """What the sender learns of an error that is not a refusal."""
+    details = {**(error.get("details") or {}), "code": error["code"]}
+    return {"code": "handler_failed", "message": error["message"], "details": details}
+
+
+def callback(request: Frame, outcome: Frame, sender: str) -> Message | None:
+    """The message for the `on_reply` or `on_error` of a send or a start, if it has the one for this outcome."""
+    error = outcome.get("error")
+    if (call := request.get("on_error" if error else "on_reply")) is None:
+        return None
+    fields = {"sender": sender, "callback": call}
+    return Message("failure", error, fields) if error else Message("reply", outcome.get("reply"), fields)
