@@ -7,7 +7,7 @@ from pathlib import Path
 from browser_support import BrowserCase, expect
 from sandbox_support import require_namespaces
 from scripted import Call, echo
-from template_support import NAMES, TEMPLATES
+from template_support import TEMPLATES, YAML_NAMES
 
 
 def serve_template_from_disk(route):
@@ -38,10 +38,10 @@ class BuilderTemplates(BrowserCase):
 
     def test_every_template_opens_without_an_error(self):
         links = self.visit("builder").locator("section", has_text="Templates").get_by_role("link")
-        expect(links).to_have_count(len(NAMES))
+        expect(links).to_have_count(len(YAML_NAMES))
         self.check_layout("builder-templates")
         offered = {link.get_attribute("href").partition("new=")[2]: link.inner_text() for link in links.all()}
-        self.assertEqual(sorted(offered), NAMES)
+        self.assertEqual(sorted(offered), YAML_NAMES)
         for name, title in offered.items():
             self.open(title)
             expect(self.page.get_by_label("About this template")).to_contain_text(f"--template {name}")

@@ -53,6 +53,8 @@ class Life(ProjectCase):
             self.succeed(self.mesh.command("deploy", project, environment=remote, timeout=2 * PATIENCE))
             shutil.rmtree(project)
         self.assertEqual(self.ask("order_status", {"order": 1042})["output"]["item"], "red helmet")
+        restocked = self.node.command("call", "/stock/tea", "--method", "restock", "--data", '{"count": 5}')
+        self.assertEqual(json.loads(self.succeed(restocked).stdout), 5)
         self.assertEqual(len(self.deploys()), len(NAMES))
 
     def test_a_pin_outlasts_a_deploy_and_a_fork_takes_the_new_version(self):

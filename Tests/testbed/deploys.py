@@ -34,6 +34,7 @@ TEMPLATES = {
         """meshnode run coder 'call run_code {"language": "shell", "code": "git grep --no-index total"}'""",
         "cart.py:def total",
     ),
+    "actors": ("""meshnode call /stock/tea --method restock --data '{"count": 5}'""", r"(?m)^5$"),
 }
 
 

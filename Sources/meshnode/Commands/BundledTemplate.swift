@@ -3,15 +3,16 @@ internal import CTemplates
 
 /// A project in cluster/templates, for `meshnode new project --template`.
 enum BundledTemplate: String, CaseIterable, ExpressibleByArgument {
-    case support, chat, batch, documents, analyst, coder
+    case support, chat, batch, documents, analyst, coder, actors
 
-    /// The directory with the files that every project gets.
+    /// The directory with the files that start a node for the tests. The tests of `actors` need no node.
     private static let common = "common"
 
     var files: [(name: String, text: String)] {
-        Self.embedded.compactMap { file -> (name: String, text: String)? in
+        let directories = self == .actors ? [self.rawValue] : [self.rawValue, Self.common]
+        return Self.embedded.compactMap { file -> (name: String, text: String)? in
             let parts = file.path.split(separator: "/", maxSplits: 1).map { String($0) }
-            guard parts.count == 2, parts[0] == self.rawValue || parts[0] == Self.common else { return nil }
+            guard parts.count == 2, directories.contains(parts[0]) else { return nil }
             return (name: parts[1], text: file.text)
         }
     }

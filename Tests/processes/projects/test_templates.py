@@ -1,4 +1,4 @@
-"""Each project of cluster/templates passes its own tests, which run it with `meshnode dev`."""
+"""Each project of cluster/templates passes its own tests, most of which run it with `meshnode dev`."""
 
 import os
 import re
@@ -26,9 +26,10 @@ BLOCK_MODEL = """\
 
 
 class Templates(MeshCase):
-    def check(self, name, change=lambda definition: definition):
+    def check(self, name, change=None):
         project = copy_template(name, self.mesh.folder / name)
-        (project / "agent.yaml").write_text(change((project / "agent.yaml").read_text()))
+        if change is not None:
+            (project / "agent.yaml").write_text(change((project / "agent.yaml").read_text()))
         environment = {**os.environ, "MESHNODE": str(self.mesh.binary), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
         environment |= {"HOME": str(self.mesh.folder), MARK: str(self.mesh.folder), "no_proxy": "*"}
         options = {"cwd": project, "env": environment, "capture_output": True, "text": True, "timeout": 5 * PATIENCE}
@@ -38,6 +39,9 @@ class Templates(MeshCase):
 
     def test_support(self):
         self.check("support")
+
+    def test_actors(self):
+        self.check("actors")
 
     def test_chat(self):
         self.check("chat")

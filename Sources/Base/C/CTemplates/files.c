@@ -3,7 +3,15 @@
 #include <string.h>
 #pragma clang diagnostic ignored "-Wc23-extensions"
 static const struct { const char *name; const unsigned char *text; } files[] = {
-{"analyst/.env", (const unsigned char[]){
+{"actors/.env", (const unsigned char[]){
+#embed "../../../../cluster/templates/actors/.env" suffix(,)
+0}}, {"actors/README.md", (const unsigned char[]){
+#embed "../../../../cluster/templates/actors/README.md" suffix(,)
+0}}, {"actors/store.py", (const unsigned char[]){
+#embed "../../../../cluster/templates/actors/store.py" suffix(,)
+0}}, {"actors/test_store.py", (const unsigned char[]){
+#embed "../../../../cluster/templates/actors/test_store.py" suffix(,)
+0}}, {"analyst/.env", (const unsigned char[]){
 #embed "../../../../cluster/templates/analyst/.env" suffix(,)
 0}}, {"analyst/README.md", (const unsigned char[]){
 #embed "../../../../cluster/templates/analyst/README.md" suffix(,)
