@@ -1,4 +1,4 @@
-"""The programs behind the actors of a chaos run (docs/guides/actors.md): the first part of its path says what an actor does."""
+"""The programs behind the actors of a chaos run (docs/reference/handlers.md): the first part of its path says what an actor does."""
 import json
 import os
 import sys

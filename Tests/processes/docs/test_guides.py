@@ -3,13 +3,21 @@
 import csv
 import json
 import re
+import subprocess
 
 from agent_support import AgentCase
 from conversation_support import StrictModel, text_of, tool_names
 from memory_support import embed
 from scripted import Call, echo
-from support import wait_until
+from support import PATIENCE, ROOT, wait_until
 from typed_support import guide, prints, shows, type_page
+from typescript_support import examples, install, needs_typescript, npm_archive, user_environment
+
+ACCOUNTS = [
+    prints("""meshnode call /accounts/ann --method credit --data '{"amount": 30}'""", "30"),
+    prints("""meshnode call /accounts/ann --method pay --data '{"to": "bob", "amount": 5}'""", "25"),
+    shows("meshnode state /accounts/bob", "5"),
+]
 
 
 class Guides(AgentCase):
@@ -69,11 +77,9 @@ class Guides(AgentCase):
         self.assertIn("It is lost.", (self.mesh.folder / "test_debugging/good.jsonl").read_text())
 
     def test_actors(self):
-        expected = [
-            shows("""meshnode call /carts/ann --data '{"add": "tea"}'""", '["tea"]'),
-            shows("""meshnode call /carts/ann --data '{"add": "rice"}'""", '["tea", "milk", "rice"]'),
-        ]
-        self.read(guide("actors.md"), expected=expected)
+        # The reader has `meshnode dev` do this.
+        self.read("```sh\nmeshnode worker accounts.py &\n```\n" + guide("actors.md"), expected=ACCOUNTS)
+        self.assertEqual(self.get("/v1/state/accounts/ann")["state"], {"balance": 40})
 
     def test_long_task(self):
         """The reports do not fit into the page's context window together."""
@@ -125,3 +131,19 @@ class Guides(AgentCase):
     def test_the_definitions_of_choosing_apply(self):
         definitions = "---\n".join(re.findall(r"(?s)```yaml\n(.*?)```", guide("choosing.md")))
         self.read(f"```yaml\n# all.yaml\n{definitions}```\n```sh\nmeshnode apply -f all.yaml\n```\n")
+
+
+@needs_typescript
+class ActorsInTypeScript(AgentCase):
+    """It has a node of its own, since the guide's actor has the same path in both languages."""
+
+    def test_the_account_compiles_and_answers_the_same_commands(self):
+        (project := self.mesh.folder / "project").mkdir()
+        (project / "package.json").write_text('{"type": "module"}')
+        (project / "accounts.ts").write_text(examples(ROOT / "docs/guides/actors.md")["accounts.ts"])
+        install(project, user_environment(self.mesh))
+        options = ["--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2023"]
+        command = [*npm_archive.TSC, *options, "accounts.ts", npm_archive.SDK / "types/node.d.ts"]
+        self.succeed(subprocess.run(command, cwd=project, capture_output=True, text=True, timeout=3 * PATIENCE))
+        start = f"```sh\nPATH={npm_archive.TOOLS}/bin:$PATH\nmeshnode worker accounts.ts &\n```\n"
+        type_page(self, start + guide("actors.md"), self.node, project, ACCOUNTS)

@@ -1,17 +1,13 @@
-import io
-import json
-import sys
-
-CART = [{"id": 1, "kind": "ask", "body": {"add": "jam"}, "state": ["tea"]}]
-DIGEST = [{"id": 1, "kind": "ask", "body": "a b"}, {"id": 2, "kind": "reply", "body": 2}]
-DIGEST.append({"id": 3, "kind": "timer", "state": 2})
-
-
-def before(block):
-    sys.stdin = io.StringIO("".join(json.dumps(each) + "\n" for each in (CART if "cart.py" in block else DIGEST)))
+from meshnode.testing import FakeNode
 
 
 async def check():
-    cart, asked, replied, fired = map(json.loads, printed().splitlines())
-    assert cart == {"id": 1, "reply": ["tea", "jam"], "state": ["tea", "jam"]}
-    assert (asked["send"][0]["body"], replied["state"], fired["send"][0]["body"]) == ("a b", 2, 2)
+    assert printed().splitlines() == ["30", "ann has paid", "ann has paid"], printed()
+    await mesh.call("bill", "eve")
+    assert await mesh.ask(eve.credit(1)) == 16
+    assert await mesh.call("teller", "Hello") == "re: Hello"
+
+    await mesh.close()
+    async with FakeNode(mesh) as node:
+        node.actor("/profiles/ann").state = {"name": "Ann Lee"}
+        assert await mesh.ask(Profile.at("ann").names()) == ["Ann", "Lee"]
