@@ -391,7 +391,7 @@ async def test_no_crash_loses_or_repeats_an_effect(mesh: AgentMesh) -> None:
 
 
 def key_without_step(keys: DerivedKeys, request: str, number: int) -> str:
-    return _derived_keys._digest(*keys._origin()[:2], request, str(number))
+    return _derived_keys.digest(*keys._origin()[:2], request, str(number))
 
 
 @pytest.mark.parametrize(
