@@ -1,6 +1,7 @@
 // The turns of an actor, frame by frame, without a node.
 
 import assert from "node:assert/strict";
+import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { Activation } from "../src/actors/activation.ts";
 import { watchEventLoop } from "../src/actors/blocking.ts";
@@ -8,7 +9,14 @@ import { checkCron } from "../src/actors/cron.ts";
 import type { ActorDefinition } from "../src/actors/definition.ts";
 import { Client, rawCall } from "../src/index.ts";
 import { digest } from "../src/worker/derived-keys.ts";
-import { type ActorContext, type ActorOptions, actor, MeshError, method } from "../src/worker/index.ts";
+import {
+  type ActorContext,
+  type ActorOptions,
+  actor,
+  MeshError,
+  method,
+  type StandardSchema,
+} from "../src/worker/index.ts";
 import { serviceOf } from "../src/worker/worker.ts";
 import { until } from "./helpers.ts";
 
@@ -120,6 +128,26 @@ test("a turn writes only what differs, and keeps unknown keys", async () => {
   assert.deepEqual([old.set, old.delete], [{ tags: [] }, ["note"]]);
 });
 
+test("actors do not share a library's default", async () => {
+  const shared = { items: [] as string[] };
+  const validate = (value: unknown) => ({ value: { cart: shared, ...(value as object) } });
+  const describe = () => ({ type: "object", properties: { cart: {} } });
+  const state: StandardSchema<object, { cart: typeof shared }> = {
+    "~standard": { version: 1, vendor: "test", validate, jsonSchema: { input: describe, output: describe } },
+  };
+  const add = method({ run: (_, ctx: ActorContext<{ cart: typeof shared }>) => ctx.state.cart.items.push("tea") });
+  const cart = actor({ path: "/carts/{user}", state, methods: { add } });
+  for (const _ of [1, 2]) assert.deepEqual((await activate(cart).call("add")).set, { cart: { items: ["tea"] } });
+});
+
+test("the client makes its errors with `sdkError`, so that none passes for a refusal", () => {
+  const source = `${import.meta.dirname}/../src`;
+  const files = readdirSync(`${source}/client`).map((name) => `client/${name}`);
+  for (const file of [...files, "values.ts", "files.ts", "worker/schema.ts"]) {
+    assert.doesNotMatch(readFileSync(`${source}/${file}`, "utf8"), /new MeshError\(/, file);
+  }
+});
+
 test("only the method's own MeshError is final, and no failed turn changes the state", async () => {
   const { act, logged } = activate(account, { balance: 3, tags: [] });
   const failure = async (body: typeof script) => {
@@ -139,6 +167,7 @@ test("only the method's own MeshError is final, and no failed turn changes the s
     [() => new Map(), "invalid_output", /the reply of act .* instance of Map/],
     [(ctx) => (ctx.state.balance = -1), "invalid_state", /\/balance: must be at least 0/],
     [(ctx) => Object.assign(ctx.state, { ballance: 1 }), "invalid_state", /unknown field 'ballance'/],
+    [() => void account.at("bob").act(), "handler_error", /the call act of \/accounts\/bob, but never sent it/],
     [() => client.actor(account, "bob").act(), "handler_error", /use ctx.send or ctx.start/],
     [() => client.tell(account.at("bob").act()), "handler_error", /use ctx.send or ctx.start/],
     [() => client.start("review", 1), "handler_error", /cannot run 'review' .* use ctx.send or ctx.start/],

@@ -32,10 +32,10 @@ interface TurnFrame {
 const CLEANUP_MS = 1000;
 const DETAILS_BYTES_MAX = 16 << 10;
 
-const running = new AsyncLocalStorage<{ turn: Turn; keys: DerivedKeys | undefined }>();
+const running = new AsyncLocalStorage<Turn>();
 currentTurn.find = () => {
-  const found = running.getStore();
-  return found?.turn.hasReturned === false ? { path: found.turn.path, keys: found.keys } : undefined;
+  const turn = running.getStore();
+  return turn?.hasReturned ? undefined : turn;
 };
 
 /** Carries an error that is final. */
@@ -81,20 +81,12 @@ export class Activation {
     if (state) this.#state.load(state);
     this.#controller = new AbortController();
     const { signal } = this.#controller;
-    const turn: Turn = {
-      definition,
-      path,
-      message,
-      signal,
-      send: [],
-      start: [],
-      timers: new Map(),
-      hasReturned: false,
-    };
     const keys = attempt === undefined ? undefined : new DerivedKeys(() => ["turn", path, message.id, attempt]);
+    const effects = { send: [], start: [], timers: new Map(), unsent: new Set<object>() };
+    const turn: Turn = { definition, path, message, signal, keys, ...effects, hasReturned: false };
     let fields: Fields;
     try {
-      fields = await running.run({ turn, keys }, () => this.#handle(turn));
+      fields = await running.run(turn, () => this.#handle(turn));
     } catch (error) {
       if (!(error instanceof Refusal || this.#isStopped)) {
         this.#link.log(
@@ -126,6 +118,8 @@ export class Activation {
       turn.hasReturned = true;
       noteEnd();
     }
+    const [unsent] = turn.unsent;
+    if (unsent) throw new TypeError(`${what} has made the call ${unsent}, but never sent it; pass it to ctx.send`);
     const output = await parse(handler.options.output, result, `the reply of ${what}`, "invalid_output");
     const reply = JSON.parse(encode(output, `the reply of ${what}`, "invalid_output"));
     const changes = await draft.changes(context.state);

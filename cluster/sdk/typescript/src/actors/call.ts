@@ -1,5 +1,6 @@
 // A call of an actor's method, as a value.
 
+import { currentTurn } from "../client/keys.ts";
 import { encode, isPlainObject } from "../values.ts";
 import type { Schema } from "../worker/schema.ts";
 import { canonicalPath } from "./paths.ts";
@@ -27,6 +28,7 @@ export class Call<Reply = unknown> {
     [this.path, this.method] = [path, method];
     if (method && !isPlainObject(args)) throw new TypeError(`${this} takes its arguments by name, in one object`);
     this.json = encode(args, `the input of ${this}`);
+    currentTurn.find?.()?.unsent.add(this);
   }
 
   /** The message's body. */

@@ -47,7 +47,8 @@ export class StoredState {
     const isOlder = version !== undefined && from !== version && !this.#newerVersions.includes(from);
     const stored = Object.fromEntries([...this.#stored].filter(([key]) => key !== VERSION));
     const base = isOlder && this.#stored.size > 0 ? await this.#migrated(stored, from) : stored;
-    const state = await schema.parseStored(base, what);
+    // A library may give every actor the same object as a default.
+    const state = copyOf(await schema.parseStored(base, what), what);
     const initial = this.#stored.size === 0 ? JSON.stringify(state) : undefined;
     const changes = async (left: unknown) => {
       const fields = copyOf(left, what);
@@ -77,7 +78,7 @@ export class StoredState {
   }
 }
 
-/** The method may still hold parts of the original. */
+/** Throws unless the state can be stored. */
 function copyOf(state: unknown, what: string): Values {
   if (!isPlainObject(state)) throw sdkError("invalid_state", `${what} must be a plain object`);
   if (VERSION in state) throw sdkError("invalid_state", `${what} has the key '${VERSION}', which is reserved`);

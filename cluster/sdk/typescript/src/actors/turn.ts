@@ -3,7 +3,7 @@
 import type { Agent } from "../agent-type.ts";
 import { fromActor, type MeshError, type WireError } from "../errors.ts";
 import { encode, exact } from "../values.ts";
-import { digest } from "../worker/derived-keys.ts";
+import { type DerivedKeys, digest } from "../worker/derived-keys.ts";
 import { checkOptions, text } from "../worker/options.ts";
 import { Call, checkCall } from "./call.ts";
 import type { ActorDefinition } from "./definition.ts";
@@ -28,6 +28,8 @@ export interface Turn {
   readonly send: object[];
   readonly start: object[];
   readonly timers: Map<string, { name: string; cancel?: true }>;
+  readonly keys: DerivedKeys | undefined;
+  readonly unsent: Set<object>;
   hasReturned: boolean;
 }
 
@@ -94,9 +96,9 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
    * ctx.send(account.at(to).credit({ amount }), { onError: ctx.me(account).refund({ amount }) });
    */
   send(call: Call, options: SendOptions = {}): void {
-    checkCall(call, "ctx.send");
     checkOptions(options, "onReply onError delayMs expiresMs", "ctx.send");
-    const { send } = this.#open("ctx.send");
+    const { send } = this.#open("ctx.send", call, options.onReply, options.onError);
+    checkCall(call, "ctx.send");
     checkRoom(send.length, 1023, "messages");
     const times = { after_ms: delay(options.delayMs, "delayMs"), expires_ms: delay(options.expiresMs, "expiresMs", 1) };
     send.push({ to: call.path, body: call.body, ...times, ...this.#callbacks(options) });
@@ -114,7 +116,7 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
     options: Callbacks & { session?: string } = {},
   ): string {
     checkOptions(options, "onReply onError session", "ctx.start");
-    const { start } = this.#open("ctx.start");
+    const { start } = this.#open("ctx.start", options.onReply, options.onError);
     checkRoom(start.length, 256, "runs to start");
     const name = text(typeof agent === "object" ? agent?.name : agent, "the agent or its name");
     const session = options.session === undefined ? undefined : text(options.session, "a session");
@@ -130,7 +132,7 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
    * ctx.setTimer("statement", ctx.me(account).statement(), { afterMs: 3_600_000, replace: false });
    */
   setTimer(name: string, call: Call, options: TimerOptions): void {
-    const timers = this.#timers(name, "ctx.setTimer");
+    const timers = this.#timers(name, "ctx.setTimer", call);
     const what = `the timer '${name}'`;
     const timer = { name, ...scheduleOf(options, what), body: this.#own(call, what) };
     const earlier = timers.get(name);
@@ -142,8 +144,8 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
     this.#timers(name, "ctx.cancelTimer").set(name, { name, cancel: true });
   }
 
-  #timers(name: string, what: string): Turn["timers"] {
-    const { timers } = this.#open(what);
+  #timers(name: string, what: string, call?: Call): Turn["timers"] {
+    const { timers } = this.#open(what, call);
     checkName(name, "the name of a timer", 128);
     if (!timers.has(name)) checkRoom(timers.size, 256, "timers to set or cancel");
     return timers;
@@ -163,7 +165,9 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
     return body;
   }
 
-  #open(what: string): Turn {
+  /** The turn, which has now got these calls. */
+  #open(what: string, ...calls: (Call | undefined)[]): Turn {
+    for (const call of calls) if (call) this.#turn.unsent.delete(call);
     if (!this.#turn.hasReturned) return this.#turn;
     throw new TypeError(`${what} comes after the method of ${this.path} has returned; await the code that calls it`);
   }

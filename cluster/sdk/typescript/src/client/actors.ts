@@ -43,11 +43,12 @@ export async function* watch<State>(transport: Transport, actor: Address<State>,
   const deadline = new Deadline(`the watch of ${address.path}`, options, Infinity);
   let latest: string | undefined;
   for await (const event of transport.events({ path: routeOf("watch", address.path) }, deadline)) {
-    const { name, id, state } = event as { name: string; id?: string; state?: Record<string, unknown> };
-    // A new connection begins with the current state.
-    if (name !== "state" || id === latest) continue;
-    latest = id;
-    yield await address.parseState(state ?? {});
+    const { name, state = {} } = event as { name: string; state?: Record<string, unknown> };
+    // A node repeats the state for a new connection, and after a turn that has only read it.
+    const text = JSON.stringify(state, (_, part) => (typeof part === "bigint" ? `${part}` : part));
+    if (name !== "state" || text === latest) continue;
+    latest = text;
+    yield await address.parseState(state);
   }
 }
 

@@ -25,9 +25,17 @@ interface KeySource {
   take(path: string, body: string, delay?: string): DerivedKey | undefined;
 }
 
+/** An actor's turn whose method has not returned. */
+interface CurrentTurn {
+  readonly path: string;
+  readonly keys: KeySource | undefined;
+  /** The calls that the method has made, and not yet given to its context. */
+  readonly unsent: Set<object>;
+}
+
 /** The worker sets these. The client also runs in browsers, so it cannot find the current step or turn itself. */
 export const currentStep: Partial<KeySource> = {};
-export const currentTurn: { find?: () => { path: string; keys: KeySource | undefined } | undefined } = {};
+export const currentTurn: { find?: () => CurrentTurn | undefined } = {};
 
 /** The key for a request without one, in a step or in an actor's turn. */
 export function derivedKey(path: string, body: string, delay?: string): DerivedKey | undefined {
