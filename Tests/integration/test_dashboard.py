@@ -97,8 +97,8 @@ class Pages(BrowserCase):
         self.flow([])
         key = {"name": "team", "role": "admin", "namespace": "a"}
         self.sign_in(self.request("POST", "/v1/apikeys", key, status=201)["key"])
-        pages = ["Agents", "Runs", "Inbox", "Sessions", "Builder", "Evaluate", "Documents", "Workers", "Schedules"]
-        expect(self.page.locator("nav a")).to_have_text([*pages, "Cost"])
+        pages = ["Agents", "Runs", "Inbox", "Sessions", "Actors", "Builder", "Evaluate", "Documents", "Workers"]
+        expect(self.page.locator("nav a")).to_have_text([*pages, "Schedules", "Cost"])
         expect(self.page.locator(".empty")).to_contain_text("No agents yet")
 
     def test_a_phone_reaches_the_other_pages_through_more(self):

@@ -5,6 +5,16 @@
 static const struct { const char *name; const unsigned char *text; } files[] = {
 {"actions.js", (const unsigned char[]){
 #embed "../../../../Sources/MeshGateway/Dashboard/Files/actions.js" suffix(,)
+0}}, {"actor-methods.js", (const unsigned char[]){
+#embed "../../../../Sources/MeshGateway/Dashboard/Files/actor-methods.js" suffix(,)
+0}}, {"actor-path.js", (const unsigned char[]){
+#embed "../../../../Sources/MeshGateway/Dashboard/Files/actor-path.js" suffix(,)
+0}}, {"actor-state.js", (const unsigned char[]){
+#embed "../../../../Sources/MeshGateway/Dashboard/Files/actor-state.js" suffix(,)
+0}}, {"actor.js", (const unsigned char[]){
+#embed "../../../../Sources/MeshGateway/Dashboard/Files/actor.js" suffix(,)
+0}}, {"actors.js", (const unsigned char[]){
+#embed "../../../../Sources/MeshGateway/Dashboard/Files/actors.js" suffix(,)
 0}}, {"agents.js", (const unsigned char[]){
 #embed "../../../../Sources/MeshGateway/Dashboard/Files/agents.js" suffix(,)
 0}}, {"api.js", (const unsigned char[]){

@@ -156,7 +156,14 @@ export async function listRuns({ after, steps, ...filter }, limit, signal) {
 export const hasEnded = (status) => ["completed", "failed", "canceled"].includes(status);
 
 /** Calls `receive(name, event)` for each event of a run, and resumes after a broken connection. */
-export async function follow(id, signal, receive, report) {
+export const follow = (id, signal, receive, report) => listen(url`/v1/runs/${id}/events`, signal, (fields) => {
+  const event = parse(fields.data);
+  receive(fields.event, event);
+  return event.run === id && hasEnded(fields.event);
+}, report);
+
+/** Calls `receive` with the fields of each event of a stream, until it returns true. Resumes after a broken connection. */
+export async function listen(path, signal, receive, report) {
   let cursor;
   while (!signal.aborted) {
     let pause = 1000;
@@ -164,7 +171,7 @@ export async function follow(id, signal, receive, report) {
     const deadline = () => setTimeout(() => connection.abort(), TIMEOUT_MS);
     let timer = deadline();
     try {
-      const response = await send(url`/v1/runs/${id}/events`, {
+      const response = await send(path, {
         signal: AbortSignal.any([signal, connection.signal]), headers: cursor && { "Last-Event-ID": cursor },
       });
       report(null);
@@ -172,10 +179,7 @@ export async function follow(id, signal, receive, report) {
         clearTimeout(timer);
         timer = deadline();
         cursor = fields.id ?? cursor;
-        if (!fields.data) continue;
-        const event = parse(fields.data);
-        receive(fields.event, event);
-        if (event.run === id && hasEnded(fields.event)) return;
+        if (fields.data && receive(fields)) return;
       }
     } catch (caught) {
       if (signal.aborted) return;

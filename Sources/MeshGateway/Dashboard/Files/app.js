@@ -1,6 +1,7 @@
 // Sign-in, navigation and routing. A page is a function of `{name, rest, query, caller, signal}` that returns its elements.
 // Its address is `#/SECTION/NAME/REST...?QUERY`, and `signal` aborts when the user leaves it.
 
+import { actorsPage } from "./actors.js";
 import { agentPage, agentsPage } from "./agents.js";
 import { absent, api, credentials, poll, url } from "./api.js";
 import { builderPage } from "./builder.js";
@@ -27,6 +28,7 @@ const SECTIONS = [
   { path: "runs", title: "Runs", list: runsPage, item: runPage, pinned: true },
   { path: "inbox", title: "Inbox", list: inboxPage, pinned: true },
   { path: "sessions", title: "Sessions", list: sessionsPage, item: sessionsPage },
+  { path: "actors", title: "Actors", list: actorsPage, item: actorsPage, roles: ["observer", "admin"] },
   { path: "builder", title: "Builder", list: builderPage, item: builderPage, startsGroup: true },
   { path: "evaluate", title: "Evaluate", list: evaluatePage, item: evaluatePage },
   { path: "documents", title: "Documents", list: documentsPage, item: documentsPage, roles: ["admin"] },

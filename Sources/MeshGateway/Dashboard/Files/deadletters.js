@@ -1,9 +1,10 @@
 // Messages that the mesh gave up on: list, read, replay and delete.
 
+import { actorLink } from "./actor-path.js";
 import { api, poll, url } from "./api.js";
 import { h, patch } from "./dom.js";
 import * as format from "./format.js";
-import { confirmed, empty, facts, heading, loading, notice, problemArea, time, toast, value } from "./widgets.js";
+import { confirmed, empty, facts, heading, incomplete, loading, problemArea, time, toast, value } from "./widgets.js";
 
 export function deadLettersPage({ query, signal }) {
   const [prefix, after] = [query.get("prefix") ?? "", query.get("after")];
@@ -16,7 +17,8 @@ export function deadLettersPage({ query, signal }) {
   async function act(action, letter) {
     if (action === "purge" && !await confirmed("Delete this dead letter?", `The message to ${letter.path} is lost for good.`, "Delete")) return;
     try {
-      const { done, absent } = await api(`/v1/deadletters/${action}`, { body: { ids: [letter.id] } });
+      const { done, absent, refused } = await api(`/v1/deadletters/${action}`, { body: { ids: [letter.id] } });
+      if (refused?.[letter.id]) throw { message: `${letter.id} was not replayed`, hint: refused[letter.id] };
       toast(done.length ? `${action === "purge" ? "Deleted" : "Replayed"} ${letter.id}`
         : absent.length ? `${letter.id} was already gone` : `The partition of ${letter.id} did not answer. Try again.`);
       reportAction(null);
@@ -42,19 +44,19 @@ export function deadLettersPage({ query, signal }) {
       h("strong.mono.clip", letter.path), h("span.muted.clip", letter.reason), h("span.number.muted", time(letter.at))),
     h("div.details.stack",
       facts([
+        ["Actor", actorLink(letter.path, !letter.path.startsWith("/meshnode/"))], ["Kind", letter.kind], ["Method", letter.method && h("code", letter.method)],
         ["Reason", h("span.prose", letter.reason)], ["Failed turns", String(letter.failures)], ["Sender", letter.sender],
         ["Id", h("code", letter.id)], ["Message id", h("code", letter.message_id)],
         ["Size", format.bytes(letter.bytes)],
         ["Body", h("pre.value", format.text(bodies.get(letter.id) ?? "Loading…"))],
       ]),
-      h("div.row", h("button.primary", { onclick: () => act("replay", letter) }, "Replay"),
+      letter.replayable === false && h("p.muted", "It cannot be replayed, since its sender has been told that it failed."),
+      h("div.row", letter.replayable !== false && h("button.primary", { onclick: () => act("replay", letter) }, "Replay"),
         h("button.danger", { onclick: () => act("purge", letter) }, "Delete"))));
 
   function render() {
-    const isPartial = page.missing.length > 0 || page.leaderless > 0;
     patch(list,
-      h("div.stack", isPartial && notice("warn", "This list may be incomplete", page.missing.length
-        ? `No answer from ${page.missing.join(", ")}.` : `No leader for ${format.counted(page.leaderless, "partition")}.`)),
+      incomplete(page),
       h("div.card", page.dead_letters.length ? page.dead_letters.map(item)
         : empty("deadletters", prefix ? "No dead letters under this path" : "No dead letters",
           "A message appears here when its actor has failed on it too often. You can then replay or delete it."),

@@ -1,6 +1,7 @@
 // One run, live: its questions, its flow, its steps, its files, and its input and output.
 
 import * as actions from "./actions.js";
+import { actorLink } from "./actor-path.js";
 import { absent, api, follow, hasEnded, listRuns, poll, remember, url, withQuery } from "./api.js";
 import { failedRows, saveResults } from "./batch.js";
 import { failedLink, progressCard } from "./children.js";
@@ -75,7 +76,7 @@ function stallNotice({ id, stalled, undoing, deploy }) {
   ]);
 }
 
-function provenance(run) {
+function provenance(run, caller) {
   const labels = labelPairs(run).map((pair) => h("a.tag", { href: url`#/runs?label=${pair}` }, format.clip(pair, 40)));
   const entries = [
     ["Version", run.version && link(url`#/runs?agent=${run.agent}&version=${run.version}`, run.version)],
@@ -83,6 +84,7 @@ function provenance(run) {
     ["Priority", run.priority],
     ["User", run.user && link(url`#/runs?user=${run.user}`, run.user)],
     ["Owner", run.owner && link(url`#/runs?owner=${run.owner}`, run.owner)],
+    ["Started by", run.actor && actorLink(run.actor, isAdmin(caller))],
     ["Sources", run.sources && sourceList(run.sources)],
     ["Fork of", run.forked_from && h("div.row", runLink(run.forked_from), link(url`#/runs/${run.forked_from}/compare/${run.id}`, "Show the differences"))],
     ["Waits behind", run.waiting_behind && h("div.row", run.waiting_behind.map(runLink))],
@@ -141,14 +143,14 @@ function summary(run, agent, act, caller, trace, stalledChild) {
   ];
 }
 
-const figures = (run) => [
+const figures = (run, caller) => [
   stats([
     ["Duration", format.elapsed(run.created, run.ended)],
     ["Tokens", format.tokens(run.usage), format.tokensInAndOut(run.usage)],
     ["Cost", format.cost(run.usage, run.unpriced)],
     ["Attempts", run.attempts],
   ]),
-  provenance(run),
+  provenance(run, caller),
 ];
 
 /** Offers the run's relatives first, and then the newest runs of its agent. */
@@ -211,7 +213,7 @@ export function runPage({ name: id, rest, query, caller, signal }) {
   };
   const records = new Records(trace);
   const views = new StepViews({
-    trace, records, signal, redraw: render,
+    trace, records, caller, signal, redraw: render,
     fork: (step) => mayChange(caller) && actions.canFork(run) && actions.canForkFrom(step) && (() => act.fork(step)),
     reveal: (step) => {
       list.changing(() => list.reveal(step))();
@@ -253,7 +255,7 @@ export function runPage({ name: id, rest, query, caller, signal }) {
     const [isTold, steps, page] = [isStory(), trace.steps(id), trace.pageOf(id)];
     transcript.element.hidden = !isTold;
     story.classList.toggle("has-transcript", isTold);
-    patch(top, summary(run, agent, act, caller, trace, !run.ended && stalledChild || null), !isTold && figures(run));
+    patch(top, summary(run, agent, act, caller, trace, !run.ended && stalledChild || null), !isTold && figures(run, caller));
     showQuestions(questions, run);
     if (isTold) transcript.render(run);
     patch(body,
@@ -262,7 +264,7 @@ export function runPage({ name: id, rest, query, caller, signal }) {
       h("div.stack", networkCard(trace, run, views.reveal)),
       page && pager(page, turn),
       !isTold && card("Steps", waterfall.render(run)));
-    patch(aboveFiles, isTold && [figures(run), contextCard(steps)]);
+    patch(aboveFiles, isTold && [figures(run, caller), contextCard(steps)]);
     patch(belowFiles, isTold && callsCard(steps));
     showFiles(run);
     patch(bottom, run.error?.details?.traceback && card("Traceback", traceback(run.error.details.traceback)));

@@ -1,6 +1,8 @@
 // What went into a step, and what came out.
 
+import { actorLink } from "./actor-path.js";
 import { absent, api, url } from "./api.js";
+import { isAdmin } from "./controls.js";
 import { patches } from "./diff.js";
 import { h } from "./dom.js";
 import { download } from "./download.js";
@@ -100,7 +102,7 @@ export class StepViews {
   #isRaw = false;
 
   /** `fork(step)` returns what the button does, or nothing if the step cannot be forked from. `reveal(step)` opens another step. */
-  constructor({ trace, records, redraw, fork, reveal, signal }) { Object.assign(this, { trace, records, redraw, fork, reveal, signal }); }
+  constructor({ trace, records, caller, redraw, fork, reveal, signal }) { Object.assign(this, { trace, records, caller, redraw, fork, reveal, signal }); }
 
   #load(step) {
     const key = `${step.run}/${step.key}`;
@@ -121,11 +123,14 @@ export class StepViews {
     const streamed = this.trace.text(step.run, step.key);
     const missing = (what) => nothing(detail.recorded === false ? "Not recorded." : step.ended ? `No ${what}.` : "Not yet.");
     const show = (data, readable) => (this.#isRaw ? raw(data) : readable(data));
-    const [inputTitle, outputTitle] = { model: ["Prompt", "Answer"], tool: ["Arguments", "Result"], guardrail: ["Input", "Decision"] }[step.kind]
+    const [inputTitle, outputTitle] = { model: ["Prompt", "Answer"], tool: ["Arguments", "Result"], actor: ["Arguments", "Reply"], guardrail: ["Input", "Decision"] }[step.kind]
       ?? ["Input", "Output"];
-    const input = detail.input ?? this.records.input(step) ?? this.trace.runs.get(step.child)?.input;
+    const recorded = detail.input ?? this.records.input(step) ?? this.trace.runs.get(step.child)?.input;
+    const call = step.kind === "actor" && typeof recorded?.path === "string" && recorded;
+    const input = call && !this.#isRaw ? call.args : recorded;
     const prompt = !this.#isRaw && step.kind === "question" && input?.prompt;
     return [
+      call && facts([["Actor", actorLink(call.path, isAdmin(this.caller))], ["Method", call.method && h("code", String(call.method))]]),
       h("div.halves",
         prompt ? section("Question", readablePrompt(prompt)) : (input != null || step.kind !== "guardrail") && section(inputTitle, input == null ? missing("input") : show(input, step.kind === "model" ? readableRequest : readableArguments)),
         section(outputTitle, detail.output != null ? show(detail.output, () => readableOutput(detail))

@@ -7,6 +7,7 @@ import * as format from "./format.js";
 const ICONS = {
   mesh: "M12 3a2.5 2.5 0 1 0 .01 0M5 16a2.5 2.5 0 1 0 .01 0M19 16a2.5 2.5 0 1 0 .01 0M10.7 7.8 6.2 16.2M13.3 7.8l4.5 8.4M7.5 18.5h9",
   agents: "M7 8h10a3 3 0 0 1 3 3v6a3 3 0 0 1-3 3H7a3 3 0 0 1-3-3v-6a3 3 0 0 1 3-3M12 8V4M9 13v2M15 13v2",
+  actors: "M12 3l8 4.5v9L12 21l-8-4.5v-9zM12 9.5a2.5 2.5 0 1 0 .01 0",
   runs: "M3 6h9M7 12h10M13 18h8",
   inbox: "M3 13l3-8h12l3 8v6H3zM3 13h5l1.5 3h5l1.5-3h5",
   deadletters: "M13 19H3V5h18v7M3 6l9 7 9-7M17 16l4 4M21 16l-4 4",
@@ -29,10 +30,10 @@ const ICONS = {
 };
 
 const TONES = {
-  good: ["alive", "healthy", "ready", "completed"],
+  good: ["alive", "healthy", "ready", "completed", "active"],
   busy: ["running", "starting", "joining"],
   warn: ["suspect", "degraded", "input_required", "waiting", "draining", "undoing", "warned", "timed out", "interrupted"],
-  bad: ["dead", "failed", "unplaceable", "unreachable", "stalled"],
+  bad: ["dead", "failed", "unplaceable", "unreachable", "stalled", "stuck"],
 };
 
 export const tone = (state) => Object.keys(TONES).find((name) => TONES[name].includes(state)) ?? "idle";
@@ -60,6 +61,11 @@ export const empty = (symbol, title, advice, command) =>
   h("div.empty", icon(symbol), h("h3", title), h("p", advice), command && h("code", command));
 export const notice = (kind, title, detail) =>
   h("div.notice", { class: kind, role: "alert" }, icon("alert"), h("div", h("strong", title), detail && h("p", detail)));
+
+/** A place for the warning about a list to which some nodes or partitions have not contributed. */
+export const incomplete = ({ missing, leaderless }) => h("div.stack", (missing.length > 0 || leaderless > 0)
+  && notice("warn", "This list may be incomplete",
+    missing.length ? `No answer from ${missing.join(", ")}.` : `No leader for ${format.counted(leaderless, "partition")}.`));
 
 export function problem(error) {
   if (!error) return null;
