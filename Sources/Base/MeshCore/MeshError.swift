@@ -25,6 +25,8 @@ public struct MeshError: Error, Hashable, Sendable {
     public var accepted: Accepted
     /// When a retry makes sense, for `overloaded` and `unavailable`.
     public var retryAfter: Duration?
+    /// Only of an error that a handler has answered.
+    public var cause: HandlerCause?
 
     public init(
         _ code: Code, _ message: String, hint: String = "", accepted: Accepted = .no, retryAfter: Duration? = nil

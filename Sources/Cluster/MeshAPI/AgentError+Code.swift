@@ -78,6 +78,7 @@ extension AgentError {
         case questionExpired = "question_expired"
         case quorumFailed = "quorum_failed"
         case rateLimited = "rate_limited"
+        case unknownMethod = "unknown_method"
         case rejected
         /// A stored secret is missing, unreadable or bound to other hosts, so nothing was sent.
         case secretUnavailable = "secret_unavailable"

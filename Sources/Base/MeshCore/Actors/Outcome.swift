@@ -5,6 +5,7 @@ public enum Outcome: Hashable, Sendable {
 }
 
 // On the wire and on disk: kind, then the reply, or code, message, hint, accepted, retry-after in milliseconds.
+// An error of the kind 3 continues with its cause.
 extension Outcome {
     package static let textBytesMax = 4096
 
@@ -14,30 +15,33 @@ extension Outcome {
             writer.write(1 as UInt8)
             writer.write(bytes: body)
         case .failed(let error):
-            writer.write(2 as UInt8)
+            writer.write((error.cause == nil ? 2 : 3) as UInt8)
             writer.write(shortText: error.code.rawValue)
             writer.write(text: clipped(error.message, toBytes: Self.textBytesMax))
             writer.write(text: clipped(error.hint, toBytes: Self.textBytesMax))
             writer.write(shortText: error.accepted.rawValue)
             writer.write(UInt32(clamping: (error.retryAfter?.nanoseconds ?? 0) / 1_000_000))
+            error.cause?.write(to: &writer)
         }
     }
 
     public static func read(from reader: inout WireReader) throws(WireError) -> Outcome {
         let start = reader.offset
-        switch try reader.read(UInt8.self) {
+        let kind = try reader.read(UInt8.self)
+        switch kind {
         case 1: return .reply(try reader.bytes(limit: Message.bodyBytesMax))
-        case 2:
+        case 2, 3:
             // A newer node may know codes that this one does not: the error still reaches the caller.
             let code = MeshError.Code(rawValue: try reader.shortText()) ?? .internalError
             let message = try reader.text(limit: Self.textBytesMax)
             let hint = try reader.text(limit: Self.textBytesMax)
             let accepted = MeshError.Accepted(rawValue: try reader.shortText()) ?? .unknown
             let retry = try reader.read(UInt32.self)
-            return .failed(
-                MeshError(
-                    code, message, hint: hint, accepted: accepted,
-                    retryAfter: retry == 0 ? nil : .milliseconds(Int64(retry))))
+            var error = MeshError(
+                code, message, hint: hint, accepted: accepted,
+                retryAfter: retry == 0 ? nil : .milliseconds(Int64(retry)))
+            if kind == 3 { error.cause = try HandlerCause.read(from: &reader) }
+            return .failed(error)
         default: throw WireError(.unknownKind, at: start)
         }
     }

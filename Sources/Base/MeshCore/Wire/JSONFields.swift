@@ -50,11 +50,11 @@ public struct JSONFields {
         return number
     }
 
-    /// False if it is not there.
-    public mutating func flag(_ key: String) throws(Mistake) -> Bool {
+    public mutating func flag(_ key: String, default absent: Bool = false) throws(Mistake) -> Bool {
         switch self.value(key).map({ String(decoding: $0, as: UTF8.self) }) {
         case "true": return true
-        case "false", nil: return false
+        case "false": return false
+        case nil: return absent
         default: throw self.mistake(key, "true or false")
         }
     }

@@ -41,6 +41,8 @@ public enum TurnFailure: Error, Hashable, Sendable {
     case crashed(String, as: FailureType = .crashed)
     /// The handler had ended before it was given the message, which is not the message's fault.
     case gone(String)
+    /// The turn was cut off, and nothing shows that its message is to blame. It runs again, and is not charged.
+    case interrupted
 }
 
 /// A handler could not be started: messages wait and the start is tried again.

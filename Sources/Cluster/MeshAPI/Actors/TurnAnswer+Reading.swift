@@ -1,5 +1,5 @@
 public import MeshCore
-internal import MeshMailboxes
+package import MeshMailboxes
 
 // What a turn shall send and which timers it sets, as JSON (docs/guides/actors.md, docs/reference/http.md).
 
@@ -21,6 +21,10 @@ extension TurnAnswer.Sending {
         }
         self.start = try fields.when()
         self.life = try fields.number("expires_ms", in: 1...TurnAnswer.waits.upperBound)
+        self.callbacks = try fields.callbacks(of: name)
+        guard self.callbacks == nil || !self.asks && self.reference.isEmpty else {
+            throw JSONFields.Mistake("\(name) has a callback, so it cannot have ask or ref")
+        }
         try fields.end()
     }
 }
@@ -41,6 +45,7 @@ extension TurnAnswer.Timer {
                 throw JSONFields.Mistake("\(name) needs one of after_ms, at_ms, every_ms, cron and cancel")
             }
             self.init(timer, rhythm, body)
+            self.replaces = try fields.flag("replace", default: true)
         }
         try fields.end()
     }
@@ -52,6 +57,15 @@ extension JSONFields {
             throw Mistake("\(name) has no '\(key)'")
         }
         do { return try ActorPath(text) } catch { throw Mistake("\(key) of \(name): \(error)") }
+    }
+
+    /// `on_reply` and `on_error`. Nil if it has neither.
+    package mutating func callbacks(of name: String) throws(Mistake) -> Callbacks? {
+        let (onReply, onError) = (self.value("on_reply"), self.value("on_error"))
+        guard max(onReply?.count ?? 0, onError?.count ?? 0) <= Callbacks.bytesMax else {
+            throw Mistake("a callback of \(name) has more than \(Callbacks.bytesMax) bytes")
+        }
+        return onReply == nil && onError == nil ? nil : Callbacks(onReply: onReply, onError: onError)
     }
 
     /// Nil if it says nothing; if it says several things the others are left, and with them a mistake.

@@ -23,10 +23,22 @@ public struct TurnAnswer: Hashable, Sendable {
         public var start: When?
         /// In milliseconds from the turn: it is not run if its turn has not begun by then.
         public var life: UInt64?
+        /// In place of `asks` and `reference`.
+        public var callbacks: Callbacks?
+        /// In place of the trace of the turn's message.
+        public var trace: String?
+        /// Set if this message returns an outcome. `body` is then the callback.
+        fileprivate var outcome: Outcome?
 
         public init(to path: ActorPath, _ body: [UInt8]) {
             self.path = path
             self.body = body
+        }
+
+        /// Returns an outcome to a callback of the actor at `path`. The reply must fit into a message.
+        public init(callback: [UInt8], outcome: Outcome, to path: ActorPath) {
+            self.init(to: path, callback)
+            self.outcome = outcome
         }
     }
 
@@ -42,6 +54,8 @@ public struct TurnAnswer: Hashable, Sendable {
         public var name: String
         public var rhythm: Rhythm
         public var body: [UInt8]
+        /// If false, a timer of this name that is set stays as it is.
+        public var replaces = true
 
         public init(_ name: String, _ rhythm: Rhythm, _ body: [UInt8] = []) {
             self.name = name
@@ -99,11 +113,17 @@ extension TurnAnswer.When {
 
 extension TurnAnswer.Sending {
     fileprivate func letter(at wall: UInt64, trace: String, using random: inout some RandomNumberGenerator) -> Letter {
+        let trace = self.trace ?? trace
+        if let outcome = self.outcome {
+            return Letter(
+                self.path, Envelope(callback: self.body, outcome: outcome, id: MessageID(using: &random), trace: trace))
+        }
         let start = self.start?.wall(at: wall)
         let deadline = self.life.map { added(wall, $0) } ?? (self.asks ? added(start ?? wall, TurnAnswer.askLife) : nil)
         let message = Message(id: MessageID(using: &random), body: self.body, deadline: deadline)
-        let envelope = Envelope(
-            message, kind: self.asks ? .ask : .tell, priority: self.priority, reference: self.reference, trace: trace)
+        let kind: Envelope.Kind = self.asks || self.callbacks?.onReply != nil ? .ask : .tell
+        var envelope = Envelope(message, kind: kind, priority: self.priority, reference: self.reference, trace: trace)
+        envelope.callbacks = self.callbacks
         return Letter(self.path, envelope, notBefore: start)
     }
 }
@@ -113,14 +133,19 @@ extension TurnAnswer.Timer {
         let schedule: Schedule
         switch self.rhythm {
         case .never: return .cancel(name: self.name)
-        case .once(let when):
-            return .set(name: self.name, due: when.wall(at: wall), schedule: "", body: self.body)
+        case .once(let when): return self.setting(due: when.wall(at: wall), schedule: "")
         case .every(let interval): schedule = .every(milliseconds: interval, anchor: added(wall, interval))
         case .cron(let cron): schedule = .cron(cron, .utc)
         }
         // None comes for a date that no year has, which is not a schedule.
         guard let due = schedule.next(after: wall) else { return .cancel(name: self.name) }
-        return .set(name: self.name, due: due, schedule: schedule.text, body: self.body)
+        return self.setting(due: due, schedule: schedule.text)
+    }
+
+    private func setting(due: UInt64, schedule: String) -> TimerChange {
+        self.replaces
+            ? .set(name: self.name, due: due, schedule: schedule, body: self.body)
+            : .setIfAbsent(name: self.name, due: due, schedule: schedule, body: self.body)
     }
 }
 

@@ -75,7 +75,7 @@ extension TurnResult {
         else { return false }
         var bytes = self.reply.count
         for change in self.changes { bytes += change.key.count + (change.value?.count ?? 0) }
-        for letter in self.letters { bytes += letter.envelope.message.byteCount }
+        for letter in self.letters { bytes += letter.envelope.byteCount }
         for timer in self.timers { bytes += timer.bodyByteCount }
         for event in self.events { bytes += event.count }
         guard bytes <= Self.frameBytesMax else { return false }

@@ -117,6 +117,12 @@ public struct TurnResult: Hashable, Sendable {
         self.events = events
     }
 
+    /// Only nodes with `MeshVersion.reliableActors` can read it.
+    public var needsReliableActors: Bool {
+        self.letters.contains { $0.envelope.callbacks != nil }
+            || self.timers.contains { if case .setIfAbsent = $0 { true } else { false } }
+    }
+
     /// Nobody but the requester can tell that the turn was ever run.
     var isReadOnly: Bool {
         self.changes.isEmpty && self.letters.isEmpty && self.timers.isEmpty && self.events.isEmpty

@@ -22,9 +22,11 @@ enum LeadWork: Sendable {
         case .enqueue(let arrival, _): arrival.byteCount + 128
         case .turn(let turn): turn.byteCount
         case .delivery(let delivery, _):
-            delivery.delivery.letters.reduce(64) { $0 + $1.envelope.message.byteCount + 128 }
+            delivery.delivery.letters.reduce(64) { $0 + $1.envelope.byteCount + 128 }
         case .erasure(let turn): turn.changes.reduce(1_024) { $0 + $1.key.count + 16 }
-        case .grant, .failure, .release, .acknowledge, .session, .timer, .deadLetters: 512
+        case .failure(let failure, let message):
+            512 + 2 * (failure.error.cause?.details.utf8.count ?? 0) + (message.envelope.callbacks?.onError?.count ?? 0)
+        case .grant, .release, .acknowledge, .session, .timer, .deadLetters: 512
         }
     }
 
@@ -63,7 +65,7 @@ struct PendingTurn: Sendable {
     var byteCount: Int {
         var bytes = 512
         for change in self.turn.changes { bytes += change.key.count + (change.value?.count ?? 0) + 16 }
-        for letter in self.turn.outbox { bytes += letter.letter.envelope.message.byteCount + 128 }
+        for letter in self.turn.outbox { bytes += letter.letter.envelope.byteCount + 128 }
         for timer in self.turn.timers { bytes += timer.bodyByteCount + 64 }
         for event in self.turn.events { bytes += event.count + 8 }
         if case .arrival(let arrival) = self.source { bytes += arrival.byteCount + 128 }

@@ -193,7 +193,7 @@ extension PartitionLead {
         case .exhausted(let offset):
             self.slots[path]?.phase = .live(activation)
             self.end(path, into: &effects)
-            self.buryPoison(offset, at: path)
+            self.buryPoison(offset, at: path, over: state)
         }
     }
 

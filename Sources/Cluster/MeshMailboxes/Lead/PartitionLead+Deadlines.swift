@@ -6,9 +6,10 @@ internal import MeshRaft
 extension PartitionLead {
     /// Drops the expired messages at the head, and returns the next message.
     mutating func dropExpired(
-        at path: ActorPath, _ slot: LeadSlot, _ record: ActorRecord?, in context: LeadContext,
+        at path: ActorPath, _ slot: LeadSlot, over state: PartitionState, in context: LeadContext,
         into effects: inout Effects
     ) -> MailboxOffset? {
+        let record = state.actor(path)
         while let arrival = slot.ephemerals.first, arrival.letter.envelope.message.isExpired(at: context.wall) {
             _ = slot.ephemerals.popFirst()
             self.intake.leaveSlot(arrival, isEphemeral: true)
@@ -23,6 +24,11 @@ extension PartitionLead {
             guard let message = slot.tail.body(of: next), message.envelope.message.isExpired(at: context.wall) else {
                 return next
             }
+            if slot.kind.retry.isTransactional, !message.envelope.isErrorHeard {
+                let error = self.expired(path, accepted: .yes)
+                guard self.bury(message, of: path, error, over: state, at: context.now) else { return next }
+                continue
+            }
             let wasTried = self.mayHaveActed(message, at: path, slot, record)
             let keepsKey = wasTried && message.envelope.message.idempotency != nil
             let error = keepsKey ? self.expiredForGood(path) : self.expired(path, accepted: .yes)
@@ -35,7 +41,7 @@ extension PartitionLead {
     private func mayHaveActed(
         _ message: MailboxTail.Waiting, at path: ActorPath, _ slot: LeadSlot, _ record: ActorRecord?
     ) -> Bool {
-        guard !slot.kind.isInline, !message.isFresh else { return false }
+        guard !slot.kind.isInline, !slot.kind.retry.isTransactional, !message.isFresh else { return false }
         if record?.trial(of: message.offset) != nil { return true }
         return self.recovering?.isInherited == true || self.inheritedOrphans.contains(path)
             || slot.begun.contains(message.offset)

@@ -45,9 +45,9 @@ extension PartitionLead {
         if case .placing(let id, let until) = slot.phase, until <= context.now {
             return self.notPlaced(path, id, at: context.now)
         }
-        let record = state.actor(path)
-        let next = self.dropExpired(at: path, slot, record, in: context, into: &effects)
+        let next = self.dropExpired(at: path, slot, over: state, in: context, into: &effects)
         guard next != nil || !slot.arrivals.isEmpty || !slot.ephemerals.isEmpty else {
+            if case .live = slot.phase { slot.obstacle = nil }
             return self.rest(path, at: context.now, into: &effects)
         }
         if let next, slot.tail.body(of: next) == nil {
@@ -120,6 +120,8 @@ extension PartitionLead {
         // Until its grant is applied nobody knows the token.
         if case .riding = activation.standing { return }
         guard let source = self.source(of: slot, next, state.actor(path)) else { return }
+        // An earlier turn may take this tick back.
+        if source.envelope.kind == .timer, slot.unapplied > 0, self.tracksTicks(of: slot.kind) { return }
         if self.needsCommittedGrant(source, slot.kind), !self.isGranted(activation) {
             // Turns that were run before it was known have to be applied first.
             guard activation.turns == 0 else { return }

@@ -8,6 +8,7 @@ extension PartitionLead {
         over state: PartitionState, in context: LeadContext, into effects: inout Effects
     ) {
         guard let slot = self.slots[path] else { return }
+        if failure == .postponed { return self.postpone(source, at: path, error, at: context.now, into: &effects) }
         slot.failures += 1
         if case .ephemeral(let arrival) = source {
             self.noteIfUnheard(error, about: source, at: path, into: &effects)
@@ -18,8 +19,13 @@ extension PartitionLead {
         var error = error
         error.accepted = .yes
         let attempt = self.attempts(of: source, at: path, over: state) + 1
+        if slot.kind.retry.isTransactional, case .waiting(let message) = source {
+            slot.failures = 0
+            return self.failedTransaction(
+                failure, error, message, attempt: attempt, at: path, over: state, in: context, into: &effects)
+        }
         switch slot.kind.retry.decide(failure, attempt: attempt, series: slot.failures, random: &self.random) {
-        case .answer where source.envelope.kind != .ask && !slot.kind.isSystem:
+        case .answer where !source.envelope.isErrorHeard && !slot.kind.isSystem:
             // The handler works, so the actor neither pauses nor backs off.
             slot.failures = 0
             let disposition: Failure.Disposition = self.kinds.usesReliableActors ? .unheardError : .deadLetter
@@ -34,10 +40,7 @@ extension PartitionLead {
             let isError = !failure.endsActivation && self.kinds.usesReliableActors
             self.fail(source, at: path, error, .retry(after: wait, isError: isError), pause: pause, at: context.now)
         case .deadLetter(let pause):
-            let told = MeshError(
-                .handlerFailed, error.message,
-                hint: "it was tried \(attempt) times and is a dead letter now; 'meshnode logs --all' may say why",
-                accepted: .yes)
+            let told = error.afterLastAttempt("it was tried \(attempt) times and is a dead letter now")
             self.fail(source, at: path, told, .deadLetter, pause: pause, at: context.now)
         }
     }
@@ -45,7 +48,7 @@ extension PartitionLead {
     private func noteIfUnheard(
         _ error: MeshError, about source: TurnSource, at path: ActorPath, into effects: inout Effects
     ) {
-        guard source.envelope.kind != .ask else { return }
+        guard !source.envelope.isErrorHeard else { return }
         effects.put(.noted(.unheardError(path, source.envelope.message.id, reason: error.message, isDeadLetter: false)))
     }
 
@@ -54,7 +57,7 @@ extension PartitionLead {
         return Int(state.actor(path)?.trial(of: message.offset)?.failures ?? 0)
     }
 
-    private mutating func fail(
+    mutating func fail(
         _ source: TurnSource, at path: ActorPath, _ error: MeshError, _ disposition: Failure.Disposition,
         pause: Duration, isUnheardError: Bool = false, at now: Instant
     ) {
@@ -91,14 +94,32 @@ extension PartitionLead {
     }
 
     /// Three grants and no turn: a message that kills its hosts must not take the mesh with it.
-    mutating func buryPoison(_ offset: MailboxOffset, at path: ActorPath) {
-        guard let message = self.slots[path]?.tail.body(of: offset) else { return }
-        let error = MeshError(
+    mutating func buryPoison(_ offset: MailboxOffset, at path: ActorPath, over state: PartitionState) {
+        guard let slot = self.slots[path], let message = slot.tail.body(of: offset) else { return }
+        var error = MeshError(
             .handlerFailed,
             "the message was given to \(RetryPolicy.grantsWithoutTurnMax) activations of \(path), none of which came to the "
                 + "end of its turn",
             hint: "it is a dead letter now: look at what it does to its host before replaying it", accepted: .yes)
-        self.giveUp(message, of: path, error, .deadLetter)
+        guard slot.kind.retry.isTransactional, message.envelope.isAwaited else {
+            self.bury(message, of: path, error, over: state, at: self.appliedAt)
+            return
+        }
+        error.hint = "it has changed nothing; look at what it does to its host before sending it again"
+        self.giveUp(message, of: path, error, .expired(wasTried: false))
+    }
+
+    /// Makes a waiting message a dead letter, and tells its sender. Returns false, and pauses the actor, if the letter
+    /// must be kept and there is no room.
+    @discardableResult
+    mutating func bury(
+        _ message: MailboxTail.Waiting, of path: ActorPath, _ error: MeshError, over state: PartitionState,
+        at now: Instant
+    ) -> Bool {
+        let isKept = self.slots[path]?.kind.retry.isTransactional == true
+        guard !isKept || self.hasRoomForDeadLetter(of: path, over: state, at: now) else { return false }
+        self.giveUp(message, of: path, error, isKept ? .keptDeadLetter : .deadLetter)
+        return true
     }
 
     /// The command of a failure; its sender, if it is an actor, is told by a message.
@@ -117,7 +138,7 @@ extension PartitionLead {
         return Failure(
             path: failure.path, token: token,
             consumption: message.consumption(isEnd ? message.envelope.recorded(outcome) : nil),
-            reason: failure.error.message, disposition: failure.disposition,
+            reason: failure.error.reason, disposition: failure.disposition,
             outbox: letter.map { [OutgoingLetter(to: self.placement.partition(of: $0.path), $0)] } ?? [])
     }
 
@@ -157,14 +178,30 @@ extension PartitionLead {
             self.tally.deadLetters += 1
             self.tally.deadLettersDropped += UInt64(dropped.count)
             self.tally.ended(.failed(failure.error))
-            let (path, reason) = (failure.path, failure.error.message)
+            let (path, reason) = (failure.path, failure.error.reason)
             let note: LeadNote =
                 failure.isUnheardError
                 ? .unheardError(path, id, reason: reason, isDeadLetter: true) : .deadLetter(path, id, reason: reason)
             effects.put(.noted(note))
+        case .expired where failure.activation != nil: self.tally.ended(.failed(failure.error))
         case .expired: self.tally.expired += 1
         case .notQueued, .staleToken, .tooManyRetries: break
         }
+    }
+}
+
+extension MeshError {
+    /// The message, with the code of a refusal.
+    fileprivate var reason: String {
+        guard let cause = self.cause, cause.isRefusal else { return self.message }
+        return "\(cause.code): \(self.message)"
+    }
+
+    func afterLastAttempt(_ fate: String) -> MeshError {
+        var error = MeshError(
+            .handlerFailed, self.message, hint: "\(fate); 'meshnode logs --all' may say why", accepted: .yes)
+        error.cause = self.cause
+        return error
     }
 }
 

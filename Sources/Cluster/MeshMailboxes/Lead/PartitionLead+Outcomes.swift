@@ -136,6 +136,7 @@ extension PartitionLead {
         switch outcome {
         case .applied(let applied):
             slot?.failures = 0
+            for offset in applied.withdrawn { self.forget(offset, of: path) }
             if self.activation(of: pending) != nil {
                 self.slots[path]?.activation?.standing = .granted(applied.token)
                 self.slots[path]?.applied = pending.turn.number
@@ -158,9 +159,15 @@ extension PartitionLead {
             // A turn that is not applied ends its activation: what it keeps in memory is not what is committed.
             if self.activation(of: pending) != nil { self.end(path, into: &effects) }
             self.keepMessage(of: pending, enqueued, over: state, into: &effects)
-            if case .notGranted(.exhausted(let offset)) = refusal { self.buryPoison(offset, at: path) }
+            if case .notGranted(.exhausted(let offset)) = refusal { self.buryPoison(offset, at: path, over: state) }
         }
         self.lineUp(path, over: state)
+    }
+
+    /// The message has left the mailbox without a turn of its own.
+    private mutating func forget(_ offset: MailboxOffset, of path: ActorPath) {
+        self.withTail(of: path) { _ = $0.take(offset) }
+        self.slots[path]?.tailGivesUp(offset)
     }
 
     /// Its turn came to nothing, its message did not.

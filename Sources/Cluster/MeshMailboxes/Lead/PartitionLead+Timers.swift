@@ -4,13 +4,21 @@ internal import MeshCore
 extension PartitionLead {
     var mayFireTimers: Bool { self.mayBeginTurns && !self.kinds.isPaused }
 
+    /// The node's own actors expect stale ticks, so their timers need no record of them.
+    func tracksTicks(of kind: ActorKind) -> Bool { !kind.isInline && !kind.isSystem && self.kinds.usesReliableActors }
+
     mutating func stepTimers(_ input: TimerWatch.Input, at now: Instant, into effects: inout Effects) {
         var wanted: [TimerWatch.Effect] = []
         self.timers.step(input, at: now, into: &wanted)
         for effect in wanted {
             switch effect {
             case .read(let read): self.questions.read([read], for: .timers, into: &effects)
-            case .propose(let fired): self.entries.gather(.timer(fired))
+            case .propose(var fired):
+                // An actor without a definition is a user's.
+                if self.tracksTicks(of: (try? self.kinds.kind(of: fired.path)) ?? ActorKind(isInline: false)) {
+                    fired.effect = .track
+                }
+                self.entries.gather(.timer(fired))
             }
         }
     }

@@ -14,6 +14,7 @@ extension PartitionLead {
         // The host has it, and changes it from now on.
         activation.state = nil
         self.slots[path]?.phase = .live(activation)
+        slot.obstacle = nil
         self.capacity.endTurn(isInline: activation.kind.isInline, waking: &self.ring)
         if !activation.kind.isInline { self.hosts.step(.reported, of: activation.id, at: context.now) }
         switch report.end {
@@ -86,7 +87,8 @@ extension PartitionLead {
         if let what = self.complaint(aboutOwn: result, from: source, of: path, over: state) { return complaint(what) }
         if result.events.count > Turn.eventsMax { return complaint("told \(result.events.count) events") }
         // The reply to an actor is one of its messages.
-        let reply = source.envelope.replyTo == nil ? 0 : result.reply.count
+        let callback = source.envelope.callbacks?.onReply?.count ?? 0
+        let reply = source.envelope.replyTo == nil ? 0 : result.reply.count + callback
         let bytes = reply + result.bodyByteCount
         if bytes > self.limits.turnBytesMax { return complaint("changed and sent \(bytes) bytes") }
         let names = result.nameByteCount(at: path)
@@ -174,7 +176,7 @@ extension PartitionLead {
             self.kinds.usesReliableActors
         else { return false }
         var bytes = result.reply.count + result.bodyByteCount + result.nameByteCount(at: path)
-        if envelope.replyTo != nil { bytes += result.reply.count }
+        if envelope.replyTo != nil { bytes += result.reply.count + (envelope.callbacks?.onReply?.count ?? 0) }
         if case .arrival(let arrival) = source { bytes += arrival.byteCount }
         return bytes <= LogEntry.proposalBytesMax - Self.entryOverheadMax
     }
@@ -186,6 +188,15 @@ extension PartitionLead {
     mutating func reply(
         to envelope: Envelope, from path: ActorPath, _ outcome: Outcome, isGivenUp: Bool = false
     ) -> Letter? {
+        if let callbacks = envelope.callbacks {
+            let call = if case .reply = outcome { callbacks.onReply } else { callbacks.onError }
+            guard envelope.isRequest, let call, let sender = envelope.replyTo else { return nil }
+            var answer = Envelope(
+                callback: call, outcome: outcome, id: MessageID(using: &self.random), sender: path.description,
+                trace: envelope.trace)
+            (answer.priority, answer.inReplyTo) = (envelope.priority, envelope.message.id)
+            return Letter(sender, answer)
+        }
         guard envelope.kind == .ask || envelope.kind == .tell && isGivenUp, let asker = envelope.replyTo else {
             return nil
         }
@@ -238,7 +249,7 @@ extension TurnResult {
     /// The size of the values, messages, timers and events, without the reply.
     fileprivate var bodyByteCount: Int {
         self.changes.reduce(0) { $0 + ($1.value?.count ?? 0) }
-            + self.letters.reduce(0) { $0 + $1.envelope.message.byteCount }
+            + self.letters.reduce(0) { $0 + $1.envelope.byteCount }
             + self.timers.reduce(0) { $0 + $1.bodyByteCount } + self.events.reduce(0) { $0 + $1.count }
     }
 

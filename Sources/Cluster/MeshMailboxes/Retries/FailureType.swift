@@ -9,6 +9,12 @@ public struct FailureType: Hashable, Sendable, CustomStringConvertible {
     public static let timeout = FailureType("timeout")
     /// The machine that ran the turn is gone.
     public static let hostLost = FailureType("host_lost")
+    /// An error of a transactional handler that another attempt may not have.
+    public static let fault = FailureType("$fault")
+    /// A transactional handler has refused the message on purpose. No rule can name it.
+    public static let refusal = FailureType("handler's refusal")
+    /// No worker could take the message now. That is no attempt, and no rule can name it.
+    public static let postponed = FailureType("no worker")
 
     public let description: String
 

@@ -55,6 +55,14 @@ public struct RetryPolicy: Hashable, Sendable {
 
     public init(_ rules: [Rule]) { self.rules = rules }
 
+    /// The policy of a handler whose turns are transactions: all its faults are retried.
+    public init(faultsUpTo attemptsMax: Int, backoff: Backoff) {
+        self.init([Rule([.fault, .crashed, .timeout, .hostLost], attemptsMax: attemptsMax, backoff: backoff)])
+    }
+
+    /// A message that has failed has had no effect, so its key can be freed. No dead letter is dropped.
+    public var isTransactional: Bool { self.rules.first?.failures.first == .fault }
+
     /// After a message's failed attempt number `attempt`, counted from 1. Draws from `random` for the jitter alone, so
     /// the result is to be recorded and not to be computed again.
     ///

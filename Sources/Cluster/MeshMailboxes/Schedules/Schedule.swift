@@ -45,6 +45,12 @@ extension Schedule {
         }
     }
 
+    /// Whether two texts repeat in the same way, whenever they began.
+    static func haveSamePeriod(_ left: String, _ right: String) -> Bool {
+        guard left.hasPrefix(Self.every) else { return !left.isEmpty && left == right }
+        return left.split(separator: " ").prefix(2) == right.split(separator: " ").prefix(2)
+    }
+
     /// In UTC. Nil if the text means nothing.
     public init?(_ text: String) {
         if text.hasPrefix(Self.every) {

@@ -32,6 +32,7 @@ public struct ActorRecord: Hashable, Sendable {
     /// By offset.
     public private(set) var trials: [Trial] = []
     public internal(set) var timerCount: UInt32 = 0
+    var ticks = WaitingTicks()
 
     public init() {}
 
@@ -60,6 +61,10 @@ public struct ActorRecord: Hashable, Sendable {
 
     public func trial(of offset: MailboxOffset) -> Trial? { self.trials.first { $0.offset == offset } }
 
+    var gapCount: Int { self.lanes.reduce(0) { max($0, $1.gaps.count) } }
+    /// A lane stores the number of its gaps in 16 bits.
+    var hasRoomForGap: Bool { self.gapCount < Int(UInt16.max) }
+
     // MARK: Messages
 
     /// `floor` is where the numbers of a new lane begin.
@@ -77,6 +82,7 @@ public struct ActorRecord: Hashable, Sendable {
         guard let place = self.lanes.firstIndex(where: { $0.priority == offset.priority }) else { return false }
         guard self.lanes[place].consume(offset.number, byteCount: byteCount) else { return false }
         self.trials.removeAll { $0.offset == offset }
+        self.ticks.remove(at: offset)
         return true
     }
 
@@ -131,7 +137,7 @@ public struct TurnWindow: Hashable, Sendable {
     }
 }
 
-// Version, number of turns, timers, holder, lanes, trials.
+// Version, number of turns, timers, holder, lanes, trials, [ticks].
 extension ActorRecord {
     private static let formatVersion: UInt8 = 1
     /// Adds `Trial.errors`. It is written only if there are any, which needs `MeshVersion.reliableActors`.
@@ -155,6 +161,7 @@ extension ActorRecord {
             if hasErrors { writer.write(trial.errors) }
             writer.write(trial.retryAt)
         }
+        if !self.ticks.isEmpty { self.ticks.write(to: &writer) }
         return writer.bytes
     }
 
@@ -183,6 +190,13 @@ extension ActorRecord {
             self.trials.append(trial)
         }
         guard hasErrors == self.trials.contains(where: { $0.errors > 0 }) else { throw WireError(.invalidValue, at: 0) }
+        if !reader.isAtEnd {
+            self.ticks = try WaitingTicks.read(from: &reader)
+            let offsets = self.ticks.all.map(\.offset)
+            guard !offsets.isEmpty, offsets.allSatisfy(self.contains), Set(offsets).count == offsets.count else {
+                throw WireError(.invalidValue, at: reader.offset)
+            }
+        }
         try reader.end()
     }
 }

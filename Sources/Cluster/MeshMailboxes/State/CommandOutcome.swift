@@ -106,14 +106,18 @@ public enum TurnOutcome: Hashable, Sendable {
         /// The numbers that its messages to other partitions got, in the order of those.
         public var outbox: [OutboxNumber]
         public var events: [[UInt8]]
+        /// The ticks that its changes of timers have taken out of the mailbox.
+        public var withdrawn: [MailboxOffset]
 
         public init(
-            token: FencingToken, version: UInt64, outbox: [OutboxNumber] = [], events: [[UInt8]] = []
+            token: FencingToken, version: UInt64, outbox: [OutboxNumber] = [], events: [[UInt8]] = [],
+            withdrawn: [MailboxOffset] = []
         ) {
             self.token = token
             self.version = version
             self.outbox = outbox
             self.events = events
+            self.withdrawn = withdrawn
         }
     }
 

@@ -3,6 +3,16 @@ public import MeshCore
 
 /// A message that was given up, and why. Its body, an `Envelope`, lies apart, so that a list of them costs little.
 public struct DeadLetterRecord: Hashable, Sendable {
+    /// Letters of one quota never evict those of another.
+    public enum Quota: UInt8, Sendable, CaseIterable {
+        case standard = 0
+        /// The handler answered with an error that no retry rule matched, and no sender waited for it. A handler can
+        /// make these as fast as it gets messages.
+        case unheardErrors = 1
+        /// These are never evicted. While the quota is full, the leader buries no more.
+        case kept = 2
+    }
+
     public var path: ActorPath
     public var id: MessageID
     public var sender: String
@@ -13,12 +23,11 @@ public struct DeadLetterRecord: Hashable, Sendable {
     public var wallClock: UInt64
     /// The size of the encoded envelope.
     public var byteCount: UInt64
-    /// The handler answered with an error that no retry rule matched, and no sender waited for it.
-    public var isUnheardError: Bool
+    public var quota: Quota
 
     public init(
         path: ActorPath, id: MessageID, sender: String, reason: String, failures: UInt16, wallClock: UInt64,
-        byteCount: UInt64, isUnheardError: Bool = false
+        byteCount: UInt64, quota: Quota = .standard
     ) {
         self.path = path
         self.id = id
@@ -27,7 +36,7 @@ public struct DeadLetterRecord: Hashable, Sendable {
         self.failures = failures
         self.wallClock = wallClock
         self.byteCount = byteCount
-        self.isUnheardError = isUnheardError
+        self.quota = quota
     }
 
     public func encoded() -> [UInt8] {
@@ -39,7 +48,7 @@ public struct DeadLetterRecord: Hashable, Sendable {
         writer.write(self.failures)
         writer.write(self.wallClock)
         writer.write(self.byteCount)
-        if self.isUnheardError { writer.write(1 as UInt8) }
+        if self.quota != .standard { writer.write(self.quota.rawValue) }
         return writer.bytes
     }
 
@@ -52,22 +61,24 @@ public struct DeadLetterRecord: Hashable, Sendable {
         self.failures = try reader.read()
         self.wallClock = try reader.read()
         self.byteCount = try reader.read()
-        self.isUnheardError = reader.remaining > 0
-        if self.isUnheardError, try reader.read(UInt8.self) != 1 { throw WireError(.invalidValue, at: bytes.count - 1) }
+        self.quota = .standard
+        if reader.remaining > 0 {
+            guard let quota = Quota(rawValue: try reader.read()), quota != .standard else {
+                throw WireError(.invalidValue, at: bytes.count - 1)
+            }
+            self.quota = quota
+        }
         try reader.end()
     }
 }
 
 /// The index of a partition's dead letters. It keeps the newest, up to a number and a size.
-///
-/// Unheard errors have a quota of their own. A handler can make them as fast as it gets messages, and would otherwise
-/// evict the messages that have used all their attempts.
 struct DeadLetterTable: Sendable {
     struct Entry: Sendable {
         var number: UInt64
         var path: ActorPath
         var byteCount: UInt64
-        var isUnheardError: Bool
+        var quota: DeadLetterRecord.Quota
     }
 
     private struct Usage: Sendable {
@@ -77,32 +88,34 @@ struct DeadLetterTable: Sendable {
 
     /// By number.
     private var entries: Deque<Entry> = []
-    private var unheardErrors = Usage()
-    private var others = Usage()
+    private var usage: [DeadLetterRecord.Quota: Usage] = [:]
 
     var count: Int { self.entries.count }
-    var byteCount: UInt64 { self.unheardErrors.byteCount + self.others.byteCount }
+    var byteCount: UInt64 { self.usage.values.reduce(0) { $0 + $1.byteCount } }
 
-    private subscript(ofUnheardErrors isUnheardError: Bool) -> Usage {
-        get { isUnheardError ? self.unheardErrors : self.others }
-        set { if isUnheardError { self.unheardErrors = newValue } else { self.others = newValue } }
+    private subscript(quota: DeadLetterRecord.Quota) -> Usage {
+        get { self.usage[quota] ?? Usage() }
+        set { self.usage[quota] = newValue }
+    }
+
+    func isFull(_ quota: DeadLetterRecord.Quota, by rules: PartitionRules) -> Bool {
+        self[quota].count >= rules.deadLettersMax || self[quota].byteCount >= rules.deadLetterBytesMax
     }
 
     mutating func append(_ record: DeadLetterRecord, as number: UInt64) {
-        let entry = Entry(
-            number: number, path: record.path, byteCount: record.byteCount, isUnheardError: record.isUnheardError)
+        let entry = Entry(number: number, path: record.path, byteCount: record.byteCount, quota: record.quota)
         precondition(
             self.entries.last.map { $0.number < entry.number } ?? true, "dead letter \(entry.number) is not new")
         self.entries.append(entry)
-        self[ofUnheardErrors: entry.isUnheardError].count += 1
-        self[ofUnheardErrors: entry.isUnheardError].byteCount += entry.byteCount
+        self[entry.quota].count += 1
+        self[entry.quota].byteCount += entry.byteCount
     }
 
     /// Removes the oldest letter of a quota that is exceeded, and returns its number.
-    mutating func popOverflow(ofUnheardErrors isUnheardError: Bool, countMax: Int, bytesMax: UInt64) -> UInt64? {
-        let usage = self[ofUnheardErrors: isUnheardError]
-        guard usage.count > 1, usage.count > countMax || usage.byteCount > bytesMax,
-            let oldest = self.entries.first(where: { $0.isUnheardError == isUnheardError })
+    mutating func popOverflow(of quota: DeadLetterRecord.Quota, countMax: Int, bytesMax: UInt64) -> UInt64? {
+        let usage = self[quota]
+        guard quota != .kept, usage.count > 1, usage.count > countMax || usage.byteCount > bytesMax,
+            let oldest = self.entries.first(where: { $0.quota == quota })
         else { return nil }
         _ = self.remove(oldest.number)
         return oldest.number
@@ -123,8 +136,8 @@ struct DeadLetterTable: Sendable {
     mutating func remove(_ number: UInt64) -> Bool {
         guard let place = self.place(of: number) else { return false }
         let entry = self.entries.remove(at: place)
-        self[ofUnheardErrors: entry.isUnheardError].count -= 1
-        self[ofUnheardErrors: entry.isUnheardError].byteCount -= entry.byteCount
+        self[entry.quota].count -= 1
+        self[entry.quota].byteCount -= entry.byteCount
         return true
     }
 

@@ -52,6 +52,7 @@ public struct Envelope: Hashable, Sendable {
     public var reference: String
     /// W3C trace context of the sender; empty if it has none.
     public var trace: String
+    public var callbacks: Callbacks?
 
     public static let traceBytesMax = 255
     public static let referenceBytesMax = 255

@@ -109,6 +109,8 @@ public struct Failure: Hashable, Sendable {
         /// The handler answered with an error, and no sender waits for it. The message becomes a dead letter under a
         /// quota of its own. It needs `MeshVersion.reliableActors`.
         case unheardError
+        /// A dead letter that never gives way to newer ones. It needs `MeshVersion.reliableActors`.
+        case keptDeadLetter
         /// Its deadline has passed. If it was never tried, its idempotency key is free again: of one that was, nobody knows what it
         /// has done outside of the mesh.
         case expired(wasTried: Bool)
@@ -182,6 +184,9 @@ public struct TimerFired: Hashable, Sendable {
         case post
         /// Queues it unless the timer's previous message is still in the mailbox.
         case coalesce
+        /// Like `coalesce`, but a later change of the timer takes the message back. It needs
+        /// `MeshVersion.reliableActors`.
+        case track
         /// Removes the timer without a message, whether or not it is due.
         case discard
     }

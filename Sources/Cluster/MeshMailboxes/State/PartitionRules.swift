@@ -14,7 +14,7 @@ public struct PartitionRules: Sendable {
     public var keptReplyBytesMax = 4_096
     /// The total size of the longer replies. The oldest give way to new ones.
     public var longReplyBytesMax: UInt64 = 16 << 20
-    /// Unheard errors have these two limits to themselves, and so do all other dead letters.
+    /// Each `DeadLetterRecord.Quota` has these two limits to itself.
     public var deadLettersMax = 1_000
     public var deadLetterBytesMax: UInt64 = 16 << 20
     /// Gaps in one lane of a mailbox: how far out of order a reentrant actor may consume.

@@ -25,7 +25,7 @@ extension PartitionState {
                 return .tooManyRetries
             }
             return .retrying(attempts: Int(failures) + 1)
-        case .deadLetter, .unheardError:
+        case .deadLetter, .unheardError, .keptDeadLetter:
             // The last try is among them: of a host that did not live to tell, its grant says so.
             let last = UInt16(max(1, trial?.grants ?? 0))
             let outcome = self.bury(
@@ -54,7 +54,7 @@ extension PartitionState {
         }
     }
 
-    /// For a flaw.
+    /// The message leaves the mailbox without a turn or a dead letter.
     mutating func drop(_ consumption: Consumption, of path: ActorPath) { self.remove(consumption, of: path) }
 
     private mutating func remove(_ consumption: Consumption, of path: ActorPath) {
@@ -76,18 +76,22 @@ extension PartitionState {
             preconditionFailure("message \(failure.consumption.offset) of \(failure.path) is counted and not there")
         }
         let number = self.totals.nextDeadLetter
+        let quota: DeadLetterRecord.Quota =
+            switch failure.disposition {
+            case .unheardError: .unheardErrors
+            case .keptDeadLetter: .kept
+            case .deadLetter, .retry, .expired: .standard
+            }
         let record = DeadLetterRecord(
             path: failure.path, id: envelope.message.id, sender: envelope.message.sender, reason: failure.reason,
-            failures: failures, wallClock: wallClock, byteCount: UInt64(body.count),
-            isUnheardError: failure.disposition == .unheardError)
+            failures: failures, wallClock: wallClock, byteCount: UInt64(body.count), quota: quota)
         self.totals.nextDeadLetter += 1
         self.deadLetters.append(record, as: number)
         self.buffer.put(PartitionKeys.deadLetter(number), record.encoded(), isNew: true)
         self.buffer.put(PartitionKeys.deadLetterBody(number), body, isNew: true)
         var dropped: [UInt64] = []
         while let oldest = self.deadLetters.popOverflow(
-            ofUnheardErrors: record.isUnheardError, countMax: self.rules.deadLettersMax,
-            bytesMax: self.rules.deadLetterBytesMax)
+            of: quota, countMax: self.rules.deadLettersMax, bytesMax: self.rules.deadLetterBytesMax)
         {
             self.deleteDeadLetter(oldest)
             dropped.append(oldest)
@@ -104,16 +108,19 @@ extension PartitionState {
     }
 
     /// Back into the mailbox, as new as it can be: without its deadline, and nobody waits for it, for whoever did was told
-    /// that it failed.
+    /// that it failed. Only a callback for its reply still waits.
     mutating func replay(_ numbers: [UInt64], to path: ActorPath, of entry: inout AppliedEntry) -> [UInt64] {
         numbers.filter { number in
             guard self.deadLetters.find(number)?.path == path else { return false }
             guard var envelope: Envelope = self.buffer.record(PartitionKeys.deadLetterBody(number)) else {
                 preconditionFailure("dead letter \(number) has no body")
             }
+            guard envelope.isReplayable else { return false }
             envelope.message.deadline = nil
-            envelope.replyTo = nil
-            if envelope.kind == .ask { envelope.kind = .tell }
+            if envelope.callbacks == nil {
+                envelope.replyTo = nil
+                if envelope.kind == .ask { envelope.kind = .tell }
+            }
             _ = self.queue(envelope.encoded(), envelope.priority, for: path, of: &entry)
             _ = self.deadLetters.remove(number)
             self.deleteDeadLetter(number)

@@ -184,7 +184,8 @@ private struct Needs {
             self.add(failure.consumption)
             switch failure.disposition {
             case .retry, .expired(wasTried: true): break
-            case .deadLetter, .unheardError: self.add(PartitionKeys.message(failure.path, failure.consumption.offset))
+            case .deadLetter, .unheardError, .keptDeadLetter:
+                self.add(PartitionKeys.message(failure.path, failure.consumption.offset))
             case .expired(wasTried: false):
                 if let key = failure.consumption.key { self.freed.append(PartitionKeys.idempotencyKey(key)) }
             }

@@ -2,12 +2,21 @@ internal import MeshCore
 
 // Timers are armed by turns and by messages that have to wait, and fire by entries, for applying knows no clock.
 extension PartitionState {
-    mutating func apply(_ change: TimerChange, of path: ActorPath, entry: inout AppliedEntry) {
+    /// Returns the timer's waiting tick, if the change has taken it out of the mailbox.
+    mutating func apply(_ change: TimerChange, of path: ActorPath, entry: inout AppliedEntry) -> MailboxOffset? {
         let timer = TimerID.named(change.name)
-        if let old = self.timer(timer, of: path) { self.disarm(timer, old, of: path) }
-        guard case .set(_, let due, let schedule, let body) = change else { return }
-        let record = TimerRecord(due: due, occurrence: entry.index, schedule: schedule, content: .reminder(body))
-        self.arm(timer, record, of: path, entry: &entry)
+        let (old, tick) = (self.timer(timer, of: path), self.actors[path].ticks[change.name])
+        if case .setIfAbsent = change, old != nil || tick != nil { return nil }
+        if let old { self.disarm(timer, old, of: path) }
+        if let (due, schedule, body) = change.setting {
+            let record = TimerRecord(due: due, occurrence: entry.index, schedule: schedule, content: .reminder(body))
+            self.arm(timer, record, of: path, entry: &entry)
+            // An actor that renews a periodic timer in each turn would otherwise lose every tick.
+            if let old, Schedule.haveSamePeriod(old.schedule, schedule) { return nil }
+        }
+        guard let tick, self.actors[path].hasRoomForGap else { return nil }
+        self.drop(Consumption(offset: tick.offset, byteCount: tick.byteCount, id: MessageID(high: 0, low: 0)), of: path)
+        return tick.offset
     }
 
     /// It is armed until it has fired or is disarmed; the caller knows that it was not armed before.
@@ -41,11 +50,15 @@ extension PartitionState {
         case .delayed(let envelope): self.post(Letter(fired.path, envelope), of: &entry)
         case .reminder(let body):
             var again = record
-            let coalesces = fired.effect == .coalesce
-            if !coalesces || record.lastTick.map(self.actors[fired.path].contains) != true {
-                let message = Message(id: fired.messageID, sender: fired.timer.name, body: body)
+            let (name, effect) = (fired.timer.name, fired.effect)
+            let waiting = self.actors[fired.path].ticks[name]?.offset ?? record.lastTick
+            if effect == .post || waiting.map(self.actors[fired.path].contains) != true {
+                let message = Message(id: fired.messageID, sender: name, body: body)
                 let posted = self.post(Letter(fired.path, Envelope(message, kind: .timer)), of: &entry)
-                if coalesces, case .queued(let offset, _) = posted { again.lastTick = offset }
+                if effect == .coalesce, case .queued(let offset, _) = posted { again.lastTick = offset }
+                if effect == .track, case .queued(let offset, let byteCount?) = posted {
+                    self.actors.change(fired.path) { $0.ticks.add(name, at: offset, byteCount: byteCount) }
+                }
             }
             guard let next = fired.next else { break }
             (again.due, again.occurrence) = (next, entry.index)

@@ -72,10 +72,11 @@ extension PartitionState {
         self.actors.change(turn.path) { $0 = actor }
         for consumption in turn.consumed { self.finish(consumption, of: turn.path) }
         for change in turn.changes { self.write(change, version: actor.version, of: turn.path) }
-        for change in turn.timers { self.apply(change, of: turn.path, entry: &entry) }
+        let withdrawn = turn.timers.compactMap { self.apply($0, of: turn.path, entry: &entry) }
         let numbers = self.send(turn.outbox, of: &entry)
         return .applied(
-            TurnOutcome.Applied(token: token, version: actor.version, outbox: numbers, events: turn.events))
+            TurnOutcome.Applied(
+                token: token, version: actor.version, outbox: numbers, events: turn.events, withdrawn: withdrawn))
     }
 
     /// The turn was not applied, so its activation goes on from what did not happen. Nothing more of it may count.
@@ -105,12 +106,14 @@ extension PartitionState {
                 guard current == read.version else { return .staleRead(key: read.key, current: current) }
             }
         }
+        // Ticks that were taken back may have left more gaps than a turn may make.
+        let gapsMax = max(self.rules.gapsMax, actor.gapCount)
         for consumption in turn.consumed {
             guard actor.consume(consumption.offset, byteCount: consumption.byteCount) else {
                 return .notQueued(consumption.offset)
             }
         }
-        return actor.lanes.contains { $0.gaps.count > self.rules.gapsMax } ? .tooManyGaps : nil
+        return actor.gapCount > gapsMax ? .tooManyGaps : nil
     }
 
     // MARK: Values

@@ -151,27 +151,32 @@ public enum TimerChange: Hashable, Sendable {
     /// Sets a timer, instead of one with the same name. `schedule` says when it is due again and means something to the
     /// leader only; empty is never.
     case set(name: String, due: UInt64, schedule: String, body: [UInt8])
+    /// Leaves a timer alone that is armed, or whose tick waits. It needs `MeshVersion.reliableActors`.
+    case setIfAbsent(name: String, due: UInt64, schedule: String, body: [UInt8])
     case cancel(name: String)
 
     public var name: String {
         switch self {
-        case .set(let name, _, _, _), .cancel(let name): name
+        case .set(let name, _, _, _), .setIfAbsent(let name, _, _, _), .cancel(let name): name
         }
     }
 
-    var isSet: Bool { if case .set = self { true } else { false } }
-
-    var bodyByteCount: Int {
+    /// Nil for a cancellation.
+    var setting: (due: UInt64, schedule: String, body: [UInt8])? {
         switch self {
-        case .set(_, _, _, let body): body.count
-        case .cancel: 0
+        case .set(_, let due, let schedule, let body), .setIfAbsent(_, let due, let schedule, let body):
+            (due, schedule, body)
+        case .cancel: nil
         }
     }
+
+    var isSet: Bool { self.setting != nil }
+    var bodyByteCount: Int { self.setting?.body.count ?? 0 }
 
     /// It can be written.
     var isValid: Bool {
         guard self.name.utf8.count <= TimerID.nameBytesMax else { return false }
-        guard case .set(_, _, let schedule, let body) = self else { return true }
+        guard let (_, schedule, body) = self.setting else { return true }
         return schedule.utf8.count <= Self.scheduleBytesMax && body.count <= Message.bodyBytesMax
     }
 }

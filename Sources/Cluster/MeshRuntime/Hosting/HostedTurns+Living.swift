@@ -92,11 +92,18 @@ extension HostedTurns {
             if let excess = result.excess ?? changed.excess(after: state, at: order.path) {
                 return .report(.failed(.invalidResult, excess))
             }
+            guard self.kinds.usesReliableActors || !result.needsReliableActors else {
+                let error = MeshError(
+                    .handlerFailed, "a turn of \(order.path) used a callback or 'replace', which older members lack",
+                    hint: "upgrade all members", accepted: .yes)
+                return .report(.failed(.invalidResult, error))
+            }
             state = changed
             return .report(.finished(result))
         } catch {
             switch error {
-            case .refused(let error, let failure):
+            case .refused(var error, let failure):
+                if !self.kinds.usesReliableActors { error.cause = nil }
                 return .report(.failed(failure ?? FailureType(error.code.rawValue), error))
             case .crashed(let reason, let failure):
                 // At the end of the node handlers are taken down: that is nobody's fault.
@@ -105,6 +112,7 @@ extension HostedTurns {
                     .handlerFailed, "the handler of \(order.path) failed: \(reason)", accepted: .yes)
                 return .report(.failed(failure, error))
             case .gone: return .gone
+            case .interrupted: return .report(.brokenOff)
             }
         }
     }

@@ -32,7 +32,7 @@ struct RegisteredKinds: ActorKinds {
         case .builtIn: return ActorKind(isInline: true)
         case .installed(let installed):
             var kind = ActorKind(installed)
-            kind.isSystem = true
+            kind.isSystem = !installed.keepsUnheardErrors
             return kind
         case .defined(let applied, let definition):
             var kind =

@@ -16,7 +16,7 @@ struct OutboxFlow: Sendable {
             self.bytesThrough = bytesThrough
         }
 
-        var byteCount: Int { self.letter.envelope.message.byteCount }
+        var byteCount: Int { self.letter.envelope.byteCount }
     }
 
     struct InFlight: Sendable {

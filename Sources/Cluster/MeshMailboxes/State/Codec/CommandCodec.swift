@@ -18,6 +18,7 @@ extension PartitionCommand {
         case purge = 12
         case timerCoalesced = 20
         case timerDiscarded = 21
+        case timerTracked = 22
     }
 }
 
@@ -132,6 +133,7 @@ extension PartitionCommand {
                 switch fired.effect {
                 case .post: .timerFired
                 case .coalesce: .timerCoalesced
+                case .track: .timerTracked
                 case .discard: .timerDiscarded
                 }
             writer.write(kind.rawValue)
@@ -173,6 +175,7 @@ extension WireWriter {
         case .deadLetter: self.write(2 as UInt8)
         case .expired(let wasTried): self.write((wasTried ? 3 : 4) as UInt8)
         case .unheardError: self.write(5 as UInt8)
+        case .keptDeadLetter: self.write(7 as UInt8)
         }
         self.write(failure.outbox)
     }
@@ -215,6 +218,7 @@ extension WireReader {
         case .openSession: return .openSession
         case .timerFired: return try self.timerFired(.post)
         case .timerCoalesced: return try self.timerFired(.coalesce)
+        case .timerTracked: return try self.timerFired(.track)
         case .timerDiscarded: return try self.timerFired(.discard)
         case .replay: return .deadLetters(.replay(try self.actorPath(), try self.deadLetterNumbers()))
         case .purge: return .deadLetters(.purge(try self.deadLetterNumbers()))
@@ -266,6 +270,7 @@ extension WireReader {
         case 4: disposition = .expired(wasTried: false)
         case 5: disposition = .unheardError
         case 6: disposition = .retry(after: try self.read(), isError: true)
+        case 7: disposition = .keptDeadLetter
         default: throw WireError(.unknownKind, at: start)
         }
         return Failure(

@@ -1,6 +1,6 @@
 public import MeshCore
 
-// kind, priority, flags, [reply to], [in reply to], [trace], [reference], message.
+// kind, priority, flags, [reply to], [in reply to], [trace], [reference], [callbacks], message.
 extension Envelope {
     /// As its mailbox holds it.
     public func encoded() -> [UInt8] {
@@ -16,7 +16,7 @@ extension Envelope {
         if self.inReplyTo != nil { count += 16 }
         if !self.trace.isEmpty { count += 1 + self.trace.utf8.count }
         if !self.reference.isEmpty { count += 1 + self.reference.utf8.count }
-        return count
+        return count + (self.callbacks?.encodedByteCount ?? 0)
     }
 
     public init(decoding bytes: [UInt8]) throws(WireError) {
@@ -30,7 +30,8 @@ extension Envelope {
         static let inReplyTo: UInt8 = 2
         static let trace: UInt8 = 4
         static let reference: UInt8 = 8
-        static let all: UInt8 = 15
+        static let callbacks: UInt8 = 16
+        static let all: UInt8 = 31
     }
 }
 
@@ -45,11 +46,13 @@ extension WireWriter {
         if envelope.inReplyTo != nil { flags |= Envelope.Flags.inReplyTo }
         if !envelope.trace.isEmpty { flags |= Envelope.Flags.trace }
         if !envelope.reference.isEmpty { flags |= Envelope.Flags.reference }
+        if envelope.callbacks != nil { flags |= Envelope.Flags.callbacks }
         self.write(flags)
         if let path = envelope.replyTo { self.write(path) }
         if let id = envelope.inReplyTo { self.write(id) }
         if !envelope.trace.isEmpty { self.write(shortText: envelope.trace) }
         if !envelope.reference.isEmpty { self.write(shortText: envelope.reference) }
+        if let callbacks = envelope.callbacks { self.write(callbacks) }
         envelope.message.write(to: &self, body: body)
     }
 
@@ -78,11 +81,14 @@ extension WireReader {
         let inReplyTo = flags & Envelope.Flags.inReplyTo == 0 ? nil : try self.messageID()
         let trace = flags & Envelope.Flags.trace == 0 ? "" : try self.writtenText()
         let reference = flags & Envelope.Flags.reference == 0 ? "" : try self.writtenText()
+        let callbacks = flags & Envelope.Flags.callbacks == 0 ? nil : try self.callbacks()
         let message = try Message.read(from: &self)
         if kind == .batch { try MessageBatch.check(message.body) }
-        return Envelope(
+        var envelope = Envelope(
             message, kind: kind, priority: priority, replyTo: replyTo, inReplyTo: inReplyTo, reference: reference,
             trace: trace)
+        envelope.callbacks = callbacks
+        return envelope
     }
 
     /// One that was written because it is not empty.

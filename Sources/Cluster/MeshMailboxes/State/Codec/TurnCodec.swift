@@ -75,8 +75,8 @@ extension WireWriter {
 
     private mutating func write(_ change: TimerChange) {
         switch change {
-        case .set(let name, let due, let schedule, let body):
-            self.write(1 as UInt8)
+        case .set(let name, let due, let schedule, let body), .setIfAbsent(let name, let due, let schedule, let body):
+            if case .set = change { self.write(1 as UInt8) } else { self.write(3 as UInt8) }
             self.write(shortText: name)
             self.write(due)
             self.write(shortText: schedule)
@@ -211,6 +211,10 @@ extension WireReader {
                 name: try self.timerName(), due: try self.read(), schedule: try self.shortText(),
                 body: try self.bytes(limit: Message.bodyBytesMax))
         case 2: return .cancel(name: try self.timerName())
+        case 3:
+            return .setIfAbsent(
+                name: try self.timerName(), due: try self.read(), schedule: try self.shortText(),
+                body: try self.bytes(limit: Message.bodyBytesMax))
         default: throw WireError(.unknownKind, at: start)
         }
     }

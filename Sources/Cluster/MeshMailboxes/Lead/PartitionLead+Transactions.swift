@@ -1,0 +1,69 @@
+internal import MeshCore
+internal import MeshRaft
+
+// Failures of actors whose turns are transactions. A refusal is final, a fault is retried, and no message vanishes.
+extension PartitionLead {
+    private static let fullPause = Duration.seconds(5)
+
+    mutating func failedTransaction(
+        _ failure: FailureType, _ error: MeshError, _ message: MailboxTail.Waiting, attempt: Int, at path: ActorPath,
+        over state: PartitionState, in context: LeadContext, into effects: inout Effects
+    ) {
+        guard let slot = self.slots[path] else { return }
+        let (source, envelope) = (TurnSource.waiting(message), message.envelope)
+        let tried = attempt == 1 ? "it was tried once" : "it was tried \(attempt) times"
+        switch slot.kind.retry.decide(failure, attempt: attempt, random: &self.random) {
+        case .answer where envelope.isErrorHeard:
+            let result = TurnResult(keys: slot.activation?.keys ?? 0)
+            self.commit(result, .failed(error), of: source, at: path, in: context, into: &effects)
+        case .answer: self.keep(message, at: path, error, isUnheardError: true, over: state, at: context.now)
+        // A caller learns the cause only if it gets the error before its deadline.
+        case .retry(let pause)
+        where !envelope.isAwaited || !envelope.message.isExpired(at: context.wall + UInt64(pause.milliseconds)):
+            let retry = Failure.Disposition.retry(after: UInt64(pause.milliseconds), isError: !failure.endsActivation)
+            self.fail(source, at: path, error, retry, pause: pause, at: context.now)
+        case .retry, .deadLetter:
+            guard envelope.isAwaited else {
+                let told = error.afterLastAttempt("\(tried) and is a dead letter now")
+                return self.keep(message, at: path, told, isUnheardError: false, over: state, at: context.now)
+            }
+            let told = error.afterLastAttempt("\(tried) and has changed nothing")
+            self.fail(source, at: path, told, .expired(wasTried: false), pause: .zero, at: context.now)
+        }
+    }
+
+    private mutating func keep(
+        _ message: MailboxTail.Waiting, at path: ActorPath, _ error: MeshError, isUnheardError: Bool,
+        over state: PartitionState, at now: Instant
+    ) {
+        guard self.hasRoomForDeadLetter(of: path, over: state, at: now) else {
+            self.slots[path]?.isGivenBack = true
+            return self.giveBack(message, at: path)
+        }
+        self.fail(
+            .waiting(message), at: path, error, .keptDeadLetter, pause: .zero, isUnheardError: isUnheardError, at: now)
+    }
+
+    /// Pauses the actor if there is none.
+    mutating func hasRoomForDeadLetter(of path: ActorPath, over state: PartitionState, at now: Instant) -> Bool {
+        guard state.areKeptDeadLettersFull else { return true }
+        self.slots[path]?.obstacle =
+            "the dead letters of \(self.partition) are full; replay or purge some with 'meshnode deadletters'"
+        if self.slots[path]?.pausedUntil.map({ $0 <= now }) ?? true { self.pause(path, until: now + Self.fullPause) }
+        return false
+    }
+
+    /// No worker could take the message. It waits, and neither this turn nor its grant counts against it.
+    mutating func postpone(
+        _ source: TurnSource, at path: ActorPath, _ error: MeshError, at now: Instant, into effects: inout Effects
+    ) {
+        switch source {
+        case .waiting(let message):
+            self.giveBack(message, at: path)
+            self.slots[path]?.isGivenBack = true
+            self.unreadable(path, error.description, at: now)
+        case .ephemeral(let arrival): self.callers.reject(arrival.id, error, into: &effects)
+        case .arrival: self.abandon(source, at: path, into: &effects)
+        }
+    }
+}
