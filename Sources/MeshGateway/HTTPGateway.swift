@@ -3,6 +3,7 @@ internal import HummingbirdCore
 public import Logging
 public import MeshAPI
 public import MeshCore
+public import MeshEngine
 public import MeshPlacement
 internal import NIOCore
 internal import NIOPosix
@@ -82,8 +83,8 @@ public struct HTTPGateway: Sendable {
     /// - Parameter routes: served in addition to the admin routes.
     public init(
         control: any NodeControl, listeners: [Listener], definitions: @escaping DefinitionDecoder,
-        routes: [any RouteGroup] = [], access: AccessPolicy = AccessPolicy(), metrics: PrometheusRegistry,
-        limits: Limits = Limits(), logger: Logger
+        routes: [any RouteGroup] = [], methods: ActorMethods? = nil, access: AccessPolicy = AccessPolicy(),
+        metrics: PrometheusRegistry, limits: Limits = Limits(), logger: Logger
     ) {
         self.listeners = listeners
         var access = access
@@ -91,7 +92,7 @@ public struct HTTPGateway: Sendable {
         self.access = access
         self.limits = limits
         self.logger = logger
-        self.routes = adminRoutes(of: control, definitions: definitions, metrics: metrics) + routes
+        self.routes = adminRoutes(of: control, definitions: definitions, methods: methods, metrics: metrics) + routes
         self.metrics = metrics
         metrics.describe("meshnode_http_requests", "HTTP requests answered, by route and status.")
         metrics.describe(

@@ -379,8 +379,8 @@ package struct Daemon: Sendable {
                 BundleRoutes { await BundleReport.collect(from: service, self.configuration) },
                 QueueRoutes(agents) { try await definitions.table.setQueue(of: $0, isPaused: $1) },
                 EvaluationRoutes(agents, service, audit: self.audit, decode: definitions.read),
-            ] + shared, access: access, metrics: metrics,
-            limits: limits, logger: Logger(label: "http"))
+            ] + shared, methods: ActorMethods(mesh: self.runtime, hub: workers.hub), access: access,
+            metrics: metrics, limits: limits, logger: Logger(label: "http"))
     }
 
     /// Until every member is upgraded, a node can go back to the release before.

@@ -9,29 +9,51 @@ internal import NIOCore
 /// Messages to actors. The path reaches `ActorPath` as it was received, with its percent-encoding.
 struct MessageRoutes: RouteGroup {
     let control: any NodeControl
+    /// Nil for a node without workers.
+    let methods: ActorMethods?
 
     func register(in routes: inout Routes) {
         routes.add(
-            .post, "/v1/send/**", label: "send", teams: .ownActor, access: .work, options: [.body, .uninterrupted]
+            .post, "/v1/send/**", label: "send", teams: .ownActor, access: .work, query: ["method"],
+            options: [.body, .uninterrupted]
         ) {
             try await self.send($0, to: $0["**"])
         }
-        routes.add(.post, "/v1/call/**", label: "call", teams: .ownActor, access: .work, options: .body) {
+        routes.add(
+            .post, "/v1/call/**", label: "call", teams: .ownActor, access: .work, query: ["method"], options: .body
+        ) {
             try await self.call($0, to: $0["**"])
         }
     }
 
     private func send(_ request: RoutedRequest, to path: String) async throws -> Response {
-        let receipt = try await self.control.send(request.message(to: request.actor(at: path), isCall: false))
+        let receipt = try await self.control.send(self.message(of: request, to: path, isCall: false))
         return .json(receipt, status: .accepted, headers: [.messageID: receipt.id])
     }
 
     private func call(_ request: RoutedRequest, to path: String) async throws -> Response {
-        let reply = try await self.control.call(request.message(to: request.actor(at: path), isCall: true))
+        let reply = try await self.control.call(self.message(of: request, to: path, isCall: true))
         let type = isJSON(reply.body) ? "application/json" : "application/octet-stream"
         return Response(
             status: .ok, headers: [.contentType: type, .messageID: reply.id],
             body: ResponseBody(byteBuffer: ByteBuffer(bytes: reply.body)))
+    }
+
+    private func message(of request: RoutedRequest, to path: String, isCall: Bool) throws -> OutgoingMessage {
+        var message = try request.message(to: request.actor(at: path), isCall: isCall)
+        guard let method = request.query["method"].map(String.init) else { return message }
+        guard let methods = self.methods else { throw MeshError(.notFound, "this node has no actors with methods") }
+        guard !message.isBatch else {
+            throw MeshError(
+                .invalidArgument, "a batch cannot have 'method'", hint: #"write each line as {"$method":…,"args":{…}}"#)
+        }
+        do {
+            message.body = try methods.body(calling: method, with: message.body, at: message.path)
+        } catch let error as AgentError {
+            let status: HTTPResponse.Status = error.code == AgentError.Code.invalidInput.rawValue ? .badRequest : .notFound
+            throw HTTPFailure(status, error.code, error.message, hint: error.hint)
+        }
+        return message
     }
 }
 

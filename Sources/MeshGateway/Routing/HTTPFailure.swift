@@ -15,6 +15,8 @@ package struct HTTPFailure: Error, Sendable {
     package var hint: String
     var accepted: MeshError.Accepted
     package var headers: HTTPFields
+    /// What an actor's handler has said about its error.
+    var details: JSONValue?
 
     package init(
         _ status: HTTPResponse.Status, _ code: String, _ message: String, hint: String = "",
@@ -29,8 +31,10 @@ package struct HTTPFailure: Error, Sendable {
     }
 
     package init(_ error: MeshError) {
-        let status = error.code.status
-        self.init(status, error.code.rawValue, error.message, hint: error.hint, accepted: error.accepted)
+        let status = error.cause?.isRefusal == true ? .unprocessableContent : error.code.status
+        let told = AgentError(ofMessage: error)
+        self.init(status, told.code, told.message, hint: told.hint, accepted: error.accepted)
+        self.details = told.details
         if status == .tooManyRequests || status == .serviceUnavailable {
             self.headers[.retryAfter] = String(wholeSeconds(error.retryAfter ?? .seconds(1)))
         }
@@ -74,12 +78,14 @@ package struct HTTPFailure: Error, Sendable {
                 var message: String
                 var hint: String
                 var accepted: MeshError.Accepted
+                var details: JSONValue?
             }
 
             var error: Failure
         }
-        return JSON.encode(
-            Body(error: .init(code: self.code, message: self.message, hint: self.hint, accepted: self.accepted)))
+        let failure = Body.Failure(
+            code: self.code, message: self.message, hint: self.hint, accepted: self.accepted, details: self.details)
+        return JSON.encode(Body(error: failure))
     }
 }
 

@@ -62,9 +62,10 @@ extension WorkerRegistry {
     }
 
     /// Until the task is cancelled.
-    func keepContracts(_ specs: [FunctionSpec]) async {
+    func keep(_ contracts: Contracts) async {
+        let keys = contracts.agents.map { AgentCatalog.key(of: $0.name) } + contracts.actors.map(\.name)
         func outdated() -> [ActorDefinition] {
-            specs.compactMap { own in
+            let agents: [ActorDefinition] = contracts.agents.compactMap { own in
                 // An agent that was deleted stays deleted.
                 guard let stored = self.storedSpec(of: own.name),
                     case let next = self.specToStore(for: own, isNew: false),
@@ -72,11 +73,12 @@ extension WorkerRegistry {
                 else { return nil }
                 return try? Self.definition(of: next)
             }
+            return agents + self.outdatedActors(among: contracts.actors)
         }
         var version = self.hub.rosterChanges.version
         var known = [ActorDefinition?]()
         while (try? await self.hub.rosterChanges.wait(after: version)) != nil {
-            let definitions = specs.map { self.mesh.definition(named: AgentCatalog.key(of: $0.name)) }
+            let definitions = keys.map { self.mesh.definition(named: $0) }
             let isQuiet = version == self.hub.rosterChanges.version && definitions == known
             version = self.hub.rosterChanges.version
             known = definitions

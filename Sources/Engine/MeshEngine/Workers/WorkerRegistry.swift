@@ -100,15 +100,10 @@ public struct WorkerRegistry: Sendable {
         public var isKnown: Bool
     }
 
-    private struct ActorContract: Decodable {
-        var name: String
-        var path: String
-        var mailboxLimit: Int?
-
-        private enum CodingKeys: String, CodingKey {
-            case name, path
-            case mailboxLimit = "mailbox_limit"
-        }
+    /// What one worker has declared.
+    struct Contracts: Sendable {
+        var agents: [FunctionSpec] = []
+        var actors: [ActorDefinition] = []
     }
 
     /// The kind of the definitions of agents that workers execute.
@@ -163,10 +158,10 @@ public struct WorkerRegistry: Sendable {
 
     /// Serves one worker until its connection ends.
     public func serve(_ socket: any WorkerSocket, as caller: Caller) async {
-        let (registered, continuation) = AsyncStream.makeStream(of: [FunctionSpec].self)
+        let (registered, continuation) = AsyncStream.makeStream(of: Contracts.self)
         let (keys, claimed) = AsyncStream.makeStream(of: [String].self)
         await withTaskGroup(of: Void.self) { group in
-            group.addTask { for await specs in registered { await self.keepContracts(specs) } }
+            group.addTask { for await contracts in registered { await self.keep(contracts) } }
             if let namespace = caller.namespace {
                 group.addTask { for await keys in keys { return await self.untilTaken(keys, from: namespace) } }
             }
@@ -174,10 +169,10 @@ public struct WorkerRegistry: Sendable {
                 await self.hub.serve(socket, isRestricted: !caller.isMeshAdmin, namespace: caller.namespace) {
                     hello in
                     try Self.check(hello, against: caller)
-                    let (specs, keys) = try await AuditLog.$caller.withValue(caller) {
+                    let (contracts, keys) = try await AuditLog.$caller.withValue(caller) {
                         try await self.register(hello, as: caller)
                     }
-                    continuation.yield(specs)
+                    continuation.yield(contracts)
                     claimed.yield(keys)
                 }
             }
@@ -246,8 +241,8 @@ public struct WorkerRegistry: Sendable {
             isKnown: !agents.isEmpty || !actors.isEmpty)
     }
 
-    /// Returns the agents' contracts, and the keys of all its definitions.
-    private func register(_ hello: WorkerHello, as caller: Caller) async throws -> ([FunctionSpec], [String]) {
+    /// Returns the worker's contracts, and the keys of all its definitions.
+    private func register(_ hello: WorkerHello, as caller: Caller) async throws -> (Contracts, [String]) {
         let namespace = caller.namespace
         if let namespace, let worker = hello.worker,
             Namespaces(self.mesh).namespace(of: "worker/" + worker) != namespace
@@ -267,12 +262,13 @@ public struct WorkerRegistry: Sendable {
             guard caller.isMeshAdmin else {
                 throw MeshError(.unauthenticated, "only a node starts deployed workers", hint: "unset MESHNODE_WORKER")
             }
-            return ([], [])
+            return (Contracts(), [])
         }
         let specs = try agents.map { try self.spec(from: $0, worker: hello.worker, as: caller) }
+        let own = try actors.map { try self.definition(ofActor: $0, worker: hello.worker, in: namespace) }
         let definitions =
             try specs.map { try Self.definition(of: self.specToStore(for: $0, isNew: true)) }
-            + actors.map { try self.definition(ofActor: $0, worker: hello.worker, in: namespace) }
+            + own.map { self.definitionToStore(forActor: $0, isNew: true) }
         if let namespace { try await Namespaces(self.mesh).checkMayDefine(definitions, in: namespace) }
         var changed: [ActorDefinition] = []
         for definition in definitions {
@@ -292,7 +288,7 @@ public struct WorkerRegistry: Sendable {
         }
         try await self.preview(specs.map(Self.definition))
         if !changed.isEmpty, !self.hub.isRetired(hello) { try await self.apply(changed) }
-        return (specs, definitions.map(\.name))
+        return (Contracts(agents: specs, actors: own), definitions.map(\.name))
     }
 
     func spec(from json: JSONValue, worker: String?, as caller: Caller) throws -> FunctionSpec {
@@ -332,33 +328,17 @@ public struct WorkerRegistry: Sendable {
         return try spec.release.map(definition.deployed) ?? definition
     }
 
-    func definition(ofActor json: JSONValue, worker: String?, in namespace: String?) throws -> ActorDefinition {
-        let contract = try Self.decode(ActorContract.self, from: json)
-        let key = contract.name.lowercased().split { !$0.isASCII || !$0.isLetter && !$0.isNumber }.joined(
-            separator: "-")
-        let path: PathPattern
-        do { path = try PathPattern(contract.path) } catch {
-            throw MeshError(.invalidArgument, "the path of the actor \(key): \(error)")
-        }
-        var spec = WorkerActorSpec(name: contract.name, worker: worker ?? self.owner(of: key))
-        spec.namespace = namespace ?? self.mesh.definition(named: key)?.team
-        return ActorDefinition(
-            name: key, path: path, handler: .named(kind: WorkerActorSpec.kind, spec: JSON.encode(spec)),
-            mailboxLimit: contract.mailboxLimit ?? ActorDefinition.mailboxLimitDefault,
-            source: Self.source(ActorDefinition.actorKind, key))
-    }
-
     /// A worker that someone starts by hand does not take a name away from the `kind: Worker` that scales with it.
-    private func owner(of key: String) -> String? {
+    func owner(of key: String) -> String? {
         let stored = self.mesh.definition(named: key).flatMap(StoredAgent.init)
         return stored.flatMap { try? JSON.decode(JSONValue.self, from: $0.spec.utf8) }?["worker"]?.string
     }
 
-    private static func source(_ kind: String, _ name: String) -> String {
+    static func source(_ kind: String, _ name: String) -> String {
         "# The \(kind) \(name) is registered by its workers, and has no file.\n"
     }
 
-    private static func decode<Contract: Decodable>(_ type: Contract.Type, from json: JSONValue) throws -> Contract {
+    static func decode<Contract: Decodable>(_ type: Contract.Type, from json: JSONValue) throws -> Contract {
         do {
             try json.checkSize(as: "a contract")
             return try JSON.decode(type, from: JSON.encode(json))

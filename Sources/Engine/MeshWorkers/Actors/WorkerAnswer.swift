@@ -1,15 +1,18 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMailboxes
 
 /// The `answer` frame of an actor's turn.
 struct WorkerAnswer {
     let turn: TurnAnswer
+    /// The runs to start, as the worker has listed them.
+    let starts: [UInt8]?
     /// Deletions come first. A list, since a dictionary would take two spellings of `é` for one key.
     let changes: [(key: String, value: [UInt8]?)]
     /// The worker may send no message to a path below `/meshnode/`.
     let isRestricted: Bool
 
-    init(_ frame: [UInt8], to id: MessageID) throws(TurnFailure) {
+    init(_ frame: [UInt8], to id: MessageID, retry: RetryPolicy? = nil) throws(TurnFailure) {
         guard let members = jsonMembers(of: frame) else { throw .answerIsNotJSON }
         func member(_ name: String) -> [UInt8]? {
             members[name].flatMap { frame[$0].first == UInt8(ascii: "n") ? nil : Array(frame[$0]) }
@@ -17,7 +20,10 @@ struct WorkerAnswer {
         guard let line = member("answer"), LooseJSON.members(of: line)["id"] != nil else {
             throw Self.invalid("'answer' is not an object with the message's 'id'")
         }
-        self.turn = try ExecLine.answer(in: line, to: id.description).turn
+        self.turn = try ExecLine.answer(in: line, to: id.description, retry: retry).turn
+        self.starts = LooseJSON.members(of: line)["start"].flatMap {
+            line[$0].first == UInt8(ascii: "n") ? nil : Array(line[$0])
+        }
         self.changes = try Self.deletions(member("delete")) + Self.values(member("set"))
         self.isRestricted = members["restricted"] != nil
     }

@@ -18,6 +18,8 @@ public struct WorkerChannel: Sendable {
     public let hasDiagnostics: Bool
     /// See `WorkerView.features`.
     public internal(set) var features: [String] = []
+    /// By actor.
+    var actorCode: [String: ActorCode] = [:]
     /// The worker's frames. A `drain` frame says that it takes no new work. The queue ends when the worker has gone.
     public let incoming: MessageQueue
     /// The latest reading, if the worker is on this node and reports its clock.
@@ -70,6 +72,8 @@ final class WorkerSlot: Sendable {
         var wasStopped = false
         var hasEnded = false
         var isClosed = false
+        /// When an actor's turn was sent that the worker has not answered.
+        var turnSent: ContinuousClock.Instant?
     }
 
     let id: Int
@@ -93,6 +97,7 @@ final class WorkerSlot: Sendable {
         ) { try await self.send($0) }
         channel.clock = self.connection.clock
         channel.features = self.connection.features
+        channel.actorCode = self.connection.actorCode
         return channel
     }
 
@@ -106,6 +111,19 @@ final class WorkerSlot: Sendable {
         guard state.hasStarted, !state.hasEnded else { return self.end() }
         self.setCounted(true)
         if !state.wasStopped { self.connection.post(["type": "stop", "id": .integer(self.id), "reason": "suspended"]) }
+    }
+
+    var turnSent: ContinuousClock.Instant? { self.state.withLock { $0.turnSent } }
+
+    /// The worker executes a run or a turn for it.
+    var isWorking: Bool { self.state.withLock { self.target.isActor ? $0.turnSent != nil : $0.isCounted } }
+
+    func noteAnswer() { self.state.withLock { $0.turnSent = nil } }
+
+    /// Older nodes do not name a route, and would take the farewell for the worker's mistake.
+    func say(_ farewell: ActorFarewell) {
+        guard case .actorRoute = self.target else { return }
+        _ = try? self.incoming.offer([farewell.rawValue])
     }
 
     /// The frame's reader may close the slot before `end`, and must not send a `stop` then.
@@ -129,6 +147,7 @@ final class WorkerSlot: Sendable {
         case .waiting: self.setCounted(false)
         case .reject: self.connection.reject(because: String(decoding: message.dropFirst(), as: UTF8.self))
         case nil:
+            if message.starts(with: #"{"type":"turn""#.utf8) { self.state.withLock { $0.turnSent = .now } }
             try await self.connection.outgoing.send(Array("{\"id\":\(self.id),".utf8) + message.dropFirst())
             // The frame may have come through a pipe, so only the frame itself can say what it is. A stop is short.
             let isStop =

@@ -14,6 +14,7 @@ final class WorkerConnection: Sendable {
     private struct State {
         var instance = ""
         var versions: [String: WorkerVersion] = [:]
+        var actorCode: [String: ActorCode] = [:]
         var isFrozen = false
         var slots: [Int: WorkerSlot] = [:]
         var isOpen = false
@@ -58,6 +59,7 @@ final class WorkerConnection: Sendable {
     var instance: String { self.state.withLock { $0.instance } }
 
     var versions: [String: WorkerVersion] { self.state.withLock { $0.versions } }
+    var actorCode: [String: ActorCode] { self.state.withLock { $0.actorCode } }
     var isOrdered: Bool { self.state.withLock { $0.isOrdered } }
     var features: [String] { self.state.withLock { $0.features } }
     var hasDiagnostics: Bool { self.state.withLock { $0.hasDiagnostics } }
@@ -142,6 +144,7 @@ final class WorkerConnection: Sendable {
         let isFrozen =
             pulse.unanswered >= Self.unansweredMax
             && (pulse.hasEverAnswered || self.versions.values.contains { $0.source != nil })
+        defer { if isFrozen, let since = pulse.silentSince { self.evictActors(silentSince: since) } }
         guard self.state.withLock({ exchange(&$0.isFrozen, with: isFrozen) }) != isFrozen else { return }
         self.change { $0.frozen = isFrozen ? true : nil }
         self.hub.news.fire()
@@ -153,6 +156,19 @@ final class WorkerConnection: Sendable {
             metadata: ["instance": "\(self.instance)"])
         // These runs were sent after a ping that it has not read, so it has not begun them.
         for slot in self.state.withLock({ Array($0.slots.values) }) where slot.opened > since && !slot.target.isActor {
+            slot.close()
+        }
+    }
+
+    /// A frozen worker loses its idle actors, and the turns that it has not begun, once another worker can take them.
+    private func evictActors(silentSince: ContinuousClock.Instant) {
+        var isServed: [ActorRoute: Bool] = [:]
+        for slot in self.state.withLock({ Array($0.slots.values) }) where slot.turnSent ?? .now > silentSince {
+            guard case .actorRoute(var route) = slot.target else { continue }
+            (route.instance, route.version) = (nil, nil)
+            isServed[route] = isServed[route] ?? self.hub.hasWorker(for: route)
+            guard isServed[route] == true else { continue }
+            slot.say(.frozen)
             slot.close()
         }
     }
@@ -246,9 +262,10 @@ final class WorkerConnection: Sendable {
             guard let slot = self.state.withLock({ $0.slots[id] }) else { return }
             var frame = frame
             // The activation may be on another node, so the frame itself says how far its sender is trusted.
-            if self.isRestricted, case .actor = slot.target, let brace = frame.firstIndex(of: UInt8(ascii: "{")) {
+            if self.isRestricted, slot.target.isActor, let brace = frame.firstIndex(of: UInt8(ascii: "{")) {
                 frame.insert(contentsOf: #""restricted":true,"#.utf8, at: brace + 1)
             }
+            if type == "answer" { slot.noteAnswer() }
             let isLast = type == "finish" || type == "stopped"
             if isLast { slot.noteLastFrame() }
             try? await slot.incoming.send(frame)
@@ -274,17 +291,20 @@ final class WorkerConnection: Sendable {
         self.state.withLock {
             $0.instance = hello.instance
             $0.versions = hello.versions
+            $0.actorCode = hello.actorCode
             $0.isOrdered = isOrdered
         }
         self.state.withLock { $0.hasDiagnostics = hello.features?.contains("diagnostics") == true }
         let further = (hello.features ?? []).filter { !["order", "diagnostics"].contains($0) && $0.utf8.count <= 32 }
         self.state.withLock { $0.features = Array(further.prefix(16)) }
+        var features: [JSONValue] = [
+            "deploys", "chat", "chat_options", "approvers", "search", "undo_on_failure", "flow_control", "triggers",
+            "end_user",
+        ]
+        if self.hub.knowsActorMethods { features.append("actor_methods") }
         var welcome: JSONObject = [
             "type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node),
-            "features": [
-                "deploys", "chat", "chat_options", "approvers", "search", "undo_on_failure", "flow_control", "triggers",
-                "end_user",
-            ],
+            "features": .array(features),
         ]
         guard case .attach(let register) = purpose else {
             self.state.withLock { $0.isOpen = true }
@@ -304,6 +324,7 @@ final class WorkerConnection: Sendable {
             slots: hello.slots ?? 64, agents: agents, actors: actors,
             inactive: agents.filter((hello.inactive ?? []).contains))
         view.versions = self.versions
+        view.actorCode = actors.isEmpty ? nil : self.actorCode
         view.release = hello.release
         view.replica = hello.replica.map { String($0.prefix(20)) }
         view.retired = self.hub.isRetired(hello) ? true : nil
@@ -353,6 +374,7 @@ final class WorkerConnection: Sendable {
             state.table.departed = (state.table.departed + [view].compactMap(\.self)).suffix(4)
             return view
         }
+        if case let working = slots.filter(\.isWorking), working.count == 1 { working[0].say(.diedAlone) }
         for slot in slots { slot.end() }
         guard let view else { return }
         self.hub.news.fire()

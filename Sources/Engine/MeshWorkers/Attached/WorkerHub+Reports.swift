@@ -170,7 +170,10 @@ extension WorkerHub: MeshService {
     func noteRoster() {
         let waiters = self.state.withLock { state -> [Signal]? in
             let workers = state.table.all.filter { !$0.draining }
-            let roster = Dictionary(workers.map { ($0.instance, $0.retired == true ? $0.agents : $0.inactive) }) { $1 }
+            // A worker is announced before it takes actors.
+            let roster = Dictionary(
+                workers.map { ($0.instance, ($0.retired == true ? $0.agents : $0.inactive) + $0.actors) }
+            ) { $1 }
             guard exchange(&state.roster, with: roster) != roster else { return nil }
             return state.table.waiters.values.flatMap { $0.map(\.signal) }
         }

@@ -41,6 +41,11 @@ public final class WorkerHub: Sendable {
         var queued: (@Sendable () -> [WorkerTarget: Int])?
         var oldCode = OldCode()
         var isCurrent: (@Sendable (ReleaseID) -> Bool)?
+        var actorRouter = ActorRouter()
+        /// By the name of the definition.
+        var actorSpecs: [String: (bytes: [UInt8], spec: WorkerActorSpec)] = [:]
+        /// The workers of the activations that this node hosts.
+        var actorLinks: [ActorPath: (id: ObjectIdentifier, instance: String)] = [:]
     }
 
     let mesh: any MeshClient
@@ -175,6 +180,7 @@ public final class WorkerHub: Sendable {
                         incoming: pipe.incoming
                     ) { try await pipe.send($0) }
                     channel.features = view.features ?? []
+                    channel.actorCode = view.actorCode ?? [:]
                     return .some(try await body(channel))
                 }
                 if let result { return result }

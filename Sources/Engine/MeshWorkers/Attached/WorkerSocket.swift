@@ -41,6 +41,10 @@ public struct WorkerHello: Codable, Sendable {
         }
         return Dictionary(pairs) { $1 }
     }
+
+    var actorCode: [String: ActorCode] {
+        (self.actors ?? []).reduce(into: [:]) { $0[$1["name"]?.string ?? ""] = ActorCode($1) }
+    }
 }
 
 /// A worker that has connected to have its code checked. It is not attached, and gets no work from others.

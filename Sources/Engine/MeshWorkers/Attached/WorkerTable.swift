@@ -74,7 +74,11 @@ struct WorkerTable {
     mutating func markFull(_ node: NodeID, for target: WorkerTarget) {
         for worker in self.remote[node]?.report.workers ?? [] where worker.serves(target) {
             self.change(worker.instance, on: node) { worker in
-                if target.isActor { worker.draining = true } else { worker.busy = worker.slots }
+                switch (target.isActor, target.suspicion) {
+                case (false, _): worker.busy = worker.slots
+                case (true, 0): worker.draining = true
+                case (true, _): worker.suspicion = AgentRoute.suspicionMax
+                }
             }
             // An update of its load would not take that back, so none fits any more.
             if target.isActor { self.remote[node]?.report.roster = nil }

@@ -5,13 +5,28 @@ public enum WorkerTarget: Hashable, Codable, Sendable, CustomStringConvertible {
     case route(AgentRoute)
     /// The actors of a deployed worker. A count of what waits for it includes its runs.
     case deployed(worker: String)
+    case actorRoute(ActorRoute)
 
-    /// Reports name all routes to an agent in this way, which every release can read.
-    var general: WorkerTarget { if case .route(let route) = self { .agent(route.agent) } else { self } }
+    /// Reports name all routes to an agent or an actor in this way, which every release can read.
+    var general: WorkerTarget {
+        switch self {
+        case .route(let route): .agent(route.agent)
+        case .actorRoute(let route): route.general
+        case .agent, .actor, .deployed: self
+        }
+    }
+
+    var suspicion: Int {
+        switch self {
+        case .route(let route): route.suspicion
+        case .actorRoute(let route): route.suspicion
+        case .agent, .actor, .deployed: 0
+        }
+    }
 
     var isActor: Bool {
         switch self {
-        case .actor, .deployed: true
+        case .actor, .deployed, .actorRoute: true
         case .agent, .route: false
         }
     }
@@ -26,6 +41,7 @@ public enum WorkerTarget: Hashable, Codable, Sendable, CustomStringConvertible {
         switch self {
         case .agent(let name): "the agent \(name)"
         case .actor(let name): "the actor \(name)"
+        case .actorRoute(let route): "the actor \(route.name)"
         case .deployed(let worker): "the worker \(worker)"
         case .route(let route): "the agent \(route.agent)"
         }
@@ -57,6 +73,8 @@ public struct WorkerView: Codable, Hashable, Sendable {
     public var draining = false
     /// By agent.
     public var versions: [String: WorkerVersion]?
+    /// By actor. Nil from a node of 0.6.0.
+    public var actorCode: [String: ActorCode]?
     /// It hands out outcomes in the journal's order.
     public var ordered: Bool?
     /// It sends warnings, and describes the step at which a run stalls.
@@ -70,12 +88,19 @@ public struct WorkerView: Codable, Hashable, Sendable {
     /// The sum of `AgentRoute.suspicion` over its executions.
     var suspicion: Int?
 
+    private enum CodingKeys: String, CodingKey {
+        case instance, worker, replica, release, node, namespace, slots, busy, activations, agents, actors, inactive,
+            draining, versions, ordered, diagnostics, features, frozen, retired, suspicion
+        case actorCode = "actor_code"
+    }
+
     func serves(_ target: WorkerTarget) -> Bool {
         guard self.retired != true else { return self.servesInRetirement(target) }
         return switch target {
         case .agent(let name): !self.draining && self.agents.contains(name) && !self.inactive.contains(name)
         case .actor(let name): !self.draining && self.actors.contains(name) && self.release == nil
         case .deployed(let worker): !self.draining && !self.actors.isEmpty && self.worker == worker
+        case .actorRoute(let route): route.admits(self)
         case .route(let route):
             self.serves(target.general) && route.release == self.release && route.admits(self.versions?[route.agent])
         }
@@ -83,24 +108,19 @@ public struct WorkerView: Codable, Hashable, Sendable {
 
     func hasRoom(for target: WorkerTarget) -> Bool {
         if self.frozen == true || !target.isActor && self.busy >= self.slots { return false }
-        if case .route(let route) = target, route.suspicion > 0,
-            (self.suspicion ?? 0) + route.suspicion > AgentRoute.suspicionMax
-        {
-            return false
-        }
+        if target.suspicion > 0, (self.suspicion ?? 0) + target.suspicion > AgentRoute.suspicionMax { return false }
         return self.serves(target)
     }
 
     /// Counts an execution of `target` that begins (1) or ends (-1).
     mutating func count(_ target: WorkerTarget, _ change: Int) {
-        switch target {
-        case .agent: self.busy = max(0, self.busy + change)
-        case .route(let route):
+        if target.isActor {
+            self.activations = max(0, self.activations + change)
+        } else {
             self.busy = max(0, self.busy + change)
-            let sum = (self.suspicion ?? 0) + change * route.suspicion
-            self.suspicion = sum > 0 ? sum : nil
-        case .actor, .deployed: self.activations = max(0, self.activations + change)
         }
+        let sum = (self.suspicion ?? 0) + change * target.suspicion
+        self.suspicion = sum > 0 ? sum : nil
     }
 }
 

@@ -46,6 +46,23 @@ public enum ExecLine {
     private struct Failure: Decodable {
         var code: String
         var message: String
+        // Released handlers may have any value under these names.
+        var hint: JSONValue?
+        var details: JSONValue?
+        var final: JSONValue?
+
+        func turnFailure(retry: RetryPolicy?) -> TurnFailure {
+            let isTransactional = retry?.isTransactional == true
+            let isRefusal = isTransactional && self.final?.bool == true
+            let message = clipped(self.message, toBytes: 4_096)
+            var error = MeshError(
+                .handlerFailed, isRefusal ? message : "\(clipped(self.code, toBytes: 128)): \(message)",
+                hint: isRefusal ? self.hint?.string ?? "" : "", accepted: .yes)
+            let details = self.details?.object == nil ? "" : self.details?.json ?? ""
+            error.cause = HandlerCause(code: self.code, details: details, isRefusal: isRefusal)
+            guard isTransactional else { return .refused(error, as: FailureType(handlerCode: self.code, retry: retry)) }
+            return .refused(error, as: isRefusal ? .refusal : .fault)
+        }
     }
 
     /// What a program answered.
@@ -62,7 +79,9 @@ public enum ExecLine {
     ) -> [UInt8] {
         var head = Head(envelope, to: path)
         head.messageTry = messageTry?.description
-        let body = envelope.message.body
+        let callback = envelope.callback
+        var body = envelope.message.body
+        if case .failed(let error)? = callback?.outcome { body = JSON.encode(AgentError(ofMessage: error)) }
         let isJSONBody = isJSON(body)
         if !isJSONBody {
             head.body = String(validating: body, as: UTF8.self)
@@ -74,6 +93,7 @@ public enum ExecLine {
             preconditionFailure("strings and integers are always JSON")
         }
         if let state { append(state, as: "state", to: &line) }
+        if let callback { append(callback.call, as: "callback", to: &line) }
         if isJSONBody { append(body, as: "body", to: &line) }
         line.append(UInt8(ascii: "\n"))
         return line
@@ -172,12 +192,7 @@ public enum ExecLine {
             guard let failure = try? JSON.decode(Failure.self, from: line[failure]) else {
                 throw .invalidAnswer("its error is not {\"code\":…,\"message\":…} with two Unicode strings")
             }
-            throw .refused(
-                MeshError(
-                    .handlerFailed,
-                    "\(clipped(failure.code, toBytes: 128)): \(clipped(failure.message, toBytes: 4_096))",
-                    accepted: .yes),
-                as: FailureType(handlerCode: failure.code, retry: retry))
+            throw failure.turnFailure(retry: retry)
         default: throw .invalidAnswer("it has both a reply and an error")
         }
     }

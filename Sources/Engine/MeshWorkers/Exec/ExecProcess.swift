@@ -60,6 +60,11 @@ struct ExecProcess: ActorHandler, Sendable {
             if case .refused(var refusal, let failure) = error {
                 refusal.message = Secrets.redactor.redact(refusal.message)
                 refusal.hint = Secrets.redactor.redact(refusal.hint)
+                refusal.cause = refusal.cause.map {
+                    HandlerCause(
+                        code: Secrets.redactor.redact($0.code), details: Secrets.redactor.redact($0.details),
+                        isRefusal: $0.isRefusal)
+                }
                 throw .refused(refusal, as: failure)
             }
             // Asked before it is killed here, which would be all that its status tells.

@@ -29,7 +29,7 @@ extension FailureType {
     /// Otherwise it gets a name that no rule can have, so that the standard rule does not repeat the turn.
     init(handlerCode code: String, retry: RetryPolicy?) {
         let failure = FailureType(code)
-        let isOwn = [.crashed, .timeout, .hostLost, .invalidResult].contains(failure)
+        let isOwn = [.crashed, .timeout, .hostLost, .invalidResult, .postponed].contains(failure)
         let isNamed = retry?.rules.contains { $0.failures.contains(failure) } == true
         self = isOwn && !isNamed ? FailureType("handler's \(code)") : failure
     }

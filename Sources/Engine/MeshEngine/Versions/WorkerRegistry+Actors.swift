@@ -1,0 +1,134 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshMailboxes
+internal import MeshPlacement
+internal import MeshRuns
+internal import MeshStore
+internal import MeshWorkers
+
+// Like an agent, an actor has one stored contract: that of the version that gets its activations.
+extension WorkerRegistry {
+    private struct Declaration: Decodable {
+        var name: String
+        var path: String
+        var mailboxLimit: Int?
+
+        private enum CodingKeys: String, CodingKey {
+            case name, path
+            case mailboxLimit = "mailbox_limit"
+        }
+    }
+
+    /// The definition as one worker has it, without what the mesh remembers of other versions.
+    func definition(ofActor json: JSONValue, worker: String?, in namespace: String?) throws -> ActorDefinition {
+        let declared = try Self.decode(Declaration.self, from: json)
+        let contract = try Self.decode(ActorContract.self, from: json)
+        try contract.check(of: declared.name)
+        guard self.hub.knowsActorMethods || !contract.hasRules else {
+            throw MeshError(
+                .unavailable, "the actor '\(declared.name.prefix(64))' needs features that older members lack",
+                hint: "upgrade all members; 'meshnode status' shows their versions")
+        }
+        let name = declared.name.lowercased().split { !$0.isASCII || !$0.isLetter && !$0.isNumber }.joined(
+            separator: "-")
+        let path: PathPattern
+        do { path = try PathPattern(declared.path) } catch {
+            throw MeshError(.invalidArgument, "the path of the actor \(name): \(error)")
+        }
+        let key = self.key(ofActor: name, at: path, worker: worker, in: namespace)
+        var spec = WorkerActorSpec(name: declared.name, worker: worker ?? self.owner(of: key))
+        spec.namespace = namespace ?? self.mesh.definition(named: key)?.team
+        if self.hub.knowsActorMethods, contract != ActorContract() { spec.contract = contract }
+        return ActorDefinition(
+            name: key, path: path, handler: .named(kind: WorkerActorSpec.kind, spec: JSON.encode(spec)),
+            mailboxLimit: declared.mailboxLimit ?? ActorDefinition.mailboxLimitDefault, retry: contract.retryPolicy,
+            source: Self.source(ActorDefinition.actorKind, key))
+    }
+
+    /// Two programs may give one name to classes with different paths. The second then gets a key of its own.
+    private func key(ofActor name: String, at path: PathPattern, worker: String?, in namespace: String?) -> String {
+        let second = "\(name.prefix(54))-\(digest(path.shape).prefix(8))"
+        guard self.hub.knowsActorMethods else { return name }
+        if self.mesh.definition(named: second) != nil { return second }
+        guard let first = self.mesh.definition(named: name), let spec = self.hub.spec(of: first),
+            first.path.shape != path.shape, namespace == nil || namespace == spec.namespace
+        else { return name }
+        // A project's next version replaces its own actor.
+        let project = worker.flatMap { ReleaseID($0) }?.project
+        return project != nil && project == spec.worker.flatMap { ReleaseID($0) }?.project ? name : second
+    }
+
+    /// What to store for a worker with this definition: the definition itself, or the stored one with its version noted.
+    ///
+    /// - Parameter isNew: the worker is not attached yet. Without a given version it then replaces others of its kind.
+    func definitionToStore(forActor own: ActorDefinition, isNew: Bool) -> ActorDefinition {
+        guard let spec = WorkerActorSpec(own), let stored = self.mesh.definition(named: own.name),
+            let storedSpec = self.hub.spec(of: stored)
+        else { return self.remembering(own, in: own) }
+        let attached = self.hub.workers(of: stored).compactMap { $0.actorCode?[storedSpec.name] }
+        let kept = self.remembering(own, in: stored)
+        let version = spec.contract?.version
+        let current = (WorkerActorSpec(kept)?.versions ?? ActorVersions()).current(
+            among: attached.compactMap(\.version) + [version].compactMap(\.self))
+        // A class without methods does not take the rules away from one that has them.
+        let isOutranked = spec.contract?.methods == nil && attached.contains { $0.version == version && $0.methods != nil }
+        let takesOver = version == current && !isOutranked && (isNew || storedSpec.contract?.version != version)
+        return takesOver ? self.remembering(own, in: own) : kept
+    }
+
+    /// `definition` with the stored versions, to which those of `own` are added.
+    func remembering(_ own: ActorDefinition, in definition: ActorDefinition) -> ActorDefinition {
+        var versions = self.mesh.definition(named: own.name).flatMap(self.hub.spec)?.versions ?? ActorVersions()
+        if let contract = WorkerActorSpec(own)?.contract { versions.add(contract) }
+        return Self.definition(definition, with: versions)
+    }
+
+    private static func definition(_ definition: ActorDefinition, with versions: ActorVersions) -> ActorDefinition {
+        guard var spec = WorkerActorSpec(definition) else { return definition }
+        spec.versions = versions == ActorVersions() ? nil : versions
+        var definition = definition
+        definition.handler = .named(kind: WorkerActorSpec.kind, spec: JSON.encode(spec))
+        return definition
+    }
+
+    /// Those of a worker's definitions whose version has become the current one, or is missing from the stored ones.
+    func outdatedActors(among own: [ActorDefinition]) -> [ActorDefinition] {
+        own.compactMap { own in
+            // An actor that was deleted stays deleted, and only a deploy changes a project's.
+            guard let stored = self.mesh.definition(named: own.name), let spec = self.hub.spec(of: stored),
+                spec.worker.flatMap({ ReleaseID($0) }) == nil, stored.path.shape == own.path.shape,
+                self.hub.workers(of: stored).contains(where: {
+                    $0.actorCode?[spec.name]?.version == WorkerActorSpec(own)?.contract?.version
+                })
+            else { return nil }
+            let next = self.definitionToStore(forActor: own, isNew: false)
+            return next.handler == stored.handler ? nil : next
+        }
+    }
+
+    /// Names the given version that gets the activations while it is attached. Nil leaves the choice to the mesh.
+    public func pin(actor name: String, to version: String?) async throws {
+        guard let definition = self.mesh.definition(named: name), let spec = self.hub.spec(of: definition) else {
+            throw MeshError(
+                .notFound, "no worker has registered an actor '\(name.prefix(64))'",
+                hint: "'meshnode actors types' lists them")
+        }
+        if let release = spec.worker.flatMap({ ReleaseID($0) }) {
+            throw MeshError(
+                .conflict, "the actor \(name) runs in the current version of the project \(release.project)",
+                hint: "choose another version with 'meshnode rollback \(release.project)'")
+        }
+        let given = Set(self.hub.workers(of: definition).compactMap { $0.actorCode?[spec.name]?.version })
+        if let version, !given.contains(version) {
+            throw MeshError(
+                .invalidArgument, "no attached worker has \(name) at the given version '\(version.prefix(64))'",
+                hint: given.isEmpty
+                    ? "give the actor a version, and start its worker"
+                    : "attached are: \(given.sorted().joined(separator: ", "))")
+        }
+        var versions = spec.versions ?? ActorVersions()
+        guard versions.pinned != version else { return }
+        versions.pinned = version
+        try await self.apply([Self.definition(definition, with: versions)])
+    }
+}

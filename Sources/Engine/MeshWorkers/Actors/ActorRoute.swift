@@ -1,0 +1,102 @@
+internal import MeshAPI
+package import MeshCore
+internal import MeshMailboxes
+
+/// The code of an actor in one worker, as nodes tell each other.
+public struct ActorCode: Codable, Hashable, Sendable {
+    /// Its pattern, without the names of the placeholders.
+    public var path: String
+    public var version: String?
+    public var methods: [String]?
+    /// In milliseconds.
+    var timeout: UInt32?
+    var isTransactional: Bool
+
+    /// Nil for an element of `hello` that is not valid.
+    init?(_ json: JSONValue) {
+        guard let path = try? PathPattern(json["path"]?.string ?? ""),
+            let contract = try? JSON.decode(ActorContract.self, from: JSON.encode(json))
+        else { return nil }
+        self.path = path.shape
+        self.version = contract.version
+        self.methods = contract.methods?.map(\.name)
+        self.timeout = contract.turnMilliseconds
+        self.isTransactional = contract.retryPolicy != nil
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case path, version, methods
+        case timeout = "timeout_ms"
+        case isTransactional = "retries"
+    }
+}
+
+/// The workers that may run an actor's next turn. Only nodes with `MeshVersion.reliableActors` can read it.
+public struct ActorRoute: Codable, Hashable, Sendable {
+    /// What a message asks of the code.
+    enum Need: Codable, Hashable, Sendable {
+        case nothing
+        /// A class that has methods. Those of timers and callbacks are not declared.
+        case methods
+        case method(String)
+
+        /// An unknown method goes to any class with methods, which refuses it.
+        init(_ envelope: Envelope, to spec: WorkerActorSpec) {
+            let body = envelope.message.body
+            guard let known = spec.versions?.methods, !known.isEmpty else {
+                self = .nothing
+                return
+            }
+            let method = jsonMembers(of: body)?["$method"].flatMap { try? JSON.decode(String.self, from: body[$0]) }
+            if let method, known.contains(method), envelope.kind == .ask || envelope.kind == .tell {
+                self = .method(method)
+            } else {
+                let isTyped = method != nil || envelope.callback != nil
+                self = isTyped && spec.contract?.methods != nil ? .methods : .nothing
+            }
+        }
+
+        func isMet(by code: ActorCode?) -> Bool {
+            switch self {
+            case .nothing: true
+            case .methods: code?.methods != nil
+            case .method(let name): code?.methods?.contains(name) == true
+            }
+        }
+    }
+
+    var name: String
+    /// The deployed worker whose processes they must be. Nil admits only workers that are not deployed.
+    var deployed: String?
+    /// See `ActorCode.path`.
+    var path: String
+    var need = Need.nothing
+    /// Nil admits all.
+    var version: String?
+    var instance: String?
+    /// See `AgentRoute.suspicion`.
+    var suspicion = 0
+
+    init(to spec: WorkerActorSpec, at pattern: PathPattern) {
+        self.name = spec.name
+        self.deployed = spec.worker.flatMap { ReleaseID($0) == nil ? nil : $0 }
+        self.path = pattern.shape
+    }
+
+    /// The target that every release can read.
+    var general: WorkerTarget { self.deployed.map { .deployed(worker: $0) } ?? .actor(self.name) }
+
+    func admits(_ worker: WorkerView) -> Bool {
+        let code = worker.actorCode?[self.name]
+        return worker.serves(self.general) && (code?.path ?? self.path) == self.path && self.need.isMet(by: code)
+            && (self.version == nil || self.version == code?.version)
+            && (self.instance == nil || self.instance == worker.instance)
+    }
+}
+
+extension PathPattern {
+    /// Equal for patterns that match the same paths.
+    package var shape: String {
+        self.segments.map { if case .literal(let text) = $0 { "/" + text } else { "/{}" } }.joined()
+    }
+}

@@ -1,0 +1,61 @@
+internal import MeshCore
+
+/// Chooses the worker for an actor's next turn: by the message's method, then by version, and then by load.
+struct ActorRouter {
+    /// How many activations a node moves in a second to even out its workers, and how many at once after a rest.
+    private static let moves = (rate: 10, burst: 20)
+    /// A worker may have a fifth more than the mean, and this many on top. Balanced workers thus exchange nothing.
+    private static let slack = 3
+    private static let suspectsMax = 10_000
+
+    /// The time until which earlier moves have used the rate.
+    private var movedUntil = ContinuousClock.now - .seconds(3_600)
+    /// How often the worker of a message has died during its turn.
+    private var crashes: [MessageID: Int] = [:]
+
+    /// - Parameter current: the worker that has the activation. The result names it if the activation should stay.
+    mutating func route(
+        _ wanted: ActorRoute, versions: ActorVersions?, among workers: [WorkerView], from current: String?,
+        on node: String, at now: ContinuousClock.Instant
+    ) -> ActorRoute {
+        var route = wanted
+        let able = workers.filter { $0.frozen != true && wanted.admits($0) }
+        route.version = (versions ?? ActorVersions()).current(
+            among: able.compactMap { $0.actorCode?[route.name]?.version })
+        let peers = able.filter(route.admits)
+        guard route.suspicion == 0, let least = peers.min(by: { $0.activations < $1.activations }) else { return route }
+        let sum = peers.reduce(0) { $0 + $1.activations }
+        func isOverloaded(_ worker: WorkerView) -> Bool { worker.activations > sum * 6 / 5 / peers.count + Self.slack }
+        if let own = peers.first(where: { $0.instance == current }) {
+            route.instance = isOverloaded(own) && self.takeMove(at: now) ? least.instance : own.instance
+        } else if case let local = peers.filter({ $0.node == node }), !local.isEmpty, local.allSatisfy(isOverloaded) {
+            route.instance = least.instance
+        }
+        return route
+    }
+
+    private mutating func takeMove(at now: ContinuousClock.Instant) -> Bool {
+        let period = Duration.seconds(1) / Self.moves.rate
+        let next = max(self.movedUntil, now - period * Self.moves.burst) + period
+        guard next <= now else { return false }
+        self.movedUntil = next
+        return true
+    }
+
+    /// As for runs: one death is ordinary, after two a message shares a worker with few other suspects, and then with none.
+    func suspicion(of message: MessageID) -> Int {
+        switch self.crashes[message] ?? 0 {
+        case ..<2: 0
+        case 2: 1
+        default: AgentRoute.suspicionMax
+        }
+    }
+
+    mutating func suspect(_ message: MessageID) {
+        // The entries of messages that ended on another node, or as dead letters, are never cleared.
+        if self.crashes[message] == nil, self.crashes.count >= Self.suspectsMax { _ = self.crashes.popFirst() }
+        self.crashes[message, default: 0] += 1
+    }
+
+    mutating func clear(_ message: MessageID) { self.crashes[message] = nil }
+}

@@ -1,0 +1,69 @@
+internal import MeshAPI
+public import MeshPlacement
+
+/// The stored spec of an actor that workers serve.
+public struct WorkerActorSpec: Codable, Sendable {
+    /// The handler kind of such actors.
+    public static let kind = "worker-actor"
+
+    /// As the worker calls it.
+    public var name: String
+    /// The `kind: Worker` that registered it.
+    public var worker: String?
+    /// The namespace of the key that registered it. Only callers and actors of this namespace, or without one, reach
+    /// it.
+    public var namespace: String?
+    /// That of the version which gets new activations.
+    public var contract: ActorContract?
+    public var versions: ActorVersions?
+
+    public init(name: String, worker: String?) {
+        self.name = name
+        self.worker = worker
+    }
+
+    public init?(_ definition: ActorDefinition) {
+        guard case .named(Self.kind, let bytes) = definition.handler,
+            let spec = try? JSON.decode(Self.self, from: bytes)
+        else { return nil }
+        self = spec
+    }
+
+    private enum CodingKeys: String, CodingKey { case name, worker, namespace, contract, versions }
+}
+
+/// What the mesh remembers of all the code that an actor has had.
+public struct ActorVersions: Codable, Hashable, Sendable {
+    private static let seenMax = 32
+    private static let methodsMax = 1_024
+
+    /// The given versions, in the order in which the mesh first saw them.
+    public private(set) var seen: [String] = []
+    /// The methods of any version. A message for one of these waits for a worker that has it.
+    public private(set) var methods: [String] = []
+    public var pinned: String?
+
+    public init() {}
+
+    public mutating func add(_ contract: ActorContract) {
+        if let version = contract.version, !self.seen.contains(version) {
+            self.seen = (self.seen + [version]).suffix(Self.seenMax)
+        }
+        let new = (contract.methods ?? []).map(\.name).filter { !self.methods.contains($0) }
+        self.methods = (self.methods + new).suffix(Self.methodsMax)
+    }
+
+    /// The given version that gets the activations. Nil if none is attached.
+    public func current(among attached: [String]) -> String? {
+        self.pinned.flatMap { attached.contains($0) ? $0 : nil } ?? self.seen.last(where: attached.contains)
+            ?? attached.max()
+    }
+
+    /// Those that came after a version. Code without one is older than all.
+    func newer(than version: String?) -> [String] {
+        guard let version else { return self.seen }
+        return Array(self.seen.drop { $0 != version }.dropFirst())
+    }
+
+    private enum CodingKeys: String, CodingKey { case seen, methods, pinned }
+}
