@@ -88,6 +88,7 @@ export MESHNODE_CACHE="${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/meshnode"
 command -v promtool >/dev/null || export MESHNODE_TEST_PROMTOOL="$MESHNODE_CACHE/promtool"
 export MESHNODE_TEST_PYTHON="${MESHNODE_TEST_PYTHON:-$MESHNODE_CACHE/venv/bin/python3}"
 export MESHNODE_BIOME="$MESHNODE_CACHE/biome/bin/biome"
+export MESHNODE_PYRIGHT="$MESHNODE_CACHE/pyright" # bin/pyright, and the bin/node that it needs
 export MESHNODE_TYPESCRIPT="$MESHNODE_CACHE/typescript" # bin/node, bin/npm and TypeScript's compiler
 export MESHNODE_TEST_GITEA="${MESHNODE_TEST_GITEA:-$MESHNODE_CACHE/gitea/bin/gitea}"
 export MESHNODE_OLDER_CLIENTS="$MESHNODE_CACHE/older-clients/bin/python3"

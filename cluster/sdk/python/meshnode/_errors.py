@@ -101,10 +101,7 @@ class TooLarge(CodedError, code="too_large"):
 
 
 class HandlerError(CodedError, code="handler_error"):
-    """The handler raised an exception.
-
-    If it was a `MeshError` of an actor without methods, `details` has that error's details, and its code as `code`.
-    """
+    """The handler raised an exception. For an actor's `MeshError`, `details` has its details and its `code`."""
 
     @property
     def type(self) -> str | None:

@@ -132,6 +132,15 @@ async def invoke(function: Callable[..., Any], /, *arguments: Any, **keywords: A
     return await result if inspect.isawaitable(result) else result
 
 
+async def invoke_abandonable(function: Callable[..., Any], /, *arguments: Any) -> Any:
+    """Like `invoke`, for a function with a deadline. A thread of the pool that hangs would keep the process alive."""
+    if is_async(function):
+        return await function(*arguments)
+    call = functools.partial(function, *arguments)
+    result = await _in_thread(contextvars.copy_context(), call, _submit_to_daemon)
+    return await result if inspect.isawaitable(result) else result
+
+
 async def iterate_in_thread(generator: Generator[T, Any, Any]) -> AsyncGenerator[T]:
     context, lock = contextvars.copy_context(), threading.Lock()
 
@@ -255,7 +264,25 @@ def _pool_of(process: int) -> concurrent.futures.ThreadPoolExecutor:
     return concurrent.futures.ThreadPoolExecutor(max_workers=4096, thread_name_prefix="meshnode")
 
 
-def _in_thread(context: contextvars.Context, function: Callable[[], T]) -> Awaitable[T]:
+def _submit_to_daemon(function: Callable[[], T]) -> concurrent.futures.Future[T]:
+    future: concurrent.futures.Future[T] = concurrent.futures.Future()
+    future.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            future.set_result(function())
+        except BaseException as error:
+            future.set_exception(error)
+
+    threading.Thread(target=run, name="meshnode-turn", daemon=True).start()
+    return future
+
+
+def _in_thread(
+    context: contextvars.Context,
+    function: Callable[[], T],
+    submit: Callable[[Callable[[], T]], concurrent.futures.Future[T]] | None = None,
+) -> Awaitable[T]:
     def run() -> T:
         try:
             return context.run(function)
@@ -265,4 +292,4 @@ def _in_thread(context: contextvars.Context, function: Callable[[], T]) -> Await
 
     if (observer := current_observer.get()) is not None:
         observer.leave()  # The task only waits from here on.
-    return asyncio.wrap_future(_pool().submit(run))
+    return asyncio.wrap_future((submit or _pool().submit)(run))

@@ -86,7 +86,7 @@ async def client() -> None:
     await ann.credit(5)  # type: ignore[misc]
     await mesh.ask(ann.credit)  # type: ignore[call-overload]
     await mesh.ask(ann.refund(5))  # type: ignore[call-overload, call-arg, arg-type]
-    text: str = await mesh.ask(ann.credit(5))  # type: ignore[assignment]
+    text: str = await mesh.ask(ann.credit(5))  # type: ignore[arg-type]
     print(text)
 
 

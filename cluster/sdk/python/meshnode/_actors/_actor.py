@@ -6,6 +6,7 @@ import sys
 import typing
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, cast
 
+from ._calls import naming_actor
 from ._class import ActorClass, ActorRef
 from ._context import ActorContext
 
@@ -61,9 +62,11 @@ class Actor(Generic[S]):
     def at(cls, /, *values: object, **named: object) -> type[Self]:
         """The actor with these values for the path's placeholders: `Account.at("ann")` or `Account.at(user="ann")`.
 
-        Each of its methods returns an `ActorCall`, and `str` of it is its path. A value may be any text.
+        Each of its methods returns an `ActorCall`, and `str` of it is its path. A value may be any text that is
+        not empty and has at most 128 bytes when percent-encoded. In a method, another is the refusal `invalid_input`.
         """
-        return cast("type[Self]", ActorRef(cls._actor_class, cls._actor_class.path_of(values, named)))
+        with naming_actor():
+            return cast("type[Self]", ActorRef(cls._actor_class, cls._actor_class.path_of(values, named)))
 
     @property
     def me(self) -> Self:

@@ -47,7 +47,9 @@ class ActorCall(Generic[Reply]):
             raise ValueError(f"the name of a method has up to 64 ASCII letters, digits and '_', unlike {method!r}")
         if not isinstance(args, Mapping | None):
             raise TypeError(f"the arguments of {method} are a dict by name, not {args!r:.80}")
-        self.path = check_path(path)
+        with naming_actor():
+            path = check_path(path)
+        self.path = path
         """The actor's path."""
         self.method = method
         self.args: dict[str, Any] = _json.decode(_json.encode_input(dict(args or {}), f"the call of {method}"))
@@ -132,6 +134,20 @@ def executing(method: str) -> Iterator[None]:
         for call in turn.calls:
             call._is_used = True
         turn.is_open, turn.calls = False, []
+
+
+class InvalidPath(ValueError):
+    """A method has named an actor that cannot exist. It is a refusal, since a caller's argument is the usual cause."""
+
+
+@contextlib.contextmanager
+def naming_actor() -> Iterator[None]:
+    try:
+        yield
+    except ValueError as error:
+        if _current_turn.get() is None:
+            raise
+        raise InvalidPath(str(error)) from None
 
 
 def refuse_in_method() -> None:

@@ -28,7 +28,7 @@ class ActorClass:
         self._members = {name: each for base in reversed(cls.__mro__) for name, each in vars(base).items()}
         self._signatures: dict[str, Signature] = {}
         self.marked = [name for name, each in self._members.items() if isinstance(each, Method)]
-        for name, member in vars(cls).items():
+        for name, member in list(vars(cls).items()):  # Reading the annotations may add a member.
             _check_member(cls, name, member)
 
     @functools.cached_property

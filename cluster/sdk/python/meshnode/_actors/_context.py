@@ -12,8 +12,8 @@ from .._errors import MeshError, from_actor, node_too_old
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
 from .._values._targets import Target, agent_name
-from ._calls import ActorCall, take_call, take_message
-from ._limits import check_callback, check_message, check_start, check_timer
+from ._calls import ActorCall, naming_actor, take_call, take_message
+from ._limits import check_callback, check_message, check_recipient, check_start, check_timer
 from ._methods import BoundMethod
 from ._state import State
 
@@ -43,7 +43,7 @@ class ActorContext:
         """The message with all its fields, such as `id`, `kind`, `sender`, `ref` and `in_reply_to`."""
         self.outbox: list[dict[str, Any]] = []
         self.timers: list[dict[str, Any]] = []
-        self.starts: list[dict[str, Any]] | None = None
+        self._starts: list[dict[str, Any]] | None = None
         self.is_stopping = False
         self._has_methods, self._is_node_old = has_methods, is_node_old
 
@@ -105,6 +105,8 @@ class ActorContext:
         if isinstance(to, ActorCall | BoundMethod) or inspect.iscoroutine(to):
             call = take_message(to, body, "ctx.send")
             to, body = call.path, call._body()
+        with naming_actor():
+            check_recipient(to)
         if callbacks and (ask or ref is not None):
             raise ValueError("ctx.send takes either on_reply and on_error, or ask and ref")
         fields = {"ask": bool(ask) or None, "ref": ref, "after_ms": _ms(after), "expires_ms": _ms(expires)}
@@ -129,13 +131,13 @@ class ActorContext:
         """
         callbacks = self._callbacks(on_reply, on_error)
         self._require("ctx.start")
-        if self.starts is None:
+        if self._starts is None:
             raise RuntimeError("only a turn can start a run; on_started, on_restart and on_stopped cannot")
         name = agent_name(agent)
         start = given(agent=name, input=_copy(input, f"the input for '{name}'"), session=session, **callbacks)
-        check_start(start, len(self.starts) + 1)
-        self.starts.append(start)
-        return digest("actor-run", self.path, self.message_id, str(len(self.starts) - 1))
+        check_start(start, len(self._starts) + 1)
+        self._starts.append(start)
+        return digest("actor-run", self.path, self.message_id, str(len(self._starts) - 1))
 
     def set_timer(
         self,

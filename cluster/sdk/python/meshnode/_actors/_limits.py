@@ -24,10 +24,13 @@ def check_key(key: str) -> None:
     _check_size(key, "a key of the state", _KEY_BYTES_MAX)
 
 
+def check_recipient(to: Any) -> None:
+    _canonical(_text(to, "the path of a message", 1024))
+
+
 def check_message(message: Mapping[str, Any], position: int) -> None:
     """`position` counts the turn's messages from 1."""
-    _canonical(path := _text(message.get("to"), "the path of a message", 1024))
-    what = f"the message to {path}"
+    what = f"the message to {message['to']}"
     if position > _MESSAGES_MAX:
         raise ValueError(f"a turn can send at most {_MESSAGES_MAX} messages; send the rest from a timer's turn")
     _text(message.get("ref", ""), f"the ref of {what}", 64)
@@ -92,7 +95,7 @@ def _canonical(path: str) -> str:
         problem = "percent-encoded, a segment has at most 128 bytes, and a path 512; use a digest of a long id"
     else:
         return "/" + "/".join(segments)
-    raise ValueError(f"{path!r} is not the path of an actor: {problem}")
+    raise ValueError(f"{path!r:.600} is not the path of an actor: {problem}")
 
 
 def _text(value: Any, what: str, bytes_max: int) -> str:

@@ -41,7 +41,7 @@ class Method(Generic[P, R, Returned]):
 
 
 @overload
-def method(  # type: ignore[overload-overlap]  # The first match counts.
+def method(
     function: Callable[Concatenate[Any, P], Coroutine[Any, Any, R]], /
 ) -> Method[P, R, Coroutine[Any, Any, R]]: ...
 @overload

@@ -189,7 +189,7 @@ class AgentMesh(Host):
         The class is a subclass of `Actor`, or has the hook `on_receive`. The first middleware is the outermost.
 
         `timeout` limits a turn, and `retry` says how often a fault is tried. For an `Actor` they are by default 30 s,
-        and 10 attempts in about 10 minutes. Other classes have neither by default. Each pause is three times the last.
+        and 10 attempts in about 10 minutes. Other classes have neither by default.
         Actors move to the workers of the newest `version`. With `watchable`, whoever may call an actor may `watch` it.
         """
         if not isinstance(path, str):
@@ -208,7 +208,7 @@ class AgentMesh(Host):
     def watch(self, actor: type[Actor[S]]) -> AsyncGenerator[S]: ...
     @overload
     def watch(self, actor: str) -> AsyncGenerator[dict[str, Any]]: ...
-    async def watch(self, actor: object) -> AsyncGenerator[Any]:
+    async def watch(self, actor: type[Actor[Any]] | str) -> AsyncGenerator[Any]:
         """Yields an actor's state at once, and again when it changes. It may skip states, but never the latest.
 
             async for wallet in mesh.watch(Account.at("ann")):

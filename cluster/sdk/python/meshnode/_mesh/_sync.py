@@ -9,7 +9,7 @@ import os
 import threading
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
-from typing import Any, TypeVar, overload
+from typing import Any, TypeVar, cast, overload
 
 from .._actors._actor import Actor
 from .._actors._calls import ActorCall
@@ -163,8 +163,8 @@ class SyncClient:
     def ask(self, path: ActorCall[T], *, timeout: float = 30, **options: Any) -> T: ...
     @overload
     def ask(self, path: str, message: Any = None, timeout: float = 30, **options: Any) -> Any: ...
-    def ask(self, path: Any, message: Any = None, timeout: float = 30, **options: Any) -> Any:
-        return self._block(lambda: self._mesh.ask(path, message, timeout, **options))
+    def ask(self, path: str | ActorCall[Any], message: Any = None, timeout: float = 30, **options: Any) -> Any:
+        return self._block(lambda: self._mesh.ask(cast(Any, path), message, timeout, **options))
 
     def tell(self, path: str | ActorCall[Any], message: Any = None, **options: Any) -> str:
         return self._block(lambda: self._mesh.tell(path, message, **options))
@@ -173,7 +173,7 @@ class SyncClient:
     def watch(self, actor: type[Actor[T]]) -> Iterator[T]: ...
     @overload
     def watch(self, actor: str) -> Iterator[dict[str, Any]]: ...
-    def watch(self, actor: Any) -> Iterator[Any]:
+    def watch(self, actor: type[Actor[Any]] | str) -> Iterator[Any]:
         return self._iterate(lambda: self._mesh.watch(actor))
 
     def publish(self, subject: str, payload: Any, **options: Any) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextvars import ContextVar
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypedDict, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypedDict, TypeVar, cast, overload
 
 from .._actors._calls import ActorCall
 from .._errors import node_too_old
@@ -215,8 +215,9 @@ class BlockingContext(BlockingMethods):
     def call(
         self, agent: Trigger[Any], input: None = None, *, returns: Any, **options: Unpack[ChildOptions]
     ) -> Any: ...
-    def call(self, agent: Any, input: Any = None, **options: Any) -> Any:
-        with thread_call(*step_name(agent, input)) if is_actor(agent) else thread_call(agent_name(agent), input):
+    def call(self, agent: Target | ActorCall[Any], input: Any = None, **options: Any) -> Any:
+        named = step_name(agent, input) if is_actor(agent) else (agent_name(cast(Target, agent)), input)
+        with thread_call(*named):
             return block(self._loop, lambda: _call(self._context, agent, input, options))
 
 

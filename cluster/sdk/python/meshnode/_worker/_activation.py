@@ -104,7 +104,7 @@ class Activation:
             await self._start()
         context.state.settle(self._staged[0], is_committed=False)
         context.outbox, context.timers = list(self._staged[1]), list(self._staged[2])
-        context.starts = []
+        context._starts = []
         try:
             message = self._message(envelope)
             # The start hooks derive no keys, since they run before only some deliveries of a message.
@@ -125,7 +125,7 @@ class Activation:
                 await self._supervise(error)
             return
         finally:
-            context.starts = None
+            context._starts = None
         context.state.settle(changes, is_committed=True)
         self._staged = ({}, [], [])
         policy = self._definition.stop
@@ -135,7 +135,7 @@ class Activation:
     def _answer(self, reply: Any, changes: dict[str, bytes | None]) -> None:
         context = self._context
         answer = {"id": context.envelope["id"], "reply": reply}
-        effects = {"send": context.outbox, "timers": context.timers, "start": context.starts}
+        effects = {"send": context.outbox, "timers": context.timers, "start": context._starts}
         answer.update({name: each for name, each in effects.items() if each})
         fields = {
             "answer": answer,
@@ -243,7 +243,8 @@ class Activation:
     async def _hook(self, name: str, *arguments: Any) -> Any:
         if (arity := self._definition.arities.get(name)) is None:
             return None
-        return await _threads.invoke(getattr(self._instance, name), *arguments[:arity])
+        invoke = _threads.invoke_abandonable if self._definition.has_deadline else _threads.invoke
+        return await invoke(getattr(self._instance, name), *arguments[:arity])
 
     def _ended(self, _: object) -> None:
         if not self._has_ended:

@@ -93,14 +93,11 @@ class ActorOptions:
             raise ValueError(
                 "an actor retries every fault, so its Retry takes no `on`; a MeshError ends a turn for good"
             )
-        if retry.backoff not in (Retry.backoff, 3):
-            raise ValueError("each pause of an actor is three times the last, so its Retry takes no `backoff`")
+        if retry.backoff > 10:
+            raise ValueError(f"the backoff of an actor's Retry is at most 10, not {retry.backoff!r}")
         longest = max(1, milliseconds(retry.max_delay or 0))
-        return {
-            "attempts": retry.attempts,
-            "first_ms": min(max(1, milliseconds(retry.delay)), longest),
-            "max_ms": longest,
-        }
+        first = min(max(1, milliseconds(retry.delay)), longest)
+        return {"attempts": retry.attempts, "first_ms": first, "max_ms": longest, "factor": retry.backoff}
 
 
 class ActorDefinition:
@@ -134,6 +131,7 @@ class ActorDefinition:
             raise TypeError(f"the actor {cls.__name__} needs a method on_receive(self, message, ctx), {other}")
         self.contract = given(name=self.name, path=path, mailbox_limit=mailbox_limit) | added
         self.needs_new_node = bool(added)
+        self.has_deadline = self.typed is not None or options.timeout is not None
         # Where the node counts the attempts, a crash of the activation would count against the next message too.
         is_retried = self.typed is not None or options.retry is not None
         self.restarts = restarts or (RestartBudget(sys.maxsize) if is_retried else RestartBudget())

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
 from .. import _threads
-from .._actors._calls import executing
+from .._actors._calls import InvalidPath, executing
 from .._actors._class import ActorClass
 from .._actors._context import given
 from .._actors._state import State
@@ -68,8 +68,11 @@ class TypedTurns:
             raise Refusal(error.code, error.message, details=error.details) from None
 
         async def execute() -> Any:
-            with executing(signature.title):
-                reply = await _threads.invoke(function)
+            try:
+                with executing(signature.title):
+                    reply = await _threads.invoke_abandonable(function)
+            except InvalidPath as error:
+                raise Refusal("invalid_input", str(error)) from None
             if is_own:
                 return None
             return _json.decode(_json.encode_result(reply, signature.reply_adapter, f"the reply of {signature.title}"))
@@ -117,7 +120,7 @@ class TypedTurns:
     async def _migrate(self, instance: Any, keys: State) -> None:
         old = {key: copy.deepcopy(keys[key]) for key in keys if key != _VERSION}
         with executing(f"{self._name}.migrate"):
-            new = await _threads.invoke(instance.migrate, old, keys.get(_VERSION))
+            new = await _threads.invoke_abandonable(instance.migrate, old, keys.get(_VERSION))
         if not isinstance(new, Mapping):
             raise TypeError(f"{self._name}.migrate must return the new state as a dict, not {new!r:.80}")
         keys.clear()

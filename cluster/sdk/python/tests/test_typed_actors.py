@@ -1,0 +1,507 @@
+"""Typed actors in a worker, turn by turn, and the mistakes that the SDK names."""
+
+import asyncio
+import contextlib
+import re
+import subprocess
+import sys
+import threading
+import time
+import uuid
+from abc import ABC
+from dataclasses import dataclass, field
+from datetime import date
+from decimal import Decimal
+from pathlib import Path
+from typing import Any, ClassVar, Generic, TypeVar
+
+import pytest
+from pydantic import BaseModel, Field, SecretStr
+
+import meshnode
+from meshnode import Actor, ActorCall, ActorContext, AgentMesh, InvalidInput, MeshError, Retry, _notices, method
+from meshnode.__main__ import _combine
+from meshnode._derived_keys import digest
+from meshnode._worker import _activation
+from meshnode._worker._blocked_loop import watching_loop
+
+T = TypeVar("T")
+Frame = dict[str, Any]
+
+
+class Wallet(BaseModel):
+    balance: int = 0
+    days: dict[int, date] = Field(default_factory=dict)
+
+
+class Account(Actor[Wallet], path="/accounts/{user}"):
+    @method
+    async def credit(self, amount: int, day: date | None = None) -> int:
+        self.state.balance += amount
+        if day is not None:
+            self.state.days[amount] = day
+        return self.state.balance
+
+    @method
+    def day_of(self, amount: int, /) -> tuple[date, bool]:
+        return self.state.days[amount], threading.current_thread() is threading.main_thread()
+
+    async def refund(self, amount: int) -> None:
+        self.state.balance += amount if self.ctx.error.code == "forbidden" else 0
+
+
+class Turns:
+    """Takes the place of a connection, and keeps the keys as a node does."""
+
+    _all: ClassVar[list["Turns"]] = []
+    """The event loop does not keep the task of an idle activation alive."""
+
+    def __init__(self, cls: type, state: Frame | None = None, newer: Any = (), old: bool = False, **options: Any):
+        (mesh := AgentMesh()).actor("/accounts/{user}", name="actor", **options)(cls)
+        self.features, self.state, self.ended = [] if old else ["actor_methods"], dict(state or {}), asyncio.Event()
+        self.frames: asyncio.Queue[Frame] = asyncio.Queue()
+        self._first = {"state": dict(self.state)}
+        self._all.append(self)
+        frame, connection = {"id": 1, "path": "/accounts/ann", "newer_versions": list(newer)}, self
+        self.activation = _activation.Activation(connection, frame, mesh._actors["actor"], lambda _: self.ended.set())  # type: ignore[arg-type]
+
+    def send(self, frame: Frame) -> None:
+        self.frames.put_nowait(frame)
+
+    def begin(self, body: Any, kind: str = "ask", **fields: Any) -> None:
+        message = {"id": "m1", "kind": kind, "body": body, **fields}
+        self.activation.receive({"type": "turn", "message": message, **self._first})
+        self._first = {}
+
+    async def turn(self, body: Any, kind: str = "ask", **fields: Any) -> Frame:
+        self.begin(body, kind, **fields)
+        frame = await self.frames.get()
+        self.state |= frame.get("set", {})
+        for key in frame.get("delete", ()):
+            del self.state[key]
+        answer: Frame = frame["answer"]
+        return answer
+
+    async def call(self, name: str, **args: Any) -> Frame:
+        return await self.turn({"$method": name, "args": args})
+
+
+async def error_of(action: Any, state: Any = Wallet) -> Frame:
+    """The error of a method that calls `action` with the instance."""
+
+    class Subject(Account if state is Wallet else Actor[state]):  # type: ignore[misc]
+        @method
+        async def act(self) -> int:
+            if asyncio.iscoroutine(result := action(self)):
+                await result
+            return 1
+
+    turns = Turns(Subject)
+    error: Frame = (await turns.call("act"))["error"]
+    assert turns.state == {}
+    return error
+
+
+@pytest.fixture(autouse=True)
+def fresh_warnings() -> None:
+    _notices.warn_once.cache_clear()
+
+
+def test_at_encodes_any_text_as_one_segment() -> None:
+    class Seat(Actor, path="/shows/{show}/seats/{number}"): ...
+
+    assert str(Account.at("a/b é%2F@")) == "/accounts/a%2Fb%20%C3%A9%252F%40"
+    assert str(Account.at(uuid.UUID(int=1))) == "/accounts/00000000-0000-0000-0000-000000000001"
+    assert {str(Seat.at("x", 7)), str(Seat.at("x", number=7)), str(Seat.at(number=7, show="x"))} == {"/shows/x/seats/7"}
+    for values, named in ((), {}), (("x",), {}), (("x", 1, 2), {}), (("x",), {"show": "y"}), (("x", 1), {"row": 2}):
+        with pytest.raises(TypeError, match=r"write Seat.at\(show, number\)"):
+            Seat.at(*values, **named)
+    for value, problem in (None, "not None"), ("", "must not be empty"), ("x" * 129, "at most 128 bytes"):
+        with pytest.raises((TypeError, ValueError), match=problem):
+            Account.at(value)
+
+
+async def test_a_callers_mistakes_raise_at_its_own_line(mesh: AgentMesh) -> None:
+    ann: Any = Account.at("ann")
+    with pytest.raises(TypeError, match=r"Account.credit\(\): missing a required argument: 'amount'"):
+        ann.credit()
+    with pytest.raises(InvalidInput, match="/amount: Input should be a valid integer"):
+        ann.credit("much")
+    with pytest.raises(AttributeError, match=r"Account\.refund has no @method"):
+        ann.refund(1)
+    with pytest.raises(AttributeError, match="the methods are credit, day_of"):
+        ann.debit(1)
+    with pytest.raises(TypeError, match=r"write Account.at\(...\).credit"):
+        Account.credit(1)
+    with pytest.raises(TypeError, match=r"cannot be awaited; give it to mesh\.ask"):
+        await ann.credit(1)
+    with pytest.raises(TypeError, match="is not its reply"):
+        bool(ann.credit(1))
+    with pytest.raises(TypeError, match="takes a call with its arguments"):
+        await mesh.ask(ann.credit)
+    with pytest.raises(TypeError, match="takes no message beside a call"):
+        await mesh.tell(ann.credit(1), 60)
+    with pytest.raises(ValueError, match="the name of a method"):
+        ActorCall("/accounts/ann", "pay&x=1")
+    with pytest.warns(RuntimeWarning, match="credit on /accounts/ann at .* was never sent") as caught:
+        ann.credit(1)
+    assert caught[0].filename == __file__
+
+
+def test_a_wrong_class_is_refused_where_it_is_declared(mesh: AgentMesh) -> None:
+    def declare(state: Any = Wallet, base: Any = Actor, options: Any = None, **members: Any) -> None:
+        class Base(base if state is None else base[state]): ...  # type: ignore[misc]
+
+        members = members or {"get": method(lambda self: 1)}
+        mesh.actor("/things/{id}", name=uuid.uuid4().hex, **options or {})(type("Thing", (Base,), members))
+
+    @dataclass
+    class Required:
+        owner: str
+
+    class Hidden(BaseModel):
+        token: str = Field(default="", exclude=True)
+
+    get = method(lambda self: 1)
+    mistakes: dict[str, Frame] = {
+        "Thing has no @method": {"get": lambda self: 1},
+        r"declare it as `class Thing\(Actor": {"state": None, "base": object},
+        "Thing.items would be shared": {"get": get, "items": []},
+        "Thing.ctx would hide": {"get": get, "ctx": 1},
+        "needs valid defaults, since a new actor starts with them: owner": {"state": Required},
+        "'token' of the state of Thing would not read back": {"state": Hidden},
+        "a pydantic model or a dataclass": {"state": dict[str, int]},
+        "is a hook": {"on_timer": get},
+        r"without \*args": {"get": method(lambda self, *keys: 1)},
+        "migrate would never run": {"get": get, "migrate": lambda self, state, version: state},
+        "migrate must take": {"get": get, "migrate": lambda state, version: state, "options": {"version": "2"}},
+        "__init__ must take no arguments": {"get": get, "__init__": lambda self, user: None},
+        "version of an actor is a string": {"options": {"version": 2}},
+        "at most 24 hours": {"options": {"timeout": 0}},
+        "at least 1 attempt": {"options": {"retry": 0}},
+        "takes no `on`": {"options": {"retry": Retry(on=OSError)}},
+    }
+    for problem, arguments in mistakes.items():
+        with pytest.raises((TypeError, ValueError), match=problem):
+            declare(**arguments)
+    declare(get=get, LIMITS={"a": 1})
+    with pytest.raises(ValueError, match="already has the path /accounts"):
+        mesh.actor("/other/{user}")(Account)
+
+
+def test_the_contract_has_what_the_signatures_say(mesh: AgentMesh) -> None:
+    class Stateful(Actor[T], ABC, Generic[T]):
+        cache: ClassVar[dict[str, int]] = {}
+
+    @dataclass
+    class Line:
+        count: int = 1
+
+    @mesh.actor("/carts/{user}", version="2", timeout=1.5, retry=Retry(4, 1, max_delay=9), watchable=True)
+    class Cart(Stateful[Line]):
+        """A cart."""
+
+        @method
+        async def add(self, line: "Line", json: int = Field(default=2, gt=0)) -> "Line":
+            """Adds a line."""
+            return line
+
+    contract = mesh._actors["cart"].contract
+    (add,) = contract["methods"]
+    assert (contract["description"], contract["version"], contract["timeout_ms"]) == ("A cart.", "2", 1500)
+    assert contract["retry"] == {"attempts": 4, "first_ms": 1000, "max_ms": 9000, "factor": 2}
+    assert (contract["watchable"], list(contract["state_schema"]["properties"])) == (True, ["count"])
+    assert (add["name"], add["description"], add["output_schema"]["title"]) == ("add", "Adds a line.", "Line")
+    assert add["input_schema"]["required"] == ["line"]
+    assert add["input_schema"]["properties"]["json"]["exclusiveMinimum"] == 0
+
+
+async def test_state_keeps_its_types_and_is_written_only_after_a_change() -> None:
+    turns = Turns(Account, version="1")
+    assert ((await turns.call("credit", amount=0))["reply"], turns.state) == (0, {})
+    assert (await turns.call("credit", amount=7, day="2026-01-02"))["reply"] == 7
+    assert turns.state == {"balance": 7, "days": {"7": "2026-01-02"}, "$version": "1"}
+    assert (await Turns(Account, turns.state).call("day_of", amount=7))["reply"] == ["2026-01-02", False]
+
+
+async def test_only_marked_methods_with_valid_arguments_execute() -> None:
+    turns = Turns(Account)
+    for body, code, text in (
+        ({"$method": "refund", "args": {"amount": 1}}, "unknown_method", "its methods are credit, day_of"),
+        ({"$method": ["credit"]}, "unknown_method", "has no method"),
+        ("tea", "unknown_method", "takes only calls"),
+        ({"$method": "credit"}, "invalid_input", "/amount: Field required"),
+        ({"$method": "credit", "args": {"amount": 1, "amont": 1}}, "invalid_input", "/amont"),
+        ({"$method": "credit", "args": [1]}, "invalid_input", "object"),
+    ):
+        error = (await turns.turn(body, callback={"$method": "refund", "args": {"amount": 1}}))["error"]
+        assert (error["code"], error["final"], text in error["message"]) == (code, True, True)
+
+
+async def test_timers_and_callbacks_need_no_mark() -> None:
+    turns, refund = Turns(Account), {"$method": "refund", "args": {"amount": 5}}
+    await turns.turn({"code": "forbidden", "message": "no"}, "failure", callback=refund)
+    await turns.turn({"$method": "credit", "args": {"amount": 1}}, "timer")
+    assert "error" not in await turns.turn("unasked", "reply")
+    assert turns.state["balance"] == 6
+    for call in ({"$method": "gone", "args": {}}, {"$method": "refund", "args": {}}):
+        assert "final" not in (await turns.turn(call, "timer"))["error"]
+
+
+async def test_a_turn_lists_its_messages_timers_and_runs() -> None:
+    class Payer(Account):
+        @method
+        async def pay(self) -> list[str]:
+            self.ctx.send(Account.at("bob").credit(5), on_error=self.me.refund(5), after=1, expires=2)
+            self.ctx.set_timer("absent", self.me.refund(1), after=1, replace=False)
+            self.ctx.set_timer("absent", self.me.refund(2), after=2, replace=False)
+            self.ctx.cancel_timer("canceled")
+            self.ctx.set_timer("canceled", self.me.refund(3), after=3, replace=False)
+            return [self.ctx.start("review"), self.ctx.start("review", 5, on_reply=self.me.credit(1))]
+
+    def call(name: str, amount: int) -> Frame:
+        return {"$method": name, "args": {"amount": amount}}
+
+    sent = {"to": "/accounts/bob", "body": call("credit", 5), "on_error": call("refund", 5)}
+    assert await Turns(Payer).call("pay") == {
+        "id": "m1",
+        "reply": [digest("actor-run", "/accounts/ann", "m1", index) for index in "01"],
+        "send": [{**sent, "after_ms": 1000, "expires_ms": 2000}],
+        "timers": [
+            {"name": "absent", "body": call("refund", 1), "after_ms": 1000, "replace": False},
+            {"name": "canceled", "body": call("refund", 3), "after_ms": 3000},
+        ],
+        "start": [{"agent": "review"}, {"agent": "review", "input": 5, "on_reply": call("credit", 1)}],
+    }
+
+
+async def test_a_refusal_is_an_error_that_the_handler_made() -> None:
+    def refuse(details: Any) -> Any:
+        def action(self: Account) -> None:
+            self.state.balance = 9
+            raise MeshError("no_funds", "too low", hint="add money", details=details)
+
+        return action
+
+    def let_escape(self: Account) -> None:
+        try:
+            Account.at("bob").credit("much")  # type: ignore[arg-type]
+        except MeshError as error:
+            raise error
+
+    refusal = {"code": "no_funds", "message": "too low", "hint": "add money", "final": True}
+    assert await error_of(refuse({"left": Decimal("1.5")})) == {**refusal, "details": {"left": "1.5"}}
+    assert "16 KiB" in (await error_of(refuse({"text": "x" * 20_000})))["details"]["note"]
+    assert "not a JSON object" in (await error_of(refuse({"lock": object()})))["details"]["note"]
+    assert (await error_of(let_escape)).keys() == {"code", "message", "details"}
+    assert (await error_of(lambda _: 1 / 0))["details"] == {"type": "ZeroDivisionError"}
+    for action in (lambda _: Account.at(""), lambda _: Account.at("é" * 30), lambda self: self.ctx.send("/a//b")):
+        error = await error_of(action)
+        assert (error["code"], error["final"]) == ("invalid_input", True)
+
+
+@dataclass
+class Loose:
+    items: dict[Any, Any] = field(default_factory=dict)
+    secret: SecretStr | None = None
+
+
+@pytest.mark.parametrize(
+    ("action", "problem"),
+    [
+        (lambda self: Account.at("bob").credit(1), "credit on /accounts/bob at .* was never sent"),
+        (lambda self: self.ctx.send(self.credit(1)), r"write self.me.credit\(...\)"),
+        (lambda self: self.ctx.send(self.me.refund(1)), "needs @method on refund"),
+        (lambda self: self.ctx.set_timer("t", self.me.refund, after=1), "takes a call with its arguments"),
+        (lambda self: self.ctx.set_timer("t", {"$method": "refund"}, after=1), "use self.me for a call"),
+        (lambda self: self.ctx.start("a", on_reply=Account.at("bob").credit(1)), "must call this actor"),
+        (lambda self: self.ctx.reply, "only an on_reply callback"),
+        (lambda self: setattr(self, "balance", 1), r"write self\.state\.balance"),
+        (lambda self: setattr(self.state, "balanse", 1), 'no field "balanse"'),
+        (lambda self: setattr(self.state, "balance", 1.5), "/balance: Input should be a valid integer"),
+        (lambda self: setattr(self, "state", {}), "is a Wallet"),
+        (lambda self: AgentMesh().ask(Account.at("bob").credit(1)), "use self.ctx.send .* and self.ctx.start"),
+        (lambda self: AgentMesh().tell("/carts/ann"), "use self.ctx.send"),
+        (lambda self: AgentMesh().start("review"), "use self.ctx.send"),
+        (lambda self: AgentMesh().call("review"), "use self.ctx.send"),
+    ],
+)
+async def test_a_mistake_in_a_method_is_a_fault_that_names_the_fix(action: Any, problem: str) -> None:
+    error = await error_of(action)
+    assert "final" not in error
+    assert re.search(problem, error["message"])
+
+
+async def test_a_dataclass_loses_nothing_in_silence(caplog: pytest.LogCaptureFixture) -> None:
+    assert "no field 'itmes'" in (await error_of(lambda self: setattr(self.state, "itmes", 1), Loose))["message"]
+    assert "masked" in (await error_of(lambda self: setattr(self.state, "secret", SecretStr("x")), Loose))["message"]
+
+    class Store(Actor[Loose]):
+        @method
+        async def put(self) -> None:
+            self.state.items[7] = 1
+
+    await Turns(Store).call("put")
+    assert "the state 'items' will not read back as it was written: a key of the type int" in caplog.text
+
+
+async def test_a_failed_turn_leaves_the_state_in_memory_as_it_was() -> None:
+    class Fragile(Account):
+        @method
+        async def fail(self, is_refusal: bool) -> None:
+            await self.credit(5, date(2026, 1, 2))
+            raise MeshError("no") if is_refusal else OSError()
+
+        @method
+        async def wrong(self) -> int:
+            await self.credit(5)
+            return "five"  # type: ignore[return-value]
+
+    turns = Turns(Fragile, {"balance": 1})
+    for is_refusal in (True, *[False] * 5):
+        assert ("final" in (await turns.call("fail", is_refusal=is_refusal))["error"]) == is_refusal
+    assert "final" not in (await turns.call("wrong"))["error"]
+    assert ((await turns.call("credit", amount=0))["reply"], turns.state) == (1, {"balance": 1, "days": {}})
+    assert "/balance" in (await Turns(Account, {"balance": "much"}).call("credit", amount=1))["error"]["message"]
+
+
+async def test_migrate_runs_once_and_a_rollback_keeps_the_newer_keys() -> None:
+    seen = []
+
+    @dataclass
+    class Owner:
+        name: str = ""
+
+    @dataclass
+    class Profile:
+        cents: int = 0
+        owner: Owner = field(default_factory=Owner)
+
+    class Second(Actor[Profile]):
+        def migrate(self, state: Frame, from_version: str | None) -> Frame:
+            seen.append((dict(state), from_version))
+            return {"cents": state.pop("euros") * 100, **state}
+
+        async def on_started(self) -> None:
+            self.state.cents += 1
+
+        @method
+        async def add(self, cents: int) -> int:
+            self.state.cents += 100 // cents
+            return self.state.cents
+
+    assert (await Turns(Second, version="2").call("add", cents=100))["reply"] == 2
+    turns = Turns(Second, {"euros": 3, "note": "x"}, version="2")
+    assert "error" in await turns.call("add", cents=0)
+    assert turns.state == {"euros": 3, "note": "x"}
+    assert [(await turns.call("add", cents=100))["reply"] for _ in range(2)] == [302, 303]
+    assert turns.state == {"cents": 303, "note": "x", "owner": {"name": ""}, "$version": "2"}
+    assert seen == [({"euros": 3, "note": "x"}, None)] * 2
+
+    newer = {"cents": 1, "owner": {"name": "Ann", "city": "Ulm"}, "level": 4, "$version": "3"}
+    turns = Turns(Second, newer, ["3"], version="2")
+    await turns.call("add", cents=100)
+    assert (turns.state, len(seen)) == ({**newer, "cents": 3}, 2)
+
+
+async def test_on_receive_shares_the_state_with_the_methods() -> None:
+    class Moving(Account):
+        async def on_receive(self, amount: int, ctx: ActorContext) -> str:
+            ctx.state["balance"] = ctx.state.get("balance", 0) + amount
+            if amount == 13:
+                self.state.balance = 0
+            return "ok"
+
+    turns = Turns(Moving)
+    assert (await turns.turn(2))["reply"] == "ok"
+    assert (await turns.call("credit", amount=3))["reply"] == 5
+    assert "both self.state and ctx.state" in (await turns.turn(13))["error"]["message"]
+
+
+async def test_a_class_without_methods_loses_nothing_in_silence(caplog: pytest.LogCaptureFixture) -> None:
+    values = {"stock": {"tea": [{7: 1}]}, "pair": (1, 2), "tags": {"a"}, "day": date(2026, 1, 2), "plain": {"a": [1.0]}}
+
+    class Store:
+        async def on_receive(self, key: str, ctx: ActorContext) -> None:
+            if key == "start":
+                ctx.start("review")
+            ctx.state[key] = values[key]
+            ctx.state.count = 1
+
+    turns = Turns(Store, old=True)
+    for key in values:
+        assert "error" not in await turns.turn(key)
+        assert (f"the state '{key}' will not read back" in caplog.text) == (key != "plain")
+    assert "a key of the type int becomes a string at /*/*" in caplog.text
+    assert caplog.text.count("ctx.state.count is an attribute, which is not stored") == 1
+    assert "too old for ctx.start" in (await turns.turn("start"))["error"]["message"]
+    for kind in ("reply", "failure", "timer"):
+        assert f"has no method on_{kind}" in (await turns.turn("text", kind))["error"]["message"]
+
+
+async def test_a_turn_that_ignores_its_cancel_does_not_keep_the_activation(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_activation, "_CANCEL_SECONDS", 0.01)
+    began, released = asyncio.Event(), asyncio.Event()
+
+    class Stubborn(Actor):
+        @method
+        async def hang(self) -> None:
+            began.set()
+            while not released.is_set():
+                with contextlib.suppress(asyncio.CancelledError):
+                    await released.wait()
+
+    turns = Turns(Stubborn)
+    turns.begin({"$method": "hang"})
+    await began.wait()
+    turns.activation.stop()
+    await turns.ended.wait()
+    released.set()
+    await turns.activation._task
+    assert [turns.frames.get_nowait()["type"] for _ in range(turns.frames.qsize())] == ["stopped"]
+
+
+def test_a_hung_thread_does_not_keep_the_process() -> None:
+    program = (
+        "import asyncio, threading; from meshnode._threads import invoke_abandonable as invoke\n"
+        "async def main(): await asyncio.wait([asyncio.create_task(invoke(threading.Event().wait))], timeout=0.01)\n"
+        "asyncio.run(main())"
+    )
+    subprocess.run([sys.executable, "-c", program], cwd=Path(meshnode.__file__).parents[1], timeout=60, check=True)
+
+
+async def test_the_line_that_blocks_the_loop_is_logged(caplog: pytest.LogCaptureFixture) -> None:
+    def block() -> None:
+        end = time.monotonic() + 30
+        while "blocked the event loop" not in caplog.text and time.monotonic() < end:
+            time.sleep(0.02)
+
+    with watching_loop():
+        line = block() or sys._getframe().f_lineno  # type: ignore[func-returns-value]
+    assert f"{__file__}:{line} has blocked the event loop" in caplog.text
+
+
+async def test_a_turn_is_the_parent_of_the_users_spans() -> None:
+    trace = pytest.importorskip("opentelemetry.trace")
+
+    class Traced(Actor):
+        @method
+        def span(self) -> int:
+            return int(trace.get_current_span().get_span_context().span_id)
+
+    answer = await Turns(Traced).turn({"$method": "span"}, traceparent=f"00-{'a' * 32}-{7:016x}-01")
+    assert answer["reply"] == 7
+
+
+def test_the_worker_finds_actors_on_an_imported_mesh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    (tmp_path / "actors_app.py").write_text("from meshnode import Mesh\nmesh = Mesh()")
+    (tmp_path / "only_actors.py").write_text(
+        "import actors_app, meshnode\n"
+        "@actors_app.mesh.actor('/pings/{id}')\n"
+        "class Ping(meshnode.Actor):\n"
+        "    @meshnode.method\n"
+        "    async def ping(self): ..."
+    )
+    mesh = _combine([str(tmp_path / "only_actors.py")], name=None, manifests=[], concurrency=1, flow_only=False)
+    assert list(mesh._actors) == ["ping"]
