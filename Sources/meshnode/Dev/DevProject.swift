@@ -71,7 +71,7 @@ struct DevProject: Equatable {
                 && (workers.contains { $0.language == .typescript } || self.scriptWorker != nil)
     }
 
-    /// One process serves all scripts that import the SDK's worker and declare an agent.
+    /// One process serves all scripts that import the SDK's worker and declare an agent or an actor.
     private var scriptWorker: Worker? {
         let paths = self.scripts.keys.sorted().filter { path in
             let isCompiled = path.hasSuffix("js") && self.scripts[path.dropLast(2) + "ts"] != nil
@@ -145,11 +145,11 @@ struct DevProject: Equatable {
     }
 }
 
-/// Whether a line of a script is like `export const support = agent(`.
+/// Whether a line of a script is like `export const support = agent(`, or the same with `actor`.
 private func declaresAgent(_ line: Substring) -> Bool {
     let words = line.split { $0.isWhitespace || $0 == "=" || $0 == "[" }
     guard let first = words.first, !first.hasPrefix("//"), !first.hasPrefix("/*"), first != "*" else { return false }
-    return words.contains { $0.hasPrefix("agent(") || $0.hasPrefix("agent<") }
+    return words.contains { word in ["agent(", "agent<", "actor(", "actor<"].contains { word.hasPrefix($0) } }
 }
 
 /// What the lines of a Python file suggest.

@@ -47,7 +47,7 @@ extension WorkerRegistry {
 
     /// Two programs may give one name to classes with different paths. The second then gets a key of its own.
     private func key(ofActor name: String, at path: PathPattern, worker: String?, in namespace: String?) -> String {
-        let second = "\(name.prefix(54))-\(digest(path.shape).prefix(8))"
+        let second = "\(name.prefix(54))-\(digest(path.shapeText).prefix(8))"
         guard self.hub.knowsActorMethods else { return name }
         if self.mesh.definition(named: second) != nil { return second }
         guard let first = self.mesh.definition(named: name), let spec = self.hub.spec(of: first),

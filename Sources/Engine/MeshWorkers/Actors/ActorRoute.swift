@@ -17,7 +17,7 @@ public struct ActorCode: Codable, Hashable, Sendable {
         guard let path = try? PathPattern(json["path"]?.string ?? ""),
             let contract = try? JSON.decode(ActorContract.self, from: JSON.encode(json))
         else { return nil }
-        self.path = path.shape
+        self.path = path.shapeText
         self.version = contract.version
         self.methods = contract.methods?.map(\.name)
         self.timeout = contract.turnMilliseconds
@@ -80,7 +80,7 @@ public struct ActorRoute: Codable, Hashable, Sendable {
     init(to spec: WorkerActorSpec, at pattern: PathPattern) {
         self.name = spec.name
         self.deployed = spec.worker.flatMap { ReleaseID($0) == nil ? nil : $0 }
-        self.path = pattern.shape
+        self.path = pattern.shapeText
     }
 
     /// The target that every release can read.
@@ -95,8 +95,8 @@ public struct ActorRoute: Codable, Hashable, Sendable {
 }
 
 extension PathPattern {
-    /// Equal for patterns that match the same paths.
-    package var shape: String {
-        self.segments.map { if case .literal(let text) = $0 { "/" + text } else { "/{}" } }.joined()
+    /// The `shape` as a text.
+    package var shapeText: String {
+        self.shape.map { "/" + ($0 ?? "{}") }.joined()
     }
 }
