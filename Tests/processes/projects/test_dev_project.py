@@ -41,6 +41,14 @@ STEPPING = """
 async def stepping(text: str, ctx):
     return await ctx.step("name", lambda word: "stepping " + word, text)
 """
+ACTOR = """
+from meshnode import Actor, method
+@mesh.actor("/NAME/{id}", name="NAME")
+class Greeter(Actor):
+    @method
+    async def greet(self) -> str:
+        return "NAME " + self.ctx.params["id"]
+"""
 
 
 class DevProject(MeshCase):
@@ -89,6 +97,16 @@ class DevProject(MeshCase):
         self.start()
         self.wait_text("not looking for workers in web/")
         self.assertEqual(self.output("desk"), "desk x")
+
+    def test_dev_and_deploy_find_a_file_with_only_a_typed_actor(self):
+        self.save({"greeters.py": MESH + ACTOR.replace("NAME", "watched")})
+        self.start()
+        (shop := self.mesh.folder / "shop").mkdir()
+        (shop / "greeters.py").write_text(MESH + ACTOR.replace("NAME", "deployed"))
+        self.succeed(self.cli("deploy", "shop"))
+        for name in ("watched", "deployed"):
+            called = self.cli("call", f"/{name}/ann", "--data", json.dumps({"$method": "greet"}))
+            self.assertIn(f"{name} ann", self.succeed(called).stdout)
 
     def test_only_a_function_that_no_starting_worker_has_gets_a_warning(self):
         model = {"primary": {"provider": "ollama", "endpoint": "http://127.0.0.1:1", "model": "m"}}

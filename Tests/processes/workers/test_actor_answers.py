@@ -17,7 +17,7 @@ from sdk_support import with_mesh
 import aiohttp
 
 from meshnode import ActorContext, HandlerError, MeshError, MeshTimeout, RestartBudget
-from meshnode._worker import _actor
+from meshnode._actors import _context, _state
 
 logging.getLogger("meshnode").setLevel(logging.CRITICAL)
 
@@ -128,9 +128,8 @@ class ActorAnswers(AgentCase):
 
         async with mesh:
             await check("/rows/checked", "^handler_error: (Value|Type)Error")
-            with mock.patch.multiple(
-                _actor, check_key=mock.DEFAULT, check_message=mock.DEFAULT, check_timer=mock.DEFAULT
-            ):
+            checks = dict.fromkeys(("check_recipient", "check_message", "check_timer"), mock.DEFAULT)
+            with mock.patch.multiple(_context, **checks), mock.patch.object(_state, "check_key"):
                 await check("/rows/unchecked", "^the handler's answer was refused|^a turn of")
         self.assertEqual(turns, 2 * list(range(len(actions))))
 

@@ -100,7 +100,8 @@ class TypedActors(AgentCase):
         return await asyncio.to_thread(self.get, path)
 
     async def state(self, path):
-        return (await self.read(f"/v1/state{path}"))["state"]
+        records = (await self.read(f"/v1/state{path}"))["records"]
+        return {each["key"]: each["value"] for each in records if each["type"] == "state"}
 
     async def letters(self, prefix):
         return (await self.read(f"/v1/deadletters?prefix={prefix}"))["dead_letters"]
