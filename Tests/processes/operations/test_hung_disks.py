@@ -1,7 +1,7 @@
 """A server's disk hangs while its process lives, and no service manager watches it."""
 
+import itertools
 import time
-import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 from fault_support import apply_flows, ended, warns
@@ -11,19 +11,33 @@ from support import MeshCase
 # isort: split
 from agent_client import start_run
 
+NAMES = (f"session-{number}" for number in itertools.count())
 
-def completed(node, count=16):
-    """How many of so many runs, each in a new session, complete within ten seconds."""
 
-    def run(_):
-        body = f'{{"input": 1, "session": "{uuid.uuid4()}"}}'
+def new_sessions(node, leader=None, count=16):
+    """Unused names. A run lives in its session's partition, so only that partition's leader can hold it up."""
+
+    def fits(name):
+        return not leader or node.request("GET", f"/v1/explain/meshnode/session/echo/{name}").json["leader"] == leader
+
+    names = list(itertools.islice(filter(fits, itertools.islice(NAMES, 1_000)), count))
+    assert len(names) == count, f"{leader} leads no partition"
+    return names
+
+
+def completed(node, sessions=None):
+    """How many runs, one in each session, complete within ten seconds."""
+    sessions = sessions or new_sessions(node)
+
+    def run(session):
+        body = f'{{"input": 1, "session": "{session}"}}'
         try:
             return node.request("POST", "/v1/agents/echo/run", body, timeout=10).status == 200
         except OSError:
             return False
 
-    with ThreadPoolExecutor(count) as pool:
-        return sum(pool.map(run, range(count)))
+    with ThreadPoolExecutor(len(sessions)) as pool:
+        return sum(pool.map(run, sessions))
 
 
 class HungDisks(MeshCase):
@@ -35,14 +49,16 @@ class HungDisks(MeshCase):
         self.mesh.wait_settled()
         apply_flows([alpha, beta, gamma], echo={"map": "input"}, nap={"sleep": "15s"})
         naps = [start_run(gamma, "nap", {"input": 1}) for _ in range(6)]
+        held, taken_over = new_sessions(alpha, leader="gamma"), new_sessions(alpha, leader="gamma")
 
         disk.freeze()
         frozen = time.monotonic()
-        self.assertLess(completed(alpha), 16)
+        self.assertLess(completed(alpha, held), 16)
         alpha.wait_until("status names the disk", lambda: warns(alpha, "the disk of gamma hangs"), poll=0.5)
         self.assertEqual(alpha.status()["mesh"]["health"], "degraded")
         beta.wait_until("it has left", lambda: warns(beta, "gamma hangs, so the other members have taken"), poll=0.5)
-        self.assertEqual([completed(alpha), completed(beta)], [16, 16], f"after {time.monotonic() - frozen:.0f} s")
+        counts = [completed(alpha, taken_over), completed(beta)]
+        self.assertEqual(counts, [16, 16], f"after {time.monotonic() - frozen:.0f} s")
         self.assertEqual({ended(alpha, run)["status"] for run in naps}, {"completed"})
 
         disk.thaw()
