@@ -72,7 +72,9 @@ extension RoutedRequest {
 
     /// The message that this request is, from its headers and body.
     fileprivate func message(to path: ActorPath, isCall: Bool) throws(MeshError) -> OutgoingMessage {
-        if self.mediaType == "application/json", !isJSON(self.body) {
+        // A method without arguments needs no body.
+        let needsBody = self.query["method"] == nil || !self.body.isEmpty
+        if self.mediaType == "application/json", needsBody, !isJSON(self.body) {
             throw MeshError(
                 .invalidArgument, "the body is not JSON, though its Content-Type says so",
                 hint: "fix the body, or send it as application/octet-stream")
