@@ -35,7 +35,7 @@ import Testing
         self.runAll(group)
         #expect(group.ran == [1, 2])
         let letters = try self.letters(of: group)
-        #expect(letters.map(\.id) == [id(1)] && letters.map(\.isUnheardError) == [true])
+        #expect(letters.map(\.id) == [id(1)] && letters.map(\.quota) == [.unheardErrors])
         #expect(letters.first?.reason == "no_funds: too low" && letters.first?.failures == 1)
         #expect(group.record(of: actor)?.isBusy != true)
     }
@@ -78,7 +78,7 @@ import Testing
         group.send(1, to: "/hosted/a")
         group.send(2, to: "/hosted/a")
         self.runAll(group)
-        #expect(try group.ran == [1, 2] && self.letters(of: group).map(\.isUnheardError) == [false])
+        #expect(try group.ran == [1, 2] && self.letters(of: group).map(\.quota) == [.standard])
     }
 
     @Test("a flood of them evicts no other dead letter, and does not slow the retry of a crash") func flood() throws {
@@ -93,7 +93,7 @@ import Testing
             if number == 1 || number == last { group.pass(.milliseconds(50)) }
         }
         let letters = try self.letters(of: group)
-        #expect(letters.filter { !$0.isUnheardError }.map(\.id) == [id(1), id(last)])
-        #expect(letters.filter(\.isUnheardError).map(\.id) == (10..<last).map(id))
+        #expect(letters.filter { $0.quota == .standard }.map(\.id) == [id(1), id(last)])
+        #expect(letters.filter { $0.quota == .unheardErrors }.map(\.id) == (10..<last).map(id))
     }
 }

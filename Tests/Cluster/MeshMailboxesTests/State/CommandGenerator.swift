@@ -70,6 +70,8 @@ struct CommandGenerator {
             self.nextMessage += UInt64(bodies.count)
             letter.envelope.kind = .batch
             letter.envelope.message.body = (try? MessageBatch.body(of: bodies)) ?? []
+        } else if self.chance(15) {
+            letter.envelope.callbacks = Callbacks(onReply: [1], onError: self.chance(50) ? [2] : nil)
         }
         return letter
     }
@@ -186,7 +188,7 @@ struct CommandGenerator {
         let disposition: Failure.Disposition =
             switch self.number(0...2) {
             case 0: .retry(after: 5, isError: self.chance(50))
-            case 1: self.chance(50) ? .deadLetter : .unheardError
+            case 1: self.pick([.deadLetter, .unheardError, .keptDeadLetter])
             default: .expired(wasTried: self.chance(30))
             }
         return Failure(
@@ -206,6 +208,7 @@ struct CommandGenerator {
     private mutating func timerChange() -> TimerChange {
         let name = self.pick(["t", "u"])
         if self.chance(30) { return .cancel(name: name) }
+        if self.chance(25) { return .setIfAbsent(name: name, due: self.number(1...50), schedule: "", body: [4]) }
         return .set(name: name, due: self.number(1...50), schedule: self.chance(50) ? "daily" : "", body: [3])
     }
 
@@ -220,7 +223,7 @@ struct CommandGenerator {
         }
         return TimerFired(
             path: path, timer: timer.key, occurrence: timer.value.occurrence + (self.chance(10) ? 1 : 0),
-            next: self.chance(50) ? 60 : nil)
+            next: self.chance(50) ? 60 : nil, effect: self.chance(70) ? .track : .post)
     }
 
     // MARK: Chance

@@ -31,12 +31,12 @@ extension ModelPartition {
             self.remove(failure.consumption, of: path)
             if !wasTried { self.free(failure.consumption) }
             return .expired
-        case .deadLetter, .unheardError:
+        case .deadLetter, .unheardError, .keptDeadLetter:
             let last = max(1, self.actors[path]?.grants[failure.consumption.offset] ?? 0)
             let outcome = self.bury(
                 DeadLetter(
                     number: 0, path: path, envelope: waiting.envelope, failures: failures + last,
-                    isUnheardError: failure.disposition == .unheardError))
+                    disposition: failure.disposition))
             self.remove(failure.consumption, of: path)
             return outcome
         }
@@ -55,7 +55,8 @@ extension ModelPartition {
         self.deadLetters.append(letter)
         self.deadLetters[self.deadLetters.count - 1].number = self.deadLettersEver
         var dropped: [UInt64] = []
-        while case let alike = self.deadLetters.filter({ $0.isUnheardError == letter.isUnheardError }), alike.count > 1,
+        while case let alike = self.deadLetters.filter({ $0.disposition == letter.disposition }), alike.count > 1,
+            letter.disposition != .keptDeadLetter,
             alike.count > self.rules.deadLettersMax
                 || alike.reduce(0, { $0 + UInt64($1.envelope.encoded().count) }) > self.rules.deadLetterBytesMax
         {
@@ -73,6 +74,23 @@ extension ModelPartition {
         self.armed.append(ArmedTimer(path: path, timer: timer, due: record.due, occurrence: record.occurrence))
     }
 
+    /// Returns the tick that the change takes back.
+    mutating func change(_ change: TimerChange, of path: ActorPath) -> MailboxOffset? {
+        let (old, tick) = (self.timers[path]?[.named(change.name)], self.actors[path]?.ticks[change.name])
+        if case .setIfAbsent = change, old != nil || tick != nil { return nil }
+        self.timers[path]?[.named(change.name)] = nil
+        switch change {
+        case .set(let name, let due, let schedule, let body), .setIfAbsent(let name, let due, let schedule, let body):
+            self.arm(
+                path, .named(name),
+                TimerRecord(due: due, occurrence: self.index, schedule: schedule, content: .reminder(body)))
+            if !schedule.isEmpty, old?.schedule == schedule { return nil }
+        case .cancel: break
+        }
+        if let tick { self.remove(Consumption(offset: tick, byteCount: 0, id: id(0)), of: path) }
+        return tick
+    }
+
     mutating func fire(_ fired: TimerFired) -> TimerOutcome {
         guard let record = self.timers[fired.path]?[fired.timer], record.occurrence == fired.occurrence else {
             return .gone
@@ -85,7 +103,12 @@ extension ModelPartition {
             name8.write(fired.occurrence)
             let hash = Fingerprint(of: name8.bytes)
             let message = Message(id: MessageID(high: hash.high, low: hash.low), sender: name, body: body)
-            _ = self.post(Letter(fired.path, Envelope(message, kind: .timer)))
+            if fired.effect == .post || self.actors[fired.path]?.ticks[name] == nil,
+                case .accepted(let offset) = self.post(Letter(fired.path, Envelope(message, kind: .timer))),
+                fired.effect == .track
+            {
+                self.actors[fired.path]?.ticks[name] = offset
+            }
             if let next = fired.next {
                 self.arm(
                     fired.path, fired.timer,

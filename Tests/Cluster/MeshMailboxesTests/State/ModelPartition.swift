@@ -20,6 +20,8 @@ struct ModelPartition {
         var next: [Envelope.Priority: UInt64] = [:]
         var grants: [MailboxOffset: Int] = [:]
         var failures: [MailboxOffset: Int] = [:]
+        /// By the name of the timer.
+        var ticks: [String: MailboxOffset] = [:]
 
         var tried: Set<MailboxOffset> { Set(self.grants.keys).union(self.failures.keys) }
     }
@@ -29,7 +31,8 @@ struct ModelPartition {
         var path: ActorPath
         var envelope: Envelope
         var failures: Int
-        var isUnheardError: Bool
+        /// Letters evict only those that were buried in the same way.
+        var disposition: Failure.Disposition
     }
 
     var rules: PartitionRules
@@ -157,11 +160,13 @@ struct ModelPartition {
             return .deadLetters(
                 numbers.filter { number in
                     let place = self.deadLetters.firstIndex { $0.number == number && $0.path == path }
-                    guard let place else { return false }
+                    guard let place, self.deadLetters[place].envelope.callbacks?.onError == nil else { return false }
                     var envelope = self.deadLetters.remove(at: place).envelope
                     envelope.message.deadline = nil
-                    envelope.replyTo = nil
-                    if envelope.kind == .ask { envelope.kind = .tell }
+                    if envelope.callbacks == nil {
+                        envelope.replyTo = nil
+                        if envelope.kind == .ask { envelope.kind = .tell }
+                    }
                     _ = self.post(Letter(path, envelope))
                     return true
                 })
@@ -242,6 +247,9 @@ struct ModelPartition {
         self.actors[path]?.waiting.removeAll { $0.offset == consumption.offset }
         self.actors[path]?.grants[consumption.offset] = nil
         self.actors[path]?.failures[consumption.offset] = nil
+        for (name, offset) in self.actors[path]?.ticks ?? [:] where offset == consumption.offset {
+            self.actors[path]?.ticks[name] = nil
+        }
         guard let key = consumption.key, var record = self.keys[key], record.id == consumption.id,
             let outcome = consumption.outcome
         else { return }
@@ -317,17 +325,11 @@ struct ModelPartition {
                 StateValue(version: version, bytes: $0)
             }
         }
-        for change in turn.timers {
-            self.timers[turn.path]?[.named(change.name)] = nil
-            if case .set(let name, let due, let schedule, let body) = change {
-                self.arm(
-                    turn.path, .named(name),
-                    TimerRecord(due: due, occurrence: self.index, schedule: schedule, content: .reminder(body)))
-            }
-        }
+        let withdrawn = turn.timers.compactMap { self.change($0, of: turn.path) }
         return .applied(
             TurnOutcome.Applied(
-                token: self.token(of: turn), version: version, outbox: self.send(turn.outbox), events: turn.events))
+                token: self.token(of: turn), version: version, outbox: self.send(turn.outbox), events: turn.events,
+                withdrawn: withdrawn))
     }
 
     private func refusal(of turn: Turn, _ actor: Actor) -> TurnOutcome.Refusal? {
@@ -344,11 +346,13 @@ struct ModelPartition {
         for consumption in turn.consumed where left.remove(consumption.offset) == nil {
             return .notQueued(consumption.offset)
         }
-        let gaps = Envelope.Priority.allCases.map { priority in
-            let numbers = Set(left.filter { $0.priority == priority }.map(\.number))
-            guard let head = numbers.min(), let next = actor.next[priority] else { return 0 }
-            return (head..<next).count { !numbers.contains($0) && numbers.contains($0 - 1) }
+        func gaps(among offsets: some Collection<MailboxOffset>) -> Int {
+            Envelope.Priority.allCases.reduce(0) { most, priority in
+                let numbers = Set(offsets.filter { $0.priority == priority }.map(\.number))
+                guard let head = numbers.min(), let next = actor.next[priority] else { return most }
+                return max(most, (head..<next).count { !numbers.contains($0) && numbers.contains($0 - 1) })
+            }
         }
-        return gaps.contains { $0 > self.rules.gapsMax } ? .tooManyGaps : nil
+        return gaps(among: left) > max(self.rules.gapsMax, gaps(among: actor.waiting.map(\.offset))) ? .tooManyGaps : nil
     }
 }

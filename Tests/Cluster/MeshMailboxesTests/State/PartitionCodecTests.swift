@@ -45,6 +45,7 @@ import Testing
             .timerFired(TimerFired(path: path("/a"), timer: .delayed(id(4)), occurrence: 3, next: 4)),
             .timerFired(TimerFired(path: path("/a"), timer: .named("t"), occurrence: 3)),
             .timerFired(TimerFired(path: path("/a"), timer: .named("t"), occurrence: 3, next: 4, effect: .coalesce)),
+            .timerFired(TimerFired(path: path("/a"), timer: .named("t"), occurrence: 3, effect: .track)),
             .timerFired(TimerFired(path: path("/a"), timer: .named("t"), occurrence: 0, effect: .discard)),
             .deadLetters(.replay(path("/a"), [1, 2])), .deadLetters(.purge([3])),
         ]
@@ -71,6 +72,7 @@ import Testing
         }
         envelopes.append(
             Envelope(Message(id: id(1), body: []), replyTo: path("/ü"), inReplyTo: id(2), trace: "00-ab"))
+        envelopes.append(Envelope(callback: [1, 2], outcome: .failed(MeshError(.conflict, "no")), id: id(1)))
         for envelope in envelopes { #expect(envelope.encoded().count == envelope.encodedByteCount) }
     }
 
