@@ -60,7 +60,7 @@ ZOD = """
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { Client } from "meshnode";
-import { agent, tool, Worker } from "meshnode/worker";
+import { actor, agent, method, tool, Worker } from "meshnode/worker";
 const { z } = createRequire(import.meta.url)(process.env.ZOD);
 
 const Tree = z.object({ name: z.string(), get parts() { return z.array(Tree).default([]); } }).meta({ id: "Tree" });
@@ -77,10 +77,23 @@ const order = agent({
   },
 });
 assert.throws(() => agent({ name: "dated", input: z.date(), run() {} }), /has no JSON Schema/);
-const worker = new Worker([order]);
+const cart = actor({
+  path: "/carts/{user}",
+  state: z.object({ box: z.object({ items: z.array(z.string()) }).default({ items: [] }) }),
+  methods: {
+    add: method({
+      input: z.object({ item: z.string().trim() }),
+      run: ({ item }, ctx) => ctx.state.box.items.push(item),
+    }),
+  },
+});
+const worker = new Worker([order, cart]);
 await worker.ready;
 const input = { mail: "ann@example.com", day: "2026-12-29", tree: { name: "a", parts: [{ name: "b" }] } };
 const mesh = new Client();
+for (const user of ["ann", "bob"]) assert.equal(await mesh.actor(cart, user).add({ item: " tea " }), 1);
+await assert.rejects(mesh.actor(cart, "ann").add({ item: "tea", count: 2 }), { code: "invalid_input" });
+assert.deepEqual((await mesh.watch(cart.at("bob")).next()).value, { box: { items: ["tea"] } });
 await assert.rejects(mesh.call(order, { ...input, mail: "ann" }), { code: "invalid_input", message: /mail/ });
 const run = await mesh.start(order, input);
 assert.equal((await run.wait()).questions.length, 1);

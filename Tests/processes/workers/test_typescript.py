@@ -19,6 +19,14 @@ import { agent, serve } from "meshnode/worker";
 import { word } from "./word.ts";
 await serve([agent({ name: "word", run: () => word })]);
 """
+COUNTER = """
+import { actor, method } from "meshnode/worker";
+export const counter = actor({
+  path: "/counters/{name}",
+  state: { type: "object", properties: { count: { type: "integer", default: 40 } } },
+  methods: { add: method({ run: (_, ctx) => ++ctx.state.count }) },
+});
+"""
 LOADABLE = {
     "own/common.ts": 'import "meshnode";',
     "own/short.mts": 'import "./other";',
@@ -76,7 +84,7 @@ class FirstHour(MeshCase):
         self.assertEqual(self.execute(*npm_archive.TSC, *older, "own/use.ts", types).stdout, "")
         shutil.rmtree(project / "own")
 
-        self.save(examples(GUIDE) | examples(npm_archive.SDK / "README.md"))
+        self.save(examples(GUIDE) | examples(npm_archive.SDK / "README.md") | {"src/counter.ts": COUNTER})
         # In place of @types/node.
         shutil.copyfile(npm_archive.SDK / "types/node.d.ts", project / "node.d.ts")
         self.assertEqual(self.execute(*npm_archive.TSC, "--skipDefaultLibCheck").stdout, "")
@@ -94,7 +102,7 @@ class FirstHour(MeshCase):
         self.dev = Spawned(process, log)
         self.mesh.spawned.append(self.dev)
         self.wait_text("\nReady.")
-        self.assertIn("running agent.ts, shout.ts, src/more.ts, support.ts\n", self.dev.text())
+        self.assertIn("running agent.ts, shout.ts, src/counter.ts, src/more.ts, support.ts\n", self.dev.text())
         # A client prefers its own project's mesh to one that was started later.
         (later := self.mesh.folder / ".local/share/meshnode-dev/running/later/alpha").mkdir(parents=True)
         (later / "addresses.json").write_text(json.dumps({"http": model.url, "pid": os.getpid()}))
@@ -104,6 +112,7 @@ class FirstHour(MeshCase):
         self.assertEqual(self.output("node", "client.ts").splitlines(), said)
         self.assertEqual((project / "refunds.txt").read_text(), "paid back order 7\n")
         self.assertIn("none would stall", self.output("meshnode", "worker", "support.ts", "--check"))
+        self.assertEqual(self.output("meshnode", "call", "/counters/a", "--method=add", "--data={}").strip(), "41")
 
         # A worker whose event loop is blocked must not hold up the next reload.
         self.save({"src/word.ts": "console.log('blocked'); while (true) {} export const word = 0;"})

@@ -72,7 +72,7 @@ function activate(definition: object = account, stored: object = {}, newer: stri
 }
 
 test("the contract lists the public methods, and closes their arguments", () => {
-  const retry = { attempts: 4, delayMs: 20 };
+  const retry = { attempts: 4, delayMs: 20, backoff: 2 };
   const { hello } = serviceOf([accountWith({ version: "2", timeoutMs: 500, retry, watchable: true })], {});
   assert.deepEqual(JSON.parse(JSON.stringify(hello.actors)), [
     {
@@ -80,7 +80,7 @@ test("the contract lists the public methods, and closes their arguments", () => 
       path: "/accounts/{user}",
       version: "2",
       timeout_ms: 500,
-      retry: { attempts: 4, first_ms: 20 },
+      retry: { attempts: 4, first_ms: 20, factor: 2 },
       watchable: true,
       state_schema: state,
       methods: [
@@ -112,7 +112,12 @@ test("a wrong definition is refused where it stands", () => {
 test("any text is one segment, in the node's spelling", async () => {
   assert.equal(account.at("a/é !'()*~%41").act().path, "/accounts/a%2F%C3%A9%20%21%27%28%29%2A~%2541");
   assert.equal(rawCall("/x/%41%2f é").path, "/x/A%2F%20%C3%A9");
-  for (const id of ["", "\ud800", 7]) assert.throws(() => account.at(id as string), /not empty for \{user\}/);
+  for (const id of ["", "\ud800"]) assert.throws(() => account.at(id), /\{user\} .* valid Unicode, and not empty/);
+  assert.throws(() => account.at(7 as never), /takes a string for \{user\}, and got number/);
+  for (const id of ["", "x".repeat(129)]) {
+    const { error } = (await activate().act(() => account.at(id))).answer;
+    assert.deepEqual([error.code, error.final], ["invalid_input", true]);
+  }
   assert.throws(() => account.at("é".repeat(22)), /at most 128 bytes/);
   await assert.rejects(client.actor(account, "..").act(), /URLs have no/);
   await assert.rejects(async () => await account.at("ann").act(), /awaiting act of \/accounts\/ann sends nothing/);

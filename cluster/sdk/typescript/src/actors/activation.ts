@@ -11,6 +11,7 @@ import { describeError } from "../worker/records.ts";
 import { parse } from "../worker/schema.ts";
 import { noteMethod } from "./blocking.ts";
 import type { ActorDefinition } from "./definition.ts";
+import { InvalidPath } from "./paths.ts";
 import { StoredState } from "./state.ts";
 import { ActorContext, type Envelope, type Turn } from "./turn.ts";
 
@@ -113,6 +114,7 @@ export class Activation {
     try {
       result = await handler(args, context);
     } catch (cause) {
+      if (cause instanceof InvalidPath) throw new Refusal("", { cause: new MeshError("invalid_input", cause.message) });
       throw cause instanceof MeshError && !isFromSdk(cause) ? new Refusal("", { cause }) : cause;
     } finally {
       turn.hasReturned = true;

@@ -7,12 +7,14 @@ import { ActorInterface, type Signature } from "./interface.ts";
 
 type Stored = Record<string, unknown>;
 
-/** How a fault is retried. Each pause is three times as long as the one before. */
+/** How a fault is retried. */
 export interface ActorRetry {
   /** The number of tries in all. The default is 10. */
   attempts?: number;
   /** The first pause. The default is 100. */
   delayMs?: number;
+  /** Each further pause is this many times as long, from 1 to 10. The default is 3. */
+  backoff?: number;
   /** The default is 300,000. */
   maxDelayMs?: number;
 }
@@ -96,10 +98,13 @@ export class ActorDefinition extends ActorInterface {
 function retryFields(retry: ActorOptions["retry"]): object | undefined {
   if (retry === undefined) return undefined;
   const policy = typeof retry === "number" ? { attempts: retry } : retry;
-  checkOptions(policy, "attempts delayMs maxDelayMs", "an actor's retry");
+  checkOptions(policy, "attempts delayMs backoff maxDelayMs", "an actor's retry");
+  const { backoff } = policy;
+  if (backoff !== undefined && !(backoff >= 1 && backoff <= 10)) throw new RangeError("backoff is from 1 to 10");
   return {
     attempts: count(policy.attempts, "the number of attempts"),
     first_ms: duration(policy.delayMs, "delayMs"),
+    factor: backoff,
     max_ms: duration(policy.maxDelayMs, "maxDelayMs"),
   };
 }

@@ -4,9 +4,13 @@ const isPlaceholder = (segment: string) => /^\{\w+\}$/.test(segment);
 const percent = (sign: string) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`;
 const escaped = (text: string) => encodeURIComponent(text).replace(/[!'()*]/g, percent);
 
-/** The node's spelling of a path. Throws `TypeError` for one that the node would refuse. */
+/** In a method this is the refusal `invalid_input`, since the id usually comes from a caller and no retry can help. */
+export class InvalidPath extends TypeError {}
+
+/** The node's spelling of a path. Throws `InvalidPath` for one that the node would refuse. */
 export function canonicalPath(path: string): string {
-  const refuse = (problem: string) => new TypeError(`'${path}' is not the path of an actor: ${problem}`);
+  const refuse = (problem: string) =>
+    new InvalidPath(`'${String(path).slice(0, 200)}' is not the path of an actor: ${problem}`);
   if (typeof path !== "string" || !path.startsWith("/")) throw refuse("it must start with '/'");
   if (!path.isWellFormed()) throw refuse("it has half of a surrogate pair");
   if (/%(?![\da-f]{2})/i.test(path)) throw refuse("it has a % without two hexadecimal digits; use encodeURIComponent");
@@ -45,10 +49,12 @@ export class Pattern {
 
   fill(ids: readonly string[]): string {
     const names = this.#segments.filter(isPlaceholder);
-    if (ids.length !== names.length || !ids.every((id) => typeof id === "string" && id !== "" && id.isWellFormed())) {
-      const needed = names.length > 0 ? `a text that is not empty for ${names.join(" and ")}` : "no id";
-      throw new TypeError(`${this.#text} takes ${needed}, and got ${ids.map((id) => `'${id}'`).join(", ") || "none"}`);
+    if (ids.length !== names.length || !ids.every((id) => typeof id === "string")) {
+      const needed = names.length > 0 ? `a string for ${names.join(" and ")}` : "no id";
+      throw new TypeError(`${this.#text} takes ${needed}, and got ${ids.map((id) => typeof id).join(", ") || "none"}`);
     }
+    const wrong = ids.findIndex((id) => id === "" || !id.isWellFormed());
+    if (wrong >= 0) throw new InvalidPath(`${names[wrong]} of ${this.#text} must be valid Unicode, and not empty`);
     const rest = [...ids];
     return canonicalPath(
       this.#segments.map((each) => (isPlaceholder(each) ? escaped(rest.shift() ?? "") : each)).join("/"),
