@@ -2048,6 +2048,7 @@ paths:
           schema: {type: integer, minimum: 1, maximum: 3600000}
           description: The timeout for the acknowledgement.
         - {name: Meshnode-Delay-Ms, in: header, schema: {type: integer, minimum: 1}, description: A delay before delivery.}
+        - {$ref: '#/components/parameters/ActorMethod'}
         - {name: Meshnode-Batch, in: header, schema: {enum: [lines]}, description: Each line is a message.}
       requestBody: {content: {application/json: {schema: {}}, application/octet-stream: {}}}
       responses:
@@ -2066,7 +2067,7 @@ paths:
       parameters:
         [{$ref: '#/components/parameters/IdempotencyKey'}, {$ref: '#/components/parameters/Delivery'},
          {$ref: '#/components/parameters/Traceparent'}, {$ref: '#/components/parameters/Priority'},
-         {$ref: '#/components/parameters/Sender'}, {$ref: '#/components/parameters/Deadline'}]
+         {$ref: '#/components/parameters/Sender'}, {$ref: '#/components/parameters/Deadline'}, {$ref: '#/components/parameters/ActorMethod'}]
       requestBody: {content: {application/json: {schema: {}}, application/octet-stream: {}}}
       responses: {'200': {description: OK, content: {application/json: {schema: {}}, application/octet-stream: {}}}, default: *error}
   /v1/actors:
@@ -3438,6 +3439,11 @@ components:
         For a run in a session, such a client instead begins its key with this text, the percent-encoded name of the session and a slash,
         if the whole key then fits into 128 characters. The session's leader then leads the run. The rules of Meshnode-Key-Prefix apply.
   parameters:
+    ActorMethod:
+      name: method
+      in: query
+      schema: {type: string}
+      description: 'The method of a typed actor. The body has its arguments by name, and a refusal is 422 with its own code.'
     Encoding: {name: encoding, in: query, schema: {type: string}, description: 'The encoding of text that is not Unicode, such as gbk.'}
     Steps: {name: steps, in: query, schema: {type: integer, minimum: 0}, description: 'Keep this many steps of each kind, name and state.'}
     Follow: {name: follow, in: query, schema: {type: boolean}, description: Follow a run that has continued as a new one.}
@@ -3521,7 +3527,9 @@ components:
         error:
           type: object
           required: [code, message, hint, accepted]
-          properties: {code: {type: string}, message: {type: string}, hint: {type: string}, accepted: {enum: ['yes', 'no', unknown]}}
+          properties:
+            {code: {type: string}, message: {type: string}, hint: {type: string}, accepted: {enum: ['yes', 'no', unknown]},
+             details: {type: object, description: What an actor's handler has said about its error.}}
     OpenAIError:
       type: object
       required: [error]
@@ -4021,6 +4029,8 @@ components:
          release: {type: string},
          inactive: {$ref: '#/components/schemas/Names'}, draining: {type: boolean}, frozen: {type: boolean}, ordered: {type: boolean},
          retired: {type: boolean}, replica: {type: string},
+         actor_code: {type: object, additionalProperties: {type: object, properties: {path: {type: string}, version: {type: string},
+           methods: {$ref: '#/components/schemas/Names'}, timeout_ms: {type: integer}, retries: {type: boolean}}}},
          diagnostics: {type: boolean}, features: {$ref: '#/components/schemas/Names'},
          versions: {type: object, additionalProperties: {type: object, properties: {version: {type: string}, source: {type: string}}}}}
     WorkflowRun:

@@ -1,0 +1,97 @@
+"""Which worker runs an actor's turn: by pattern, version, load and health, and after a crash."""
+
+import collections
+import json
+import os
+import signal
+
+from sdk_support import start_worker
+from support import MeshCase, wait_until
+
+SOURCE = """
+import asyncio, os, pathlib
+from meshnode import Actor, AgentMesh, Retry, method
+
+mesh = AgentMesh()
+
+@mesh.actor("/{prefix}/{{key}}", name="{name}", version={version!r}, retry=Retry(attempts=2, delay=0.01))
+class Room(Actor):
+    @method
+    async def where(self) -> int:
+        return os.getpid()
+
+    @method
+    async def convert(self) -> None:
+        if self.ctx.params["key"] == "bad":
+            await asyncio.sleep(0.2)
+            os._exit(139)
+        # The good documents stay in progress, so that they die with the bad one.
+        while not pathlib.Path("released").exists():
+            await asyncio.sleep(0.02)
+        pathlib.Path("converted-" + self.ctx.params["key"]).touch()
+"""
+
+
+class ActorWorkers(MeshCase):
+    def setUp(self):
+        super().setUp()
+        self.node = self.mesh.create("alpha")
+
+    def worker(self, prefix="rooms", name="room", version=None, node=None, wait=True):
+        path = self.mesh.folder / f"app_{len(self.mesh.spawned)}.py"
+        path.write_text(SOURCE.format(prefix=prefix, name=name, version=version))
+        return start_worker(self.mesh, [node or self.node], path, wait=wait).process
+
+    def where(self, path):
+        answer = self.node.request("POST", f"/v1/call{path}?method=where", "{}")
+        self.assertEqual(answer.status, 200, answer)
+        return answer.json
+
+    def test_one_name_at_two_paths_runs_each_programs_own_code(self):
+        visits, stock = self.worker("visits"), self.worker("stock")
+        self.assertEqual({self.where(f"/visits/{number}") for number in range(6)}, {visits.pid})
+        self.assertEqual({self.where(f"/stock/{number}") for number in range(6)}, {stock.pid})
+
+    def test_a_new_worker_on_another_node_takes_its_share_and_then_nothing_moves(self):
+        beta = self.mesh.join("beta")
+        self.mesh.wait_members(2)
+        self.worker()
+
+        def visit():
+            return [self.where(f"/rooms/{number}") for number in range(40)]
+
+        visit()
+        self.worker(node=beta)
+        wait_until("the workers are balanced", lambda: max(collections.Counter(visit()).values()) <= 27)
+        wait_until("the actors stay where they are", lambda: visit() == visit())
+
+    def test_actors_follow_the_newest_version_or_the_pin_and_leave_a_frozen_worker(self):
+        old = self.worker(version="1")
+        self.assertEqual(self.where("/rooms/a"), old.pid)
+        new = self.worker(version="2")
+        wait_until("the actor has moved", lambda: self.where("/rooms/a") == new.pid)
+        pin = self.node.request("POST", "/v1/actor-types/room/pin", json.dumps({"version": "1"}))
+        self.assertEqual(pin.status, 204, pin)
+        wait_until("the actor is back", lambda: self.where("/rooms/a") == old.pid)
+        os.kill(old.pid, signal.SIGSTOP)
+        self.addCleanup(old.kill)
+        wait_until("the actor has left the frozen worker", lambda: self.where("/rooms/a") == new.pid)
+
+    def test_a_message_that_kills_its_worker_buries_no_other(self):
+        workers = [self.worker()]
+        for key in "good1", "good2", "bad":
+            self.assertEqual(self.node.request("POST", f"/v1/send/rooms/{key}?method=convert", "{}").status, 202)
+
+        def letters():
+            return [letter["path"] for letter in self.node.request("GET", "/v1/deadletters").json["dead_letters"]]
+
+        def is_over():
+            if workers[-1].poll() is not None:
+                # The good messages have now died more often than they have attempts.
+                if len(workers) == 3:
+                    (self.mesh.folder / "released").touch()
+                workers.append(self.worker(wait=False))
+            return letters() and len(list(self.mesh.folder.glob("converted-*"))) == 2
+
+        wait_until("the good documents are converted", is_over)
+        self.assertEqual(letters(), ["/rooms/bad"])
