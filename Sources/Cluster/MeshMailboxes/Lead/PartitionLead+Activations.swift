@@ -59,11 +59,12 @@ extension PartitionLead {
     /// Answers the message's callers with the obstacle. The message itself stays in the mailbox.
     mutating func tellOfObstacle(_ id: MessageID, at path: ActorPath, into effects: inout Effects) {
         guard let slot = self.slots[path], slot.isUnstartable, let obstacle = slot.obstacle else { return }
+        // From a transactional actor, `handlerFailed` promises that the message will have no effect.
+        let code: MeshError.Code = slot.kind.retry.isTransactional ? .unavailable : .handlerFailed
         self.callers.reject(
             id,
             MeshError(
-                .handlerFailed, "\(path) cannot run: \(obstacle)", hint: "the message waits and is tried again",
-                accepted: .yes),
+                code, "\(path) cannot run: \(obstacle)", hint: "the message waits and is tried again", accepted: .yes),
             into: &effects)
     }
 

@@ -19,6 +19,8 @@ final class WorkerConnection: Sendable {
         var slots: [Int: WorkerSlot] = [:]
         var isOpen = false
         var wasSentAway = false
+        /// Its welcome lacked a feature that it knows, because a member was not upgraded.
+        var awaitsUpgrade = false
         /// What the worker was last told. Nil until its welcome.
         var isOnStandby: Bool?
         var isOrdered = false
@@ -29,6 +31,7 @@ final class WorkerConnection: Sendable {
     }
 
     private static let version = 1
+    private static let actorMethods = "actor_methods"
     private static let helloTimeout = Duration.seconds(10)
     /// For the last frames, to a worker that does not read.
     private static let closeTimeout = Duration.seconds(2)
@@ -131,11 +134,19 @@ final class WorkerConnection: Sendable {
 
     func reject(because reason: String) { self.close(with: Self.violation(reason)) }
 
-    /// This node is draining.
+    /// Has the worker stop its work and connect again, to this node unless that is draining.
     func sendAway() {
         guard self.state.withLock({ !exchange(&$0.wasSentAway, with: true) }) else { return }
         self.post(["type": "drain"])
         self.drain()
+    }
+
+    /// Has a worker connect again once the mesh can offer it more, since only a welcome lists the features.
+    func checkUpgrade() {
+        guard self.state.withLock({ $0.awaitsUpgrade && $0.isOnStandby != nil }), self.hub.knowsActorMethods else {
+            return
+        }
+        self.sendAway()
     }
 
     /// Notices that the worker has frozen or thawed. The workers of an SDK that reports no `source` may never answer pings.
@@ -297,15 +308,9 @@ final class WorkerConnection: Sendable {
         self.state.withLock { $0.hasDiagnostics = hello.features?.contains("diagnostics") == true }
         let further = (hello.features ?? []).filter { !["order", "diagnostics"].contains($0) && $0.utf8.count <= 32 }
         self.state.withLock { $0.features = Array(further.prefix(16)) }
-        var features: [JSONValue] = [
-            "deploys", "chat", "chat_options", "approvers", "search", "undo_on_failure", "flow_control", "triggers",
-            "end_user",
-        ]
-        if self.hub.knowsActorMethods { features.append("actor_methods") }
-        var welcome: JSONObject = [
-            "type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node),
-            "features": .array(features),
-        ]
+        // A new mesh learns its version within moments, and the welcome depends on it.
+        if self.features.contains(Self.actorMethods) { try? await self.hub.mesh.requireExtensions() }
+        var welcome = self.welcome()
         guard case .attach(let register) = purpose else {
             self.state.withLock { $0.isOpen = true }
             self.post(.object(welcome))
@@ -349,6 +354,22 @@ final class WorkerConnection: Sendable {
         self.hub.noteDeaths()
         self.hub.logger.info(
             "a worker attached", metadata: ["instance": "\(hello.instance)", "serves": "\(agents + actors)"])
+    }
+
+    private func welcome() -> JSONObject {
+        var features: [JSONValue] = [
+            "deploys", "chat", "chat_options", "approvers", "search", "undo_on_failure", "flow_control", "triggers",
+            "end_user",
+        ]
+        if self.hub.knowsActorMethods {
+            features.append(.string(Self.actorMethods))
+        } else if self.features.contains(Self.actorMethods) {
+            self.state.withLock { $0.awaitsUpgrade = true }
+        }
+        return [
+            "type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node),
+            "features": .array(features),
+        ]
     }
 
     private func close(with error: MeshError?) {

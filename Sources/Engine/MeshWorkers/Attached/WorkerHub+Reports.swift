@@ -77,6 +77,7 @@ extension WorkerHub: MeshService {
                 for connection in self.state.withLock({ Array($0.connections.values) }) {
                     connection.checkPulse()
                     connection.checkStandby()
+                    connection.checkUpgrade()
                 }
                 if self.mesh.meshVersion >= MeshVersion.fourthRunFormat {
                     let report = self.report()
