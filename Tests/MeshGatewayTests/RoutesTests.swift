@@ -44,10 +44,10 @@ struct RoutesTests {
             let answer = try await gateway.request("GET", "/v1/actors?prefix=%2Ftext%2Fa%2Bb")
             #expect(answer.status == 200)
             #expect(answer.body.contains(#""missing":["two"]"#))
-            #expect(gateway.node.with { $0.prefix } == "/text/a+b")
+            #expect(gateway.node.with { $0.prefix } == "/text/a%2Bb")
             let unknown = try await gateway.request("GET", "/v1/actors?prefx=/text")
             #expect(unknown.status == 400)
-            #expect(unknown.error?["hint"] == "this route takes prefix")
+            #expect(unknown.error?["hint"] == "this route takes prefix, after, limit, stuck")
         }
     }
 

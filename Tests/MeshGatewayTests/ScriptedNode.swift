@@ -74,9 +74,9 @@ final class ScriptedNode: NodeControl {
         }
     }
 
-    func actors(prefix: String) async throws -> ActorsView {
+    func actors(_ query: ActorQuery) async throws -> ActorsView {
         try self.check()
-        self.state.withLock { $0.prefix = prefix }
+        self.state.withLock { $0.prefix = query.prefix }
         return ActorsView(
             actors: [ActorView(path: "/a/b", node: "one", definition: "a", state: "idle", depth: 2, processed: 7)],
             missing: ["two"], leaderless: 0)

@@ -4,8 +4,8 @@ public import MeshCore
 public protocol ActorAdministration: Sendable {
     /// A page of the actors that have state, timers or messages. `after` is the `next` of the previous page.
     func storedActors(prefix: String, after: String?) async throws -> StoredActorsView
-    /// A page of one actor's data, as the JSON object `{"path", "records", "next"}`. It is not decoded, so that the
-    /// numbers in a state keep their digits.
+    /// A page of one actor's data, as the JSON object `{"path", "version", "records", "next"}`. It is not decoded, so
+    /// that the numbers in a state keep their digits.
     func records(of path: ActorPath, after: String?) async throws -> [UInt8]
     /// Deletes the timers, the waiting messages and the state. A turn in progress is cut off.
     func erase(_ path: ActorPath) async throws

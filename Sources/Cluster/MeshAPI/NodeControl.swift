@@ -17,8 +17,8 @@ public protocol NodeControl: Sendable {
     func why(_ node: String) async throws -> WhyView
     /// What every member can do, or this one alone.
     func capabilities(of node: String?) async throws -> [CapabilitiesView]
-    /// Actors with a mailbox or an activation, on every member that answers within two seconds.
-    func actors(prefix: String) async throws -> ActorsView
+    /// A page of the actors with a mailbox, an activation or state, on every member that answers within two seconds.
+    func actors(_ query: ActorQuery) async throws -> ActorsView
 
     /// Returns once the message is durable (or, if ephemeral, handed to its mailbox).
     func send(_ message: OutgoingMessage) async throws -> MessageReceipt

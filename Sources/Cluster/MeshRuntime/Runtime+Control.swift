@@ -23,51 +23,6 @@ extension Runtime {
         return view
     }
 
-    /// Actors on every member that answers in time; the others are named.
-    public func actors(prefix: String) async throws -> ActorsView {
-        guard prefix.utf8.count <= ActorPath.bytesMax else {
-            throw MeshError(.invalidArgument, "the prefix has more than \(ActorPath.bytesMax) bytes")
-        }
-        let (view, silent, leaderless) = await self.listing { await self.actors(prefix: prefix, on: $0) }
-        return ActorsView(actors: view.actors, missing: (view.missing + silent).sorted(), leaderless: leaderless)
-    }
-
-    private func actors(prefix: String, on members: [NodeID]) async -> ActorsView {
-        let local = self.directory.localID
-        let deadline = MonotonicClock.now + self.configuration.listingTimeout
-        return await withTaskGroup(of: (NodeID, [ActorView]?).self) { group in
-            group.addTask {
-                let actors = await self.localActors(prefix: prefix)
-                return (local, actors)
-            }
-            for peer in members where peer != local {
-                group.addTask {
-                    let body = await self.ask(peer, .actors(prefix: prefix), deadline: deadline)
-                    let listing = body.flatMap { try? ActorListing(decoding: $0, node: self.name(of: peer)) }
-                    return (peer, listing?.actors)
-                }
-            }
-            var view = ActorsView(actors: [], missing: [], leaderless: 0)
-            for await (node, actors) in group {
-                if let actors { view.actors += actors } else { view.missing.append(self.name(of: node)) }
-            }
-            view.actors.sort { ($0.path, $0.node) < ($1.path, $1.node) }
-            return view
-        }
-    }
-
-    private func localActors(prefix: String) async -> [ActorView] {
-        await withCheckedContinuation { continuation in
-            self.list(prefix: prefix, node: self.name(of: self.directory.localID)) {
-                continuation.resume(returning: $0)
-            }
-        }
-    }
-
-    func list(prefix: String, node: String, done: @escaping @Sendable ([ActorView]) -> Void) {
-        self.partitions.list(prefix: prefix, node: node, limit: self.configuration.listingMax, done: done)
-    }
-
     /// The log lines of a member.
     public func logs(of node: NodeID, _ query: LogQuery) async throws -> LogsView {
         let name = self.name(of: node)

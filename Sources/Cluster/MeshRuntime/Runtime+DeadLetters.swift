@@ -11,9 +11,36 @@ extension Runtime {
     private static let actTimeout = Duration.seconds(10)
     private static let retryPause = Duration.milliseconds(100)
     private static let repetitionsMax = 20
+    private static let unreplayable =
+        "its sender was told that it failed and may have made up for that, so a replay could have both effects"
 
     /// A page of them, in order of ids; of the members that answer in time.
     public func deadLetters(_ page: DeadLetterPage) async throws -> DeadLettersView {
+        var view = await self.records(page)
+        let details = await self.details(ofDeadLetters: view.dead_letters.map(\.id))
+        view.dead_letters = view.dead_letters.map { details[$0.id] ?? $0 }
+        return view
+    }
+
+    /// The views that need the message too, by id. Each member answers for the partitions that it leads.
+    private func details(ofDeadLetters ids: [String]) async -> [String: DeadLetterView] {
+        guard !ids.isEmpty else { return [:] }
+        let alive = Set(self.members)
+        let holders = self.hasReliableActors ? self.possibleHolders.filter(alive.contains) : []
+        return await withTaskGroup(of: [DeadLetterView].self) { group in
+            for node in Set(holders + [self.localNode]) {
+                group.addTask {
+                    let answer = try? await self.ask(.deadLetters(ids: ids), on: node, timeout: self.configuration.listingTimeout)
+                    return answer.flatMap { try? JSON.decode([DeadLetterView].self, from: $0) } ?? []
+                }
+            }
+            var views: [String: DeadLetterView] = [:]
+            for await found in group { for view in found { views[view.id] = view } }
+            return views
+        }
+    }
+
+    private func records(_ page: DeadLetterPage) async -> DeadLettersView {
         let (view, silent, leaderless) = await self.listing { await self.deadLetters(page, on: $0) }
         return DeadLettersView(
             dead_letters: view.dead_letters, next: view.next, missing: (view.missing + silent).sorted(),
@@ -50,7 +77,7 @@ extension Runtime {
     public func deadLetter(_ id: DeadLetterID) async throws -> (letter: DeadLetterView, body: [UInt8]) {
         switch try await self.askLeader(of: id.partition, .show(id)) {
         case .letter(let entry, let envelope):
-            return (DeadLetterView(entry.id, entry.record), envelope.message.body)
+            return (DeadLetterView(entry.id, entry.record, envelope), envelope.message.body)
         case .refused(let error): throw error
         default:
             throw MeshError(
@@ -76,7 +103,7 @@ extension Runtime {
             var page = DeadLetterPage(prefix: prefix)
             var repetitions = 0
             while ids.count < Self.actsMax {
-                let part = try await self.deadLetters(page)
+                let part = await self.records(page)
                 // A partition may just be between two leaders.
                 if part.leaderless > 0, part.missing.isEmpty, repetitions < Self.repetitionsMax {
                     repetitions += 1
@@ -98,9 +125,17 @@ extension Runtime {
                 let part = Array(rest.prefix(DeadLetterCommand.numbersMax))
                 rest = rest.dropFirst(part.count)
                 let done = Set(try await self.act(action, partition, part))
-                for number in part {
-                    let id = DeadLetterID(partition: partition, number: number).description
-                    if done.contains(number) { view.done.append(id) } else { view.absent.append(id) }
+                func id(_ number: UInt64) -> String { DeadLetterID(partition: partition, number: number).description }
+                view.done += part.filter(done.contains).map(id)
+                let left = part.filter { !done.contains($0) }.map(id)
+                let details = await self.details(ofDeadLetters: action == .replay ? left : [])
+                for id in left {
+                    guard details[id]?.replayable == false else {
+                        view.absent.append(id)
+                        continue
+                    }
+                    view.refused = view.refused ?? [:]
+                    view.refused?[id] = Self.unreplayable
                 }
             }
         }

@@ -30,7 +30,11 @@ extension Runtime: PeerHandler {
             _ = self.transmit(PeerFrame(kind: .answer, correlation: number, body: body), to: node)
         }
         switch query {
-        case .actors(let prefix): self.list(prefix: prefix, node: "") { reply(ActorListing(actors: $0).encoded()) }
+        case .actors(let prefix):
+            let deadline = MonotonicClock.now + self.configuration.listingTimeout
+            self.partitions.list(ActorQuery(prefix: prefix), limit: self.configuration.listingMax, until: deadline) {
+                if let listing = $0 { reply(listing.encoded(withDetails: false)) }
+            }
         case .partitions: reply(PartitionListing(partitions: self.partitions.status).encoded())
         // Whoever leads no longer says nothing.
         case .actor(let path): if let place = self.partitions.place(of: path) { reply(place.encoded()) }

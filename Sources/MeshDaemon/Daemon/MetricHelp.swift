@@ -67,6 +67,7 @@ enum MetricHelp {
         ("meshnode_mailbox_bytes", "Bytes of the messages queued on this node."),
         ("meshnode_replicas_damaged", "Replicas on this node that are stopped because their data cannot be read."),
         ("meshnode_activations", "Actors with a running handler on this node."),
+        ("meshnode_actors_stuck", "Actors in the partitions led by this node whose messages do not advance."),
         ("meshnode_requests_waiting", "Requests from this node that are waiting for a response."),
         ("meshnode_turn_seconds", "Time that a handler takes to process a message."),
 

@@ -49,6 +49,7 @@ final class NodeGauges: Sendable {
         gauge("meshnode_memory_spare_bytes", Double(node.room.spare(.memory)))
         gauge("meshnode_certificate_expiry_seconds", node.troubles.certificateSecondsLeft.map(Double.init) ?? .infinity)
         gauge("meshnode_queues_paused", Double(QueuePause.agents(in: node.runtime).count))
+        gauge("meshnode_actors_stuck", Double(node.runtime.stuckActors.reduce(0) { $0 + $1.count }))
         gauge("meshnode_serving_failing", Double(await node.serving.troubles().count))
         let waiting = self.storage.waiting
         gauge("meshnode_storage_writes_waiting", Double(waiting.writes))

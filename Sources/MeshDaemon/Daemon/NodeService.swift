@@ -69,7 +69,8 @@ struct NodeService: NodeControl {
                 local_health: Int(await self.network.localHealth()), actors: load.actors, mailbox_depth: load.depth,
                 refused: self.network.refused,
                 warnings: self.warnings(
-                    of: members, with: troubles.members + self.warnings(about: failing) + troubles.runs)
+                    of: members, with: troubles.members + self.warnings(about: failing) + troubles.runs
+                        + self.warnings(about: troubles.actors))
                     + (self.absenceWarnings(roster) + self.partitionWarnings(roster, troubles)).map(\.description)),
             members: views)
         if self.runtime.isPaused { status.mesh.paused = true }
@@ -157,6 +158,8 @@ struct NodeService: NodeControl {
         }
     }
 
+    func warnings(about actors: [StuckActors]) -> [Warning] { actors.map { $0.warning(isDetailed: self.quotesPrograms) } }
+
     func linkWarnings(of members: [Member]) -> [Warning] {
         LinkReport.warnings(among: members, local: self.facts.id, own: self.network.brokenLinks)
     }
@@ -172,7 +175,10 @@ struct NodeService: NodeControl {
 
     // MARK: messages and definitions
 
-    func actors(prefix: String) async throws -> ActorsView { try await self.runtime.actors(prefix: prefix) }
+    func actors(_ query: ActorQuery) async throws -> ActorsView {
+        let workers = ActorWorkers(mesh: self.runtime, hub: self.troubles.engine.workers)
+        return await workers.adding(to: try await self.runtime.actors(query))
+    }
 
     func send(_ message: OutgoingMessage) async throws -> MessageReceipt {
         try self.requireReady()

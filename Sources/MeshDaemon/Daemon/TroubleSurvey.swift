@@ -9,10 +9,11 @@ internal import MeshRuntime
 internal import MeshServices
 internal import MeshSupport
 
-/// Asks the members what is going wrong, since each knows only its own machine and the runs of its own partitions.
+/// Asks the members what is going wrong, since each knows only its own machine and the work of its own partitions.
 struct TroubleSurvey: MeshService {
     struct Outcome {
         var runs: [Warning] = []
+        var actors: [StuckActors] = []
         /// About the other members' machines and partitions.
         var members: [Warning] = []
         /// Nil unless a member with a replica of the meta group has answered.
@@ -30,6 +31,8 @@ struct TroubleSurvey: MeshService {
         var servers: [Server]?
         /// Whether the first note of `partitions` is about the member's own damaged replicas. Nil from 0.5.
         var hasStoppedReplicas: Bool?
+        /// Nil from 0.6.
+        var actors: [StuckActors]?
     }
 
     private struct Server: Codable, Sendable {
@@ -102,7 +105,7 @@ struct TroubleSurvey: MeshService {
             Report(
                 runs: runs, own: self.ownWarnings.map(Note.init), partitions: partitions.map(Note.init),
                 servers: self.runtime.expectedServers?.map(Server.init),
-                hasStoppedReplicas: self.runtime.hasStoppedReplicas))
+                hasStoppedReplicas: self.runtime.hasStoppedReplicas, actors: Array(self.runtime.stuckActors.prefix(100))))
     }
 
     /// Nil without TLS.
@@ -121,7 +124,7 @@ struct TroubleSurvey: MeshService {
         return [Warning("the TLS certificate \(when)", fix: fix, isGrave: left <= 0)]
     }
 
-    /// Warnings about the runs of the whole mesh, and about the other members' machines.
+    /// Warnings about the runs and actors of the whole mesh, and about the other members' machines.
     func warnings(among members: [Member]) async -> Outcome {
         guard self.runtime.supports(.troubles) else { return Outcome() }
         let reports = await withTaskGroup(of: (MemberDescription, Report?).self) { group in
@@ -148,8 +151,9 @@ struct TroubleSurvey: MeshService {
         // A node that has no replica of those partitions would say nothing.
         let isUnavailableHere = self.runtime.warnings.contains(where: \.isGrave)
         if !isUnavailableHere { others += partitions.prefix(1) }
+        let actors = StuckActors.merged(reports.flatMap { $0.1?.actors ?? [] })
         return Outcome(
-            runs: self.warnings(of: runs), members: Array(others.prefix(Self.warningsMax)),
+            runs: self.warnings(of: runs), actors: Array(actors.prefix(Self.warningsMax)), members: Array(others.prefix(Self.warningsMax)),
             servers: reports.lazy.compactMap { $0.1?.servers }.first?.compactMap(\.expected),
             hasUnavailablePartitions: isUnavailableHere || reports.contains { $0.1?.partitions.isEmpty == false })
     }

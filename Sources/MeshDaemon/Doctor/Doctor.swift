@@ -117,7 +117,7 @@ package enum Doctor {
             ("members", node.refusalWarnings(of: members) + node.machineWarnings(of: members) + troubles.members),
             ("partitions", node.pauseWarnings + node.partitionWarnings(roster, troubles)),
             ("limits", node.troubles.ownWarnings),
-            ("serving", failing), ("runs", troubles.runs),
+            ("serving", failing), ("runs", troubles.runs), ("actors", node.warnings(about: troubles.actors)),
         ]
         return checks.flatMap { check, all in
             all.map { Finding($0.isGrave ? .problem : .warning, check, node.facts.name, $0.text, fix: $0.fix) }

@@ -55,7 +55,7 @@ extension Route {
         case .ownSchedule:
             try require(namespaces?.namespace(of: "schedule/" + request["name"]), "schedule '\(request["name"])'")
         case .ownActor:
-            let path = try ActorPath(request["**"])
+            let path = try ActorPath(self.path == "/v1/actors/**" ? request.actorAndVerb.path : request["**"])
             try require(namespaces?.namespace(ofActor: path), "actor at \(path)")
         }
     }

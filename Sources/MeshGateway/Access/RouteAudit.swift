@@ -4,6 +4,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshKnowledge
+internal import MeshPlacement
 internal import Synchronization
 
 /// Writes the requests of one route to the audit log.
@@ -24,6 +25,8 @@ final class RouteAudit: Sendable {
         case message
         /// If an admin names another owner.
         case forOwner
+        /// By the verb after an actor's path.
+        case unblocking
     }
 
     private static let table: [(rule: Rule, routes: String)] = [
@@ -55,6 +58,9 @@ final class RouteAudit: Sendable {
         (.always(.deadLettersPurged), "POST /v1/deadletters/purge"),
         (.always(.actorErased), "DELETE /v1/state/**"),
         (.always(.actorRestarted), "POST /v1/definitions/{name}/restart"),
+        (.always(.actorPatched), "PATCH /v1/state/**"),
+        (.always(.actorPinned), "POST /v1/actor-types/{name}/pin"),
+        (.unblocking, "POST /v1/actors/**"),
         (.message, "POST /v1/send/**, POST /v1/call/**"),
         (.always(.documentStored), "POST /v1/rag/ingest, PUT /v1/rag/pipelines/{name}/documents"),
         (.always(.documentDeleted), "DELETE /v1/rag/pipelines/{name}/documents"),
@@ -119,6 +125,7 @@ final class RouteAudit: Sendable {
         case .always(let action): return action
         case .ofAdmins(let action): return request.caller.role == .admin ? action : nil
         case .forOwner: return request.caller.role == .admin && request.query["owner"] != nil ? .adminRequest : nil
+        case .unblocking: return ["retry": .actorRetried, "skip": .actorSkipped][request.actorAndVerb.verb]
         case .message:
             guard let path = try? ActorPath(request["**"]), path.isReserved,
                 let kind = path.segments.dropFirst().first, !Self.plainActors.contains(kind)
@@ -160,6 +167,10 @@ final class RouteAudit: Sendable {
         if self.route.path.hasSuffix("{id}") { entry.details["run"] = .string(short(request["id"])) }
         if self.route.path.contains("{base}") { entry.details["base"] = .string(short(request["base"])) }
         let namespaces = request.policy.namespaces
+        if [.actorPatched, .actorRetried, .actorSkipped].contains(action) {
+            definition = (try? ActorPath(subject)).flatMap { namespaces?.mesh.allDefinitions.resolve($0)?.name }
+        }
+        if action == .actorPinned { definition = request["name"] }
         entry.namespace =
             request.caller.namespace ?? request.value("namespace")
             ?? request.value("owner").flatMap { namespaces?.namespace(ofOwner: $0) }
@@ -179,13 +190,14 @@ final class RouteAudit: Sendable {
         if path.contains("{name}") {
             let kinds = [
                 "agents": "agent", "memory": "agent", "schedules": "schedule", "definitions": "actor",
-                "rag": "ragpipeline",
+                "rag": "ragpipeline", "actor-types": "actor",
             ]
             let key = (kinds[root] ?? root) + "/" + request["name"]
             return (key, key)
         }
         guard path.hasSuffix("**") else { return (root, nil) }
-        let rest = (try? request.name()) ?? request["**"]
+        var rest = (try? request.name()) ?? request["**"]
+        if case .unblocking = self.rule { rest.removeLast(request.actorAndVerb.verb.count + 1) }
         return (["kv", "artifacts"].contains(root) ? root + "/" + rest : "/" + rest, nil)
     }
 }

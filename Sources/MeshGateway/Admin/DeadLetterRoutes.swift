@@ -35,7 +35,7 @@ extension RoutedRequest {
     private static let pageDefault = 100
 
     func deadLetterPage() throws(MeshError) -> DeadLetterPage {
-        var page = DeadLetterPage(prefix: try self.prefix(), limit: Self.pageDefault)
+        var page = DeadLetterPage(prefix: try self.actorPrefix(), limit: Self.pageDefault)
         if let text = self.query["after"] { page.after = try DeadLetterID(checking: String(text)) }
         if let text = self.query["limit"] {
             guard let limit = Int(text), 1...DeadLetterPage.limitMax ~= limit else {
@@ -67,7 +67,7 @@ extension RoutedRequest {
                     .invalidArgument, "a prefix must begin with / and have at most \(ActorPath.bytesMax) bytes",
                     hint: hint)
             }
-            return .under(prefix)
+            return .under(try ActorPath.prefix(prefix))
         default:
             throw MeshError(.invalidArgument, "the body must have either ids or a prefix, but not both", hint: hint)
         }

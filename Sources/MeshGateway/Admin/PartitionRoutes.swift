@@ -10,8 +10,8 @@ struct PartitionRoutes: RouteGroup {
     var servesWhileJoining: Bool { true }
 
     func register(in routes: inout Routes) {
-        routes.add(.get, "/v1/actors", label: "actors", query: ["prefix"]) {
-            .json(try await self.control.actors(prefix: $0.prefix()))
+        routes.add(.get, "/v1/actors", label: "actors", teams: .scoped, query: ["prefix", "after", "limit", "stuck"]) {
+            .json(try await self.control.actors($0.actorQuery()))
         }
         routes.add(.get, "/v1/explain/**", label: "explain") {
             .json(try await self.control.explain(ActorPath($0["**"])))

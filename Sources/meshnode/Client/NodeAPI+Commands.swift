@@ -114,6 +114,7 @@ extension NodeAPI {
                 var message: String
                 var hint: String
                 var accepted: MeshError.Accepted
+                var details: RawJSON?
             }
 
             var error: Failure
@@ -136,6 +137,14 @@ extension NodeAPI {
                 hint: "the token is the file admin.token in that node's data directory; pass it with "
                     + "--token-file FILE or MESHNODE_ADMIN_TOKEN, or set MESHNODE_API_KEY")
         }
+        let details = error.details.map { "details: " + String(decoding: $0.bytes, as: UTF8.self) }
+        let hint = [error.hint, details ?? ""].filter { !$0.isEmpty }.map { printable($0) }.joined(separator: "\n  ")
+        // An actor's refusal is final, also if its code is one that the node uses too.
+        if status == .unprocessableEntity, error.accepted == .yes {
+            var failure = CommandFailure(printable("the actor refused with \(error.code): \(error.message)"), hint: hint)
+            (failure.code, failure.accepted) = (.handlerFailed, .yes)
+            return failure
+        }
         var message = printable(error.message)
         switch error.accepted {
         case .yes: message += " (the message was accepted)"
@@ -144,7 +153,7 @@ extension NodeAPI {
         }
         let code = MeshError.Code(rawValue: error.code)
         var failure = CommandFailure(
-            message, hint: printable(error.hint), status: code.map(ExitStatus.init) ?? .failed)
+            message, hint: hint, status: code.map(ExitStatus.init) ?? .failed)
         failure.code = code
         failure.accepted = error.accepted
         return failure

@@ -12,6 +12,20 @@ extension NodeAPI {
 
     private static let erasuresAtOnce = 8
 
+    /// All pages as one.
+    func actors(prefix: String, isOnlyStuck: Bool = false) async throws -> ActorsView {
+        var all = ActorsView(actors: [], missing: [], leaderless: 0)
+        repeat {
+            let parameters = query(["prefix": prefix, "after": all.next, "stuck": isOnlyStuck ? "true" : nil])
+            let page = try await self.decoded(ActorsView.self, "/v1/actors" + parameters, timeout: .seconds(60)).value
+            all.actors += page.actors
+            all.missing = Set(all.missing + page.missing).sorted()
+            all.leaderless = max(all.leaderless, page.leaderless)
+            all.next = page.next
+        } while all.next != nil
+        return all
+    }
+
     func storedActors(prefix: String) async throws -> [StoredActorsView.Actor] {
         var (actors, after): ([StoredActorsView.Actor], String?) = ([], nil)
         repeat {

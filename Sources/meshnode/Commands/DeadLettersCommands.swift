@@ -10,7 +10,8 @@ struct DeadLettersCommand: AsyncParsableCommand {
             A message becomes a dead letter when it has used all attempts of its actor's retry policy, or when three \
             activations were lost before processing it. A caller that waits for the reply gets an error. Each \
             partition keeps its newest 1000 dead letters. A message that nobody waits for also becomes a dead letter \
-            if its handler answers with an error that no retry rule matches. Each partition keeps another 1000 of those.
+            if its handler answers with an error that no retry rule matches. Each partition keeps another 1000 of those. \
+            The dead letters of actors with methods are never dropped: when they are full, the actor pauses.
             """,
         subcommands: [
             DeadLettersListCommand.self, DeadLettersShowCommand.self, DeadLettersReplayCommand.self,
@@ -70,6 +71,11 @@ struct DeadLettersShowCommand: DataDirectoryCommand {
         printLine("path      \(printable(letter.path))")
         printLine("message   \(printable(letter.message_id))")
         printLine("sender    \(letter.sender.isEmpty ? "-" : printable(letter.sender))")
+        if let kind = letter.kind { printLine("kind      \(printable(kind))") }
+        if let method = letter.method { printLine("method    \(printable(method))") }
+        if let isReplayable = letter.replayable {
+            printLine("replay    " + (isReplayable ? "possible" : "not possible, since its sender was told of the failure"))
+        }
         printLine("since     \(wallTime(letter.at))")
         printLine("failures  \(letter.failures)")
         printLine("reason    \(printable(letter.reason))")
@@ -110,6 +116,9 @@ extension DeadLetterActCommand {
         if !view.absent.isEmpty {
             warn("not found: \(printable(view.absent.prefix(16).joined(separator: ", ")))")
         }
+        let refused = (view.refused ?? [:]).sorted { $0.key < $1.key }
+        for (id, reason) in refused.prefix(16) { warn(printable("\(id) was not replayed: \(reason)")) }
+        if refused.count > 16 { warn("nor were \(refused.count - 16) more") }
         if view.more { warn("there are more: run the command again") }
         warn(ofSilent: view.unreached, "run the command again later")
         guard view.leaderless == 0 else {
@@ -117,6 +126,7 @@ extension DeadLetterActCommand {
                 "skipped the dead letters of \(counted(view.leaderless, "partition")) without a leader",
                 hint: "check them with 'meshnode partitions --lacking', then run the command again")
         }
+        guard self.prefix != nil || refused.isEmpty else { throw ExitCode(ExitStatus.failed.rawValue) }
         guard self.prefix != nil || !view.done.isEmpty else { throw ExitCode(ExitStatus.notFound.rawValue) }
     }
 }

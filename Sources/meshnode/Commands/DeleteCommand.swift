@@ -115,8 +115,8 @@ struct DeleteCommand: DataDirectoryCommand {
         }
         // Its actors are listed first, because afterwards they may match another definition.
         guard self.purge else {
-            let listing = try await node.decoded(ActorsView.self, "/v1/actors" + query(["prefix": pattern.prefix]))
-            deleted.messagesWaiting = listing.value.actors.filter { $0.definition == view.name }.reduce(0) {
+            let listing = try await node.actors(prefix: pattern.prefix)
+            deleted.messagesWaiting = listing.actors.filter { $0.definition == view.name }.reduce(0) {
                 $0 + $1.depth
             }
             _ = try await node.request("DELETE", route)

@@ -19,6 +19,8 @@ struct MessageOptions: ParsableArguments {
     var bodies: [String] = []
     @Option(help: ArgumentHelp("Read the body from this file; - is standard input.", valueName: "FILE")) var file:
         String?
+    @Option(help: ArgumentHelp("Call this method; the body is a JSON object of its arguments.", valueName: "NAME"))
+    var method: String?
     @Option(help: ArgumentHelp("How long to wait, such as 500ms or 30s.", valueName: "DURATION"))
     var timeout: String?
     @Option(help: ArgumentHelp("A retry with the same key and body is processed only once.", valueName: "KEY"))
@@ -43,11 +45,14 @@ struct MessageOptions: ParsableArguments {
 
     func checkedPath() throws -> ActorPath { try ActorPath(argument: self.path) }
 
+    /// The query of the request.
+    var parameters: String { query(["method": self.method]) }
+
     func body() throws -> [UInt8] {
         try self.checkSource()
         if let data = self.data {
             let body = Array(data.utf8)
-            if let first = body.first, "{[".utf8.contains(first), !isJSON(body) {
+            if self.method == nil, let first = body.first, "{[".utf8.contains(first), !isJSON(body) {
                 warn("--data is not JSON, although it starts like JSON: the actor gets it as text")
             }
             return body
@@ -215,7 +220,7 @@ struct SendCommand: ClientCommand {
         let timeout = try self.message.checkedTimeout(default: .seconds(10))
         let courier = self.message.courier(
             try self.addresses(), body, timeout: timeout, expires: false, headers: headers)
-        let answer = try await courier.deliver("/v1/send\(path)")
+        let answer = try await courier.deliver("/v1/send\(path)" + self.message.parameters)
         try self.output.show(answer.body) {
             printLine(try JSONDecoder().decode(MessageReceipt.self, from: Data(answer.body)).id)
         }
@@ -252,7 +257,7 @@ struct SendCommand: ClientCommand {
             var courier = message.courier(addresses, lines, timeout: timeout, expires: false, headers: headers)
             courier.key = self.message.idempotencyKey
             do {
-                let answer = try await courier.deliver("/v1/send\(path)")
+                let answer = try await courier.deliver("/v1/send\(path)" + self.message.parameters)
                 count += try JSONDecoder().decode(MessageReceipt.self, from: Data(answer.body)).count ?? 0
             } catch var failure as CommandFailure {
                 if count > 0 { failure.message += "; \(count) earlier messages were accepted" }
@@ -286,7 +291,7 @@ struct CallCommand: ClientCommand {
         let body = try self.message.body()
         let timeout = try self.message.checkedTimeout(default: .seconds(30))
         let courier = self.message.courier(try self.addresses(), body, timeout: timeout, expires: true)
-        let answer = try await courier.deliver("/v1/call\(path)")
+        let answer = try await courier.deliver("/v1/call\(path)" + self.message.parameters)
         let json =
             Array("{\"id\":\"\(answer.messageID)\",\"reply\":".utf8) + self.embedded(answer.body) + Array("}".utf8)
         try self.output.show(json) { self.printReply(answer.body) }

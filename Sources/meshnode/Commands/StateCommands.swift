@@ -3,11 +3,15 @@ internal import MeshAPI
 internal import MeshClient
 internal import MeshCore
 internal import MeshSupport
+internal import NIOHTTP1
 
 struct StateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "state", abstract: "Read, export or delete the state, timers and mailbox of actors.",
-        subcommands: [StateShowCommand.self, StateExportCommand.self, StateDeleteCommand.self],
+        commandName: "state", abstract: "Read, watch, change or delete the state, timers and mailbox of actors.",
+        subcommands: [
+            StateShowCommand.self, StateWatchCommand.self, StateSetCommand.self, StateExportCommand.self,
+            StateDeleteCommand.self,
+        ],
         defaultSubcommand: StateShowCommand.self)
 }
 
@@ -48,6 +52,83 @@ struct StateShowCommand: DataDirectoryCommand {
         ]
         return type + String(repeating: " ", count: max(1, 9 - type.count))
             + parts.compactMap(\.self).joined(separator: "  ")
+    }
+}
+
+struct StateWatchCommand: DataDirectoryCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "watch", abstract: "Print an actor's version and state after each turn, until interrupted.",
+        discussion: "Turns in quick succession print one line. If the connection is lost, the command reconnects.")
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var directory: DataDirectoryOptions
+    @Argument(help: "The actor's path.") var path: String
+
+    private struct Change: Decodable {
+        var version: UInt64
+        var state: RawJSON
+    }
+
+    func run() async throws {
+        let path = try ActorPath(argument: self.path)
+        try await self.withNode { node in
+            var last: [UInt8]?
+            while true {
+                do {
+                    try await node.follow("/v1/watch\(path)") { event in
+                        guard event.data != last else { return }
+                        last = event.data
+                        try self.output.showNext(event.data) {
+                            let change = try node.decode(Change.self, from: event.data)
+                            printLine(printable("\(change.version)  \(String(decoding: change.state.bytes, as: UTF8.self))"))
+                        }
+                    }
+                } catch let failure as CommandFailure
+                    where last != nil && (failure.isAbsence || failure.code == .unavailable)
+                {
+                    warn("\(failure.message); reconnecting")
+                }
+                try await Task.sleep(for: .seconds(1))
+            }
+        }
+    }
+}
+
+struct StateSetCommand: DataDirectoryCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "set", abstract: "Repair one key of an actor's state.",
+        discussion: """
+            The value is checked against the state's schema. A turn in progress is cut off, and runs again with the new \
+            state. A program has its whole state under the key 'state'. Put -- before a negative number.
+            """)
+
+    /// A turn may come between reading the version and writing.
+    private static let attemptsMax = 10
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var directory: DataDirectoryOptions
+    @Argument(help: "The actor's path.") var path: String
+    @Argument(help: "The key, as 'show' prints it.") var key: String
+    @Argument(help: ArgumentHelp("The new value, such as 5 or '\"text\"'.", valueName: "JSON")) var value: String
+
+    func run() async throws {
+        let path = try ActorPath(argument: self.path).description
+        guard isJSON(Array(self.value.utf8)) else {
+            throw CommandFailure("the value is not JSON", hint: #"a text needs its quotes, as in '"text"'"#, status: .usage)
+        }
+        let body = JSON.encode(["set": [self.key: try JSON.decode(RawJSON.self, from: self.value.utf8)]])
+        try await self.withNode { node in
+            for attempt in 1...Self.attemptsMax {
+                let tag = try await node.request("GET", "/v1/state" + path).headers.first(name: "ETag") ?? "0"
+                do {
+                    let (patched, bytes) = try await node.decoded(
+                        JSONValue.self, "/v1/state" + path, method: "PATCH",
+                        headers: [("Content-Type", "application/json"), ("If-Match", tag)], body: body,
+                        timeout: .seconds(60))
+                    return try self.output.show(bytes) { printLine("\(path) has version \(patched["version"]?.text ?? "") now") }
+                } catch let failure as CommandFailure where failure.code == .conflict && attempt < Self.attemptsMax {}
+            }
+        }
     }
 }
 

@@ -97,38 +97,6 @@ struct MembersCommand: DataDirectoryCommand {
     }
 }
 
-struct ActorsCommand: DataDirectoryCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "actors", abstract: "List actors that have a mailbox or an activation.")
-
-    @OptionGroup var client: ClientOptions
-    @OptionGroup var directory: DataDirectoryOptions
-    @Argument(help: "Only paths with this prefix, such as /text/.") var prefix = ""
-
-    func run() async throws {
-        try await self.printResponse(ActorsView.self, "/v1/actors?prefix=\(percentEncoded(self.prefix))") {
-            self.print($0)
-        }
-    }
-
-    private func print(_ view: ActorsView) {
-        var table = Table([
-            .flexible("PATH", min: 24), .flexible("LEADER", min: 8), .flexible("DEFINITION", min: 8), .left("STATE"),
-            .right("DEPTH"), .right("PROCESSED"),
-        ])
-        for actor in view.actors {
-            table.add(
-                [
-                    actor.path, actor.node, Human.text(actor.definition), actor.state, String(actor.depth),
-                    String(actor.processed),
-                ], styles: [3: Style(state: actor.state)])
-        }
-        printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
-        warn(ofSilent: view.missing, "their actors are missing")
-        warn(ofLeaderless: view.leaderless)
-    }
-}
-
 /// Names the members that did not answer, and what follows from that.
 func warn(ofSilent members: [String], _ consequence: String) {
     guard !members.isEmpty else { return }

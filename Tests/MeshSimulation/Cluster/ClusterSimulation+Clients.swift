@@ -297,7 +297,7 @@ extension ClusterSimulation {
             let isLost = node == nil || operation.tries % 4 == 3
             self.again(client, after: isLost ? .milliseconds(50) : .microseconds(300))
         case .refused, .session(nil): self.again(client, after: .milliseconds(100))
-        case .deadLetters, .erased: break
+        case .deadLetters, .erased, .repaired: break
         }
     }
 

@@ -92,13 +92,15 @@ extension ClusterSimulation {
         switch request {
         case .message(let request), .refused(let request, _):
             self.refer(request.requester, partition, process, from: host)
-        case .openSession(let requester), .deadLetters(_, let requester), .erase(_, let requester):
+        case .openSession(let requester), .deadLetters(_, let requester), .erase(_, let requester),
+            .repair(_, _, let requester):
             self.refer(requester, partition, process, from: host)
         case .delivery(let delivery, let route):
             let later = DeliveryAnswer(destination: partition, stream: delivery.delivery.stream, verdict: .later)
             self.answer(later, to: route, process, from: host)
         case .drain, .drainIfIdle: self.drained(group, process)
-        case .delivered, .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .resume, .restart:
+        case .delivered, .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .resume, .restart,
+            .watch:
             break
         }
     }

@@ -109,6 +109,7 @@ TABLE = {
         GET /v1/events
         GET /v1/serving
         GET /v1/serving/{name}
+        GET /v1/actor-types
         GET /v1/workers
         GET /v1/workers/check
         GET /v1/versions
@@ -170,6 +171,7 @@ TABLE = {
         GET /v1/workers/connect
         POST /v1/send/**
         POST /v1/call/**
+        GET /v1/watch/**
         GET /v1/kv
         GET,PUT,DELETE /v1/kv/**
         GET /v1/artifacts
@@ -219,7 +221,9 @@ TABLE = {
         GET /v1/actors
         GET /v1/explain/**
         GET /v1/state
-        GET,DELETE /v1/state/**
+        GET,PATCH,DELETE /v1/state/**
+        POST /v1/actors/**
+        POST /v1/actor-types/{name}/pin
         GET /v1/deadletters
         GET /v1/deadletters/{id}
         POST /v1/deadletters/replay
@@ -273,10 +277,9 @@ WHOLE_MESH = """
     POST /v1/workflows/register
     POST /v1/tools/execute
     POST /v1/agents/{name}/check
-    GET /v1/actors
     GET /v1/explain/**
     GET /v1/state
-    GET,DELETE /v1/state/**
+    DELETE /v1/state/**
     GET /v1/deadletters
     GET /v1/deadletters/{id}
     POST /v1/deadletters/replay

@@ -2074,8 +2074,12 @@ paths:
     get:
       operationId: listActors
       tags: [Actors]
-      summary: List active actors.
-      parameters: [{name: prefix, in: query, schema: {type: string}}]
+      summary: List actors in the order of their paths.
+      parameters:
+        - {name: prefix, in: query, schema: {type: string}, description: Spelled like a path.}
+        - {name: after, in: query, schema: {type: string}, description: The `next` of the previous page.}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000}, description: 'By default 10,000 for each member.'}
+        - {name: stuck, in: query, schema: {type: boolean}, description: Only actors whose messages do not advance.}
       responses:
         '200':
           description: OK
@@ -2092,10 +2096,68 @@ paths:
                       required: [path, node, definition, state, depth, processed]
                       properties:
                         {path: {type: string}, node: {type: string}, definition: {type: string}, state: {type: string},
-                         depth: {type: integer}, processed: {type: integer}}
+                         depth: {type: integer}, processed: {type: integer}, turn_age_ms: {type: integer}, attempt: {type: integer},
+                         last_error: {type: string}, worker: {type: string}, stuck: {type: string}}
+                  next: {type: string}
                   missing: {$ref: '#/components/schemas/Names'}
                   leaderless: {type: integer}
         default: *error
+  /v1/actors/{path}:
+    parameters:
+      - {name: path, in: path, required: true, schema: {type: string, pattern: ':(retry|skip)$'}, description: "The actor's path, and `:retry` or `:skip`."}
+    post:
+      operationId: unblockActor
+      tags: [Actors]
+      summary: Cut off a turn or end a pause. With `:skip`, the message becomes a dead letter.
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {type: object, required: [path, message_id], properties: {path: {type: string}, message_id: {type: string}}}}}
+        default: *error
+  /v1/actor-types:
+    get:
+      operationId: listActorTypes
+      tags: [Actors]
+      summary: List the types of actors, with their methods, workers and backlog.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [types, missing]
+                properties:
+                  types:
+                    type: array
+                    items:
+                      type: object
+                      required: [name, path, handler, versions, methods, watchable, workers, waiting, dead_letters]
+                      properties:
+                        {name: {type: string}, path: {type: string}, handler: {enum: [worker, exec]}, description: {type: string},
+                         namespace: {type: string}, version: {type: string}, pinned: {type: string},
+                         versions: {$ref: '#/components/schemas/Names'}, methods: {type: array, items: {type: object}},
+                         state_schema: {type: object}, watchable: {type: boolean}, timeout_ms: {type: integer},
+                         workers: {type: integer}, waiting: {type: integer}, dead_letters: {type: integer}}
+                  missing: {$ref: '#/components/schemas/Names'}
+        default: *error
+  /v1/actor-types/{name}/pin:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: pinActorType
+      tags: [Actors]
+      summary: Move the actors of a type to one version, or with null to the newest again.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, required: [version], properties: {version: {type: [string, 'null']}}}}}
+      responses: {'204': {description: Done}, default: *error}
+  /v1/watch/{path}:
+    parameters: [{$ref: '#/components/parameters/Rest'}]
+    get:
+      operationId: watchActor
+      tags: [Actors]
+      summary: Follow an actor's state. Each event `state` has `path`, `version` and `state`.
+      responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *error}
   /v1/explain/{path}:
     parameters: [{$ref: '#/components/parameters/Rest'}]
     get:
@@ -2176,10 +2238,24 @@ paths:
                 required: [path, records]
                 properties:
                   path: {type: string}
+                  version: {type: integer, description: Also the ETag.}
                   records:
                     type: array
                     items: {type: object, required: [path, type], properties: {path: {type: string}, type: {enum: [state, timer, message]}}}
                   next: {type: [string, 'null']}
+        default: *error
+    patch:
+      operationId: patchActorState
+      tags: [Actors]
+      summary: Change keys of an actor's state, in a turn of their own.
+      parameters: [{name: If-Match, in: header, required: true, schema: {type: string}, description: The actor's version. Another one gets 412.}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, properties: {set: {type: object}, delete: {$ref: '#/components/schemas/Names'}}}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {type: object, required: [path, version], properties: {path: {type: string}, version: {type: integer}}}}}
         default: *error
     delete:
       operationId: deleteActorData
@@ -4228,7 +4304,8 @@ components:
       required: [id, path, message_id, sender, reason, failures, at, bytes]
       properties:
         {id: {type: string}, path: {type: string}, message_id: {type: string}, sender: {type: string}, reason: {type: string},
-         failures: {type: integer}, at: {type: integer}, bytes: {type: integer}, body: {type: string}, body_base64: {type: string}}
+         failures: {type: integer}, at: {type: integer}, bytes: {type: integer}, body: {type: string}, body_base64: {type: string},
+         kind: {type: string}, method: {type: string}, replayable: {type: boolean}}
     DeadLetterSelection:
       oneOf:
         - {type: object, required: [ids], properties: {ids: {type: array, minItems: 1, items: {type: string, pattern: '^[0-9]+-[0-9]+$'}}}}
@@ -4238,7 +4315,8 @@ components:
       required: [done, absent, more, unreached, leaderless]
       properties:
         {done: {$ref: '#/components/schemas/Names'}, absent: {$ref: '#/components/schemas/Names'}, more: {type: boolean},
-         unreached: {$ref: '#/components/schemas/Names'}, leaderless: {type: integer}}
+         unreached: {$ref: '#/components/schemas/Names'}, leaderless: {type: integer},
+         refused: {type: object, additionalProperties: {type: string}, description: 'Why each was not replayed, by id.'}}
     Move:
       type: object
       required: [at, reason, from, to]

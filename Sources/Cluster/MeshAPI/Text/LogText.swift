@@ -27,9 +27,13 @@ public enum LogText {
                 Label("time", time), Label("level", record.level.rawValue), Label("part", record.part),
                 Label("message", record.message),
             ] + record.fields
+        var taken = Set<String>()
         for (index, member) in members.enumerated() {
+            // A reader would keep only one of two members with the same name.
+            var key = member.key
+            while !taken.insert(key).inserted { key += "_" }
             line += index == 0 ? "\"" : ",\""
-            appendEscaped(member.key, to: &line, quotes: true)
+            appendEscaped(key, to: &line, quotes: true)
             line += "\":\""
             appendEscaped(member.value, to: &line, quotes: true)
             line += "\""

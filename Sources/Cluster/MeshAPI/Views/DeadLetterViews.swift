@@ -16,6 +16,10 @@ public struct DeadLetterView: Codable, Sendable {
     /// When it was given up, in milliseconds since 1970.
     public var at: UInt64
     public var bytes: UInt64
+    /// `tell`, `ask`, `timer`, `reply` or `failure`. These three are nil in a list from a member that is not upgraded.
+    public var kind: String?
+    public var method: String?
+    public var replayable: Bool?
     /// Only of one that is shown alone: as text, or in base64 where it is none.
     public var body: String?
     public var body_base64: String?
@@ -29,6 +33,15 @@ public struct DeadLetterView: Codable, Sendable {
         self.failures = Int(record.failures)
         self.at = record.wallClock
         self.bytes = record.byteCount
+    }
+
+    public init(_ id: DeadLetterID, _ record: DeadLetterRecord, _ envelope: Envelope) {
+        self.init(id, record)
+        self.kind = "\(envelope.kind)"
+        self.replayable = envelope.isReplayable
+        let call = envelope.callback?.call ?? envelope.message.body
+        self.method = jsonMembers(of: call)?["$method"].flatMap { try? JSON.decode(String.self, from: call[$0]) }
+            .map { clipped($0, toBytes: 64) }
     }
 }
 
@@ -60,6 +73,8 @@ public struct DeadLetterResultView: Codable, Sendable {
     public var done: [String] = []
     /// Named, and not there, or not any more.
     public var absent: [String] = []
+    /// Why each of these was not replayed, by id; nil if there is none.
+    public var refused: [String: String]?
     /// There are more than one order takes.
     public var more = false
     /// Names of members that did not answer in time: what they lead was not looked at.

@@ -192,6 +192,15 @@ public struct ActorView: Codable, Sendable {
     public var depth: Int
     /// Turns completed since the activation began.
     public var processed: UInt64
+    /// Of the turn in progress.
+    public var turn_age_ms: Int?
+    /// The number of the attempt that is in progress or comes next, from 1.
+    public var attempt: Int?
+    public var last_error: String?
+    /// The instance of the worker that holds its activation.
+    public var worker: String?
+    /// Why its messages do not advance.
+    public var stuck: String?
 
     public init(path: String, node: String, definition: String, state: String, depth: Int, processed: UInt64) {
         self.path = path
@@ -205,6 +214,8 @@ public struct ActorView: Codable, Sendable {
 
 public struct ActorsView: Codable, Sendable {
     public var actors: [ActorView]
+    /// The `after` of the next page; nil on the last one.
+    public var next: String?
     /// Names of members that did not answer in time: their actors are missing here.
     public var missing: [String]
     /// Partitions that nobody leads at present: their actors are missing here as well.

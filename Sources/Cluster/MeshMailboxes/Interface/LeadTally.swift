@@ -26,8 +26,10 @@ public struct LeadTally: Hashable, Sendable {
     }
 }
 
-/// What went wrong with a message, for the log of the node.
+/// What a lead tells its node: what went wrong with a message, for the log, and what watchers wait for.
 public enum LeadNote: Hashable, Sendable {
+    /// A turn of a watched actor was applied.
+    case changed(ActorPath)
     case retried(ActorPath, MessageID, attempts: Int, reason: String)
     case deadLetter(ActorPath, MessageID, reason: String)
     /// The handler answered with an error, and no sender waits for the answer.

@@ -156,6 +156,7 @@ extension WireWriter {
             self.write(8 as UInt8)
             Outcome.failed(error).write(to: &self)
         case .erased: self.write(9 as UInt8)
+        case .repaired: self.write(10 as UInt8)
         }
     }
 
@@ -224,6 +225,7 @@ extension WireReader {
             }
             return .refused(error)
         case 9: return .erased
+        case 10: return .repaired
         default: throw WireError(.unknownKind, at: start)
         }
     }

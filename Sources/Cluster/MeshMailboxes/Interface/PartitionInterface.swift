@@ -26,6 +26,9 @@ public enum PartitionRequest: Sendable {
     case deadLetters(DeadLetterCommand, Requester)
     /// Deletes an actor's timers, waiting messages and state. It needs `MeshVersion.extensions`.
     case erase(ActorPath, Requester)
+    indirect case repair(ActorPath, ActorRepair, Requester)
+    /// Whether each turn of this actor is announced with `LeadNote.changed`. The next lead does not know of it.
+    case watch(ActorPath, isOn: Bool)
     /// Actors of the kinds with these revisions stop pausing after failures. With `endsActivations`, their next turn
     /// runs in a new activation.
     case restart(revisions: Set<UInt64>, endsActivations: Bool)
@@ -79,6 +82,7 @@ public enum PartitionAnswer: Hashable, Sendable {
     /// The numbers of the dead letters that were there.
     case deadLetters([UInt64])
     case erased
+    case repaired
     /// Nothing was done: another replica leads, if anybody does.
     case elsewhere(NodeID?)
     indirect case refused(MeshError)

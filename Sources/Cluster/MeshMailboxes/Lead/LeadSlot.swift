@@ -179,6 +179,10 @@ final class LeadSlot {
     var moves: [HostMove] = []
     /// When a round to a quorum last confirmed that its turns may touch what is outside.
     var confirmedAt: Instant?
+    /// For operators: when its latest turn began, since when it has waited for an activation, and its latest error.
+    var turnBegan = Instant(nanoseconds: 0)
+    var waitingSince: Instant?
+    var lastError: String?
     var idleSince: Instant?
     var isInIdleQueue = false
     /// Its bodies are to be gathered when the driver's turn ends, if they have not run by then.

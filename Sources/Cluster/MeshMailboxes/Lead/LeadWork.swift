@@ -15,6 +15,8 @@ enum LeadWork: Sendable {
     indirect case deadLetters(DeadLetterCommand, Requester)
     /// The turn that deletes the state of an actor that is being erased.
     indirect case erasure(Turn)
+    /// The turn in which an operator changes an actor's state.
+    indirect case patch(Turn)
 
     /// Roughly, for the size of an entry and of what is gathered.
     var byteCount: Int {
@@ -23,7 +25,8 @@ enum LeadWork: Sendable {
         case .turn(let turn): turn.byteCount
         case .delivery(let delivery, _):
             delivery.delivery.letters.reduce(64) { $0 + $1.envelope.byteCount + 128 }
-        case .erasure(let turn): turn.changes.reduce(1_024) { $0 + $1.key.count + 16 }
+        case .erasure(let turn), .patch(let turn):
+            turn.changes.reduce(1_024) { $0 + $1.key.count + ($1.value?.count ?? 0) + 16 }
         case .failure(let failure, let message):
             512 + 2 * (failure.error.cause?.details.utf8.count ?? 0) + (message.envelope.callbacks?.onError?.count ?? 0)
         case .grant, .release, .acknowledge, .session, .timer, .deadLetters: 512
@@ -46,7 +49,7 @@ enum LeadWork: Sendable {
         case .grant(let path, _): path
         case .failure(let failure, _): failure.path
         case .release(let release): release.path
-        case .erasure(let turn): turn.path
+        case .erasure(let turn), .patch(let turn): turn.path
         case .enqueue, .delivery, .acknowledge, .session, .timer, .deadLetters: nil
         }
     }

@@ -8,6 +8,7 @@ extension PartitionLead {
         _ path: ActorPath, over state: PartitionState, in context: LeadContext, into effects: inout Effects
     ) {
         guard let slot = self.slots[path] else { return }
+        if slot.waitingSince == nil { slot.waitingSince = context.now }
         guard self.capacity.beginActivation(of: path) else { return self.evictIdle(into: &effects) }
         let id = ActivationID(term: self.term, number: self.questions.number())
         slot.askedKind = slot.kind
@@ -149,6 +150,7 @@ extension PartitionLead {
         self.slots[path]?.isGivenBack = false
         self.slots[path]?.phase = .live(activation)
         self.slots[path]?.applied = 0
+        self.slots[path]?.waitingSince = nil
         self.slots[path]?.obstacle = nil
         self.slots[path]?.isUnstartable = false
         self.slots[path]?.note(host.node, after: record?.holder?.host, at: context.wall)

@@ -35,6 +35,9 @@ extension PartitionLead {
     private mutating func advance(
         _ path: ActorPath, over state: PartitionState, in context: LeadContext, into effects: inout Effects
     ) {
+        guard !self.isRepairing(path) else {
+            return self.advanceRepair(of: path, over: state, at: context.now, into: &effects)
+        }
         guard !self.isErasing(path) else {
             return self.advanceErasure(of: path, over: state, at: context.now, into: &effects)
         }
@@ -212,6 +215,7 @@ extension PartitionLead {
         slot.phase = .live(activation)
         slot.idleSince = nil
         slot.pausedUntil = nil
+        slot.turnBegan = context.now
     }
 
     func order(_ source: TurnSource, at path: ActorPath, _ activation: Activation) -> TurnOrder {

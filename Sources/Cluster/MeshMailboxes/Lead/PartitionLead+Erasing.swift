@@ -32,12 +32,7 @@ extension PartitionLead {
             let error = MeshError(.overloaded, "\(path) is being deleted", retryAfter: self.limits.overloadPause)
             return effects.put(.answer(requester, .refused(error)))
         }
-        if self.slots[path] == nil, (try? self.slot(of: path)) == nil {
-            // An actor without a definition can be erased too.
-            let slot = LeadSlot(kind: ActorKind(isInline: false))
-            slot.isOrphan = true
-            self.slots[path] = slot
-        }
+        self.makeSlot(forOperatorAt: path)
         self.erasures[path, default: Erasure()].requesters.append(requester)
         self.ring.add(path, class: 1)
     }
@@ -168,6 +163,7 @@ extension PartitionLead {
     mutating func endErasure(of path: ActorPath, with answer: PartitionAnswer, into effects: inout Effects) {
         guard let erasure = self.erasures.removeValue(forKey: path) else { return }
         if answer == .erased, let slot = self.slots[path] { (slot.pausedUntil, slot.failures) = (nil, 0) }
+        self.tellWatchers(of: path, into: &effects)
         for requester in erasure.requesters { effects.put(.answer(requester, answer)) }
         self.ring.add(path, class: 1)
     }

@@ -10,6 +10,7 @@ extension PartitionLead {
         guard let slot = self.slots[path] else { return }
         if failure == .postponed { return self.postpone(source, at: path, error, at: context.now, into: &effects) }
         slot.failures += 1
+        slot.lastError = clipped(error.message, toBytes: Failure.reasonBytesMax)
         if case .ephemeral(let arrival) = source {
             self.noteIfUnheard(error, about: source, at: path, into: &effects)
             return self.callers.reject(arrival.id, error, into: &effects)

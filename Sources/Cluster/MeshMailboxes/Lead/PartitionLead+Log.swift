@@ -77,7 +77,7 @@ extension PartitionLead {
         case .acknowledge(let ack): return (work, .outboxAck(ack))
         case .session: return (work, .openSession)
         case .timer(let fired): return (work, .timerFired(fired))
-        case .erasure(let turn): return (work, .turn(turn))
+        case .erasure(let turn), .patch(let turn): return (work, .turn(turn))
         case .deadLetters(let command, _): return (work, .deadLetters(command))
         }
     }

@@ -66,6 +66,7 @@ extension PartitionLead {
         case (.session(let requester), .session(let id)): effects.put(.answer(requester, .session(id)))
         case (.timer(let fired), .timer): self.settled(fired, isApplied: true, at: context.now, into: &effects)
         case (.erasure(let turn), .turn(let outcome)): self.erasedState(of: turn.path, outcome)
+        case (.patch(let turn), .turn(let outcome)): self.patched(turn.path, outcome, into: &effects)
         case (.deadLetters(_, let requester), .deadLetters(let numbers)):
             effects.put(.answer(requester, .deadLetters(numbers)))
         default: preconditionFailure("\(outcome) is not the outcome of \(work)")
@@ -151,6 +152,7 @@ extension PartitionLead {
             if case .arrival = pending.source { self.tally.accepted += 1 }
             self.tally.ended(pending.outcome)
             self.callers.finish(id, pending.outcome, into: &effects)
+            self.tellWatchers(of: path, into: &effects)
             if !applied.events.isEmpty { effects.put(.events(path, applied.events)) }
             if !pending.turn.outbox.isEmpty {
                 self.stepOutbox(.sent(pending.turn, applied.outbox), over: state, at: now, into: &effects)
@@ -247,6 +249,7 @@ extension PartitionLead {
             }
         case .release: break
         case .erasure(let turn): self.endErasure(of: turn.path, with: .refused(error), into: &effects)
+        case .patch(let turn): self.endRepair(of: turn.path, with: .refused(error), into: &effects)
         case .delivery(let delivery, let route): self.later(delivery, to: route, into: &effects)
         case .acknowledge(let ack): self.outbox.notAcknowledged(ack)
         case .timer(let fired):

@@ -155,8 +155,18 @@ extension PartitionLead {
         return slot
     }
 
+    /// An actor without a definition can be erased and repaired too.
+    mutating func makeSlot(forOperatorAt path: ActorPath) {
+        guard self.slots[path] == nil, (try? self.slot(of: path)) == nil else { return }
+        let slot = LeadSlot(kind: ActorKind(isInline: false))
+        slot.isOrphan = true
+        self.slots[path] = slot
+    }
+
     mutating func disposeIfIdle(_ path: ActorPath) {
-        guard let slot = self.slots[path], slot.isDisposable, !self.isErasing(path) else { return }
+        guard let slot = self.slots[path], slot.isDisposable, !self.isErasing(path), !self.isRepairing(path) else {
+            return
+        }
         self.tailBytes -= slot.tail.byteCount
         self.slots[path] = nil
     }
@@ -182,7 +192,8 @@ extension PartitionLead {
         switch request {
         case .message(let request), .refused(let request, _):
             effects.put(.answer(request.requester, .elsewhere(context.leader?.node)))
-        case .openSession(let requester), .deadLetters(_, let requester), .erase(_, let requester):
+        case .openSession(let requester), .deadLetters(_, let requester), .erase(_, let requester),
+            .repair(_, _, let requester):
             effects.put(.answer(requester, .elsewhere(context.leader?.node)))
         case .delivery(let delivery, let route):
             effects.put(
@@ -190,7 +201,8 @@ extension PartitionLead {
                     DeliveryAnswer(destination: self.partition, stream: delivery.delivery.stream, verdict: .later),
                     to: route))
         case .drain, .drainIfIdle: effects.put(.drained)
-        case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .resume, .restart:
+        case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .resume, .restart,
+            .watch:
             break
         }
     }

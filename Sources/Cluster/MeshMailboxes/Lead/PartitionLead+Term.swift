@@ -63,6 +63,10 @@ extension PartitionLead {
             default: break
             }
         }
+        for path in self.repairs.keys.sorted() {
+            self.endRepair(of: path, with: .elsewhere(context.leader?.node), into: &effects)
+        }
+        for path in self.watched.sorted() { self.tellWatchers(of: path, into: &effects) }
         for path in self.erasures.keys.sorted() {
             self.endErasure(of: path, with: .elsewhere(context.leader?.node), into: &effects)
         }

@@ -54,6 +54,8 @@ public struct PartitionLead: GroupLead {
     var activations: [ActivationID: ActorPath] = [:]
     var placements: [ActivationID: ActorPath] = [:]
     var erasures: [ActorPath: Erasure] = [:]
+    var repairs: [ActorPath: PendingRepair] = [:]
+    var watched: Set<ActorPath> = []
     var ring = ReadyRing(weights: [16, 4, 1])
     /// Actors whose arrivals are queued through the log, unless they run before the end of the driver's turn.
     var listed: [ActorPath] = []
@@ -126,6 +128,9 @@ public struct PartitionLead: GroupLead {
         case .deadLetters(let command, let requester):
             self.gather(.deadLetters(command, requester), for: requester, into: &effects)
         case .erase(let path, let requester): self.erase(path, for: requester, into: &effects)
+        case .repair(let path, let repair, let requester):
+            self.repair(path, by: repair, for: requester, over: state, into: &effects)
+        case .watch(let path, let isOn): if isOn { self.watched.insert(path) } else { self.watched.remove(path) }
         case .restart(let revisions, let endsActivations): self.restart(revisions, endingActivations: endsActivations)
         case .drain(let deadline, let isLast): self.handover.step(.drain(by: deadline, isLast: isLast))
         case .drainIfIdle(let deadline): self.handover.step(.drainIfIdle(by: deadline))
@@ -136,9 +141,9 @@ public struct PartitionLead: GroupLead {
     /// Clients can wait, and deliveries are repeated. What hosts report and what the node wants is said once.
     public static func mayRefuse(_ request: PartitionRequest) -> Bool {
         switch request {
-        case .message, .refused, .openSession, .deadLetters, .erase, .delivery: true
+        case .message, .refused, .openSession, .deadLetters, .erase, .repair, .delivery: true
         case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .drain, .drainIfIdle,
-            .resume, .restart:
+            .resume, .restart, .watch:
             false
         }
     }
@@ -166,6 +171,13 @@ extension PartitionLead {
 
 /// The leader's view of one actor, for operators.
 public struct LeadActivity: Hashable, Sendable {
+    public struct RunningTurn: Hashable, Sendable {
+        public var message: MessageID
+        /// Nil if the message is not in the mailbox.
+        public var offset: MailboxOffset?
+        public var since: Instant
+    }
+
     public var isLive: Bool
     public var host: NodeID?
     /// Why it cannot run, if it cannot.
@@ -173,6 +185,13 @@ public struct LeadActivity: Hashable, Sendable {
     /// Turns in a row that failed, if it pauses because of that.
     public var failures: Int
     public var moves: [HostMove]
+    public var turn: RunningTurn?
+    /// It has asked for a host, and has no answer yet.
+    public var isPlacing = false
+    /// Since when it has waited for an activation.
+    public var waitingSince: Instant?
+    /// Of the latest turn that failed under this leader.
+    public var lastError: String?
 }
 
 /// An activation came to another host.
@@ -200,8 +219,15 @@ extension PartitionLead {
 
     public func activity(of path: ActorPath) -> LeadActivity? {
         guard let slot = self.slots[path] else { return nil }
-        return LeadActivity(
+        var activity = LeadActivity(
             isLive: slot.activation != nil, host: slot.activation?.host.node, obstacle: slot.obstacle,
             failures: slot.pausedUntil == nil ? 0 : slot.failures, moves: slot.moves)
+        if let source = slot.activation?.running?.source {
+            activity.turn = LeadActivity.RunningTurn(message: source.envelope.message.id, since: slot.turnBegan)
+            if case .waiting(let message) = source { activity.turn?.offset = message.offset }
+        }
+        if case .placing = slot.phase { activity.isPlacing = true }
+        (activity.waitingSince, activity.lastError) = (slot.waitingSince, slot.lastError)
+        return activity
     }
 }

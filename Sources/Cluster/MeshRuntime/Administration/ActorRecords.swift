@@ -26,9 +26,20 @@ struct ActorRecords {
             prefixes.removeFirst(first)
             starts = [key + [0]] + prefixes.dropFirst()
         }
-        self.reads = zip(prefixes, starts).map {
-            .range(prefix: $0, start: $1, limit: Self.countMax, bytesMax: Self.bytesMax)
+        let ranges = zip(prefixes, starts).map {
+            StateRead.range(prefix: $0, start: $1, limit: Self.countMax, bytesMax: Self.bytesMax)
         }
+        self.reads = Self.versionReads(of: path) + ranges
+    }
+
+    /// An actor's record is under one of two keys.
+    static func versionReads(of path: ActorPath) -> [StateRead] {
+        [true, false].map { .key(PartitionKeys.actor(path, isBusy: $0)) }
+    }
+
+    /// `lists` begins with the answers to `versionReads`.
+    static func version(in lists: [[StorageEntry]]) throws -> UInt64 {
+        try lists.prefix(2).joined().first.map { try ActorRecord(decoding: $0.value).version } ?? 0
     }
 
     func json(of lists: [[StorageEntry]]) throws -> [UInt8] {
@@ -36,7 +47,7 @@ struct ActorRecords {
         var stored = 0
         var written = 0
         var next = JSONValue.null
-        for entry in lists.joined() {
+        for entry in lists.dropFirst(2).joined() {
             let record = try self.record(entry)
             records.append(record)
             stored += entry.key.count + entry.value.count
@@ -47,7 +58,8 @@ struct ActorRecords {
             }
         }
         let list = Array("[".utf8) + records.joined(separator: ",".utf8) + Array("]".utf8)
-        return Self.object(["path": .string(self.path.description), "next": next], "records", list)
+        let version = JSONValue.integer(Int(clamping: try Self.version(in: lists)))
+        return Self.object(["path": .string(self.path.description), "next": next, "version": version], "records", list)
     }
 
     private func record(_ entry: StorageEntry) throws -> [UInt8] {

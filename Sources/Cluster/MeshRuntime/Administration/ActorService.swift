@@ -3,16 +3,25 @@ internal import MeshCore
 internal import MeshMailboxes
 internal import MeshRaft
 
-/// Serves `ActorAdministration` for the partitions that this node leads.
+/// Serves `ActorAdministration`, `ActorOperations` and the list of actors for the partitions that this node leads.
 struct ActorService: MeshService {
     enum Request: Codable, Sendable {
         case list(partition: UInt16, prefix: String, after: String)
         case records(path: String, after: String?)
         case erase(path: String)
         case restart(revisions: Set<UInt64>, endsActivations: Bool)
+        // Other members get these only with `MeshVersion.reliableActors`.
+        case page(ActorQuery, limit: Int)
+        case census
+        case watch(path: String, known: UInt64?)
+        case patch(path: String, StatePatch)
+        case head(path: String)
+        case unblock(path: String, HeadMessage, isSkipping: Bool)
+        case deadLetters(ids: [String])
     }
 
     static let serviceName = "meshnode.actors"
+    private static let scanTime = Duration.seconds(10)
 
     let name = Self.serviceName
     /// The node owns its services.
@@ -45,6 +54,19 @@ struct ActorService: MeshService {
             return try page.json(of: await node.readAsLeader(page.reads, of: node.partition(of: path)))
         case .erase(let path): try await node.erase(ActorPath(path))
         case .restart(let revisions, let endsActivations): node.restart(revisions, endingActivations: endsActivations)
+        case .page(let query, let limit):
+            let deadline = MonotonicClock.now + Self.scanTime
+            let found = await firstResult { node.list(query, limit: limit, until: deadline, done: $0) }
+            guard var listing = found ?? nil else { throw MeshError(.deadlineExceeded, "the listing took too long") }
+            if query.limit != nil, !query.isOnlyStuck { listing.actors = listing.actors.map(node.completed) }
+            return listing.encoded()
+        case .census: return JSON.encode(node.census)
+        case .watch(let path, let known): return JSON.encode(try await node.snapshot(of: ActorPath(path), unless: known))
+        case .patch(let path, let patch): return JSON.encode(try await node.patch(ActorPath(path), patch))
+        case .head(let path): return JSON.encode(try await node.head(of: ActorPath(path)))
+        case .unblock(let path, let head, let isSkipping):
+            try await node.unblock(ActorPath(path), at: head, isSkipping: isSkipping)
+        case .deadLetters(let ids): return JSON.encode(await node.views(ofDeadLetters: ids.compactMap { DeadLetterID($0) }))
         }
         return []
     }
@@ -61,12 +83,16 @@ extension PartitionNode {
     }
 
     fileprivate func erase(_ path: ActorPath) async throws {
+        try await self.operate(on: path, expecting: .erased) { .erase(path, $0) }
+    }
+
+    func operate(
+        on path: ActorPath, expecting success: PartitionAnswer, _ request: (Requester) -> PartitionRequest
+    ) async throws {
         let partition = self.partition(of: path)
-        let answer = await firstResult { done in
-            self.surroundings.operate(in: partition, request: { .erase(path, $0) }, done: done)
-        }
+        let answer = await firstResult { done in self.surroundings.operate(in: partition, request: request, done: done) }
         if case .refused(let error)? = answer { throw error }
-        guard answer == .erased else { throw Self.notLeader(of: partition) }
+        guard answer == success else { throw Self.notLeader(of: partition) }
     }
 
     func readAsLeader(_ reads: [StateRead], of partition: Partition) async throws -> [[StorageEntry]] {
@@ -97,13 +123,13 @@ extension PartitionNode {
         return StoredActorsView(actors: actors, next: hidden.map { $0 + "\u{7F}" } ?? end)
     }
 
-    private static func notLeader(of partition: Partition) -> MeshError {
+    static func notLeader(of partition: Partition) -> MeshError {
         MeshError(.unavailable, "the leader of partition \(partition.index) is changing", retryAfter: .seconds(1))
     }
 }
 
 /// The first value that `start` passes to its callback; nil if the task is cancelled before.
-private func firstResult<Value: Sendable>(of start: (@escaping @Sendable (Value) -> Void) -> Void) async -> Value? {
+func firstResult<Value: Sendable>(of start: (@escaping @Sendable (Value) -> Void) -> Void) async -> Value? {
     let (values, continuation) = AsyncStream.makeStream(of: Value.self, bufferingPolicy: .bufferingOldest(1))
     start { continuation.yield($0) }
     for await value in values { return value }

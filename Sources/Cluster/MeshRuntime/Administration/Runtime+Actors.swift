@@ -80,7 +80,7 @@ extension Runtime: ActorAdministration {
         }
     }
 
-    private func refuseDataOfSystemActor(at path: ActorPath) throws(MeshError) {
+    func refuseDataOfSystemActor(at path: ActorPath) throws(MeshError) {
         guard let kind = self.installed.kind(at: path) else { return }
         throw MeshError(
             .invalidArgument, "\(path) is a system actor, whose data cannot be read or deleted directly",
@@ -88,7 +88,7 @@ extension Runtime: ActorAdministration {
     }
 
     /// Asks again while leadership moves. A node without a replica may not know the leader, and tries each member.
-    private func askLeader(
+    func askLeader(
         _ request: ActorService.Request, of partition: Partition, timeout: Duration
     ) async throws -> [UInt8] {
         let deadline = MonotonicClock.now + Self.readTimeout
@@ -109,7 +109,7 @@ extension Runtime: ActorAdministration {
         }
     }
 
-    private func ask(_ request: ActorService.Request, on node: NodeID, timeout: Duration) async throws -> [UInt8] {
+    func ask(_ request: ActorService.Request, on node: NodeID, timeout: Duration) async throws -> [UInt8] {
         let answer = try await self.request(
             JSON.encode(request), of: ActorService.serviceName, on: node, timeout: timeout)
         return try ServiceAnswer(decoding: answer).result.get()

@@ -102,18 +102,30 @@ extension DrainAnswer {
     }
 }
 
-/// Body of an `answer` frame: the actors of one node, as many as are listed at once.
+/// Body of an `answer` frame: the actors of one node in order, as many as are listed at once.
 struct ActorListing: Sendable {
     var actors: [ActorView]
+    /// The node has further actors, with later paths.
+    var hasMore = false
+    /// The node has further actors, and cannot be asked for them. This is not encoded.
+    var isPartial = false
 
     /// Leaves room for the frame's head.
     private static let bytesMax = PeerFrame.bytesMax - (64 << 10)
 
-    // Kind, then for each actor: 1, path, definition, state, depth, processed; then 0. The asker knows the node's name.
-    func encoded() -> [UInt8] {
+    // Kind, then for each actor: 1, path, definition, state, depth, processed; or 2 and its JSON, which a node of 0.6.0
+    // cannot read. Then 0, or 3 if there are more. The asker knows the node's name.
+    func encoded(withDetails: Bool = true) -> [UInt8] {
         var writer = WireWriter()
         writer.write(1 as UInt8)
+        var written = 0
         for actor in self.actors where writer.count < Self.bytesMax {
+            written += 1
+            if withDetails, actor.attempt != nil || actor.stuck != nil {
+                writer.write(2 as UInt8)
+                writer.write(bytes: JSON.encode(actor))
+                continue
+            }
             writer.write(1 as UInt8)
             writer.write(text: actor.path)
             writer.write(shortText: actor.definition)
@@ -121,23 +133,35 @@ struct ActorListing: Sendable {
             writer.write(UInt32(clamping: actor.depth))
             writer.write(actor.processed)
         }
-        writer.write(0 as UInt8)
+        writer.write((self.hasMore || written < self.actors.count ? 3 : 0) as UInt8)
         return writer.bytes
     }
+}
 
+extension ActorListing {
     init(decoding bytes: [UInt8], node: String) throws(WireError) {
         var reader = WireReader(bytes.raw)
         guard try reader.read(UInt8.self) == 1 else { throw WireError(.unknownKind, at: 0) }
         self.actors = []
-        while try reader.read(UInt8.self) == 1 {
-            self.actors.append(
-                ActorView(
-                    path: try reader.text(limit: ActorPath.bytesMax), node: node, definition: try reader.shortText(),
-                    state: try reader.shortText(), depth: Int(try reader.read(UInt32.self)),
-                    processed: try reader.read()))
+        var mark = try reader.read(UInt8.self)
+        while mark == 1 || mark == 2 {
+            if mark == 2 {
+                let json = try reader.bytes(limit: PeerFrame.bytesMax)
+                guard var actor = try? JSON.decode(ActorView.self, from: json) else {
+                    throw WireError(.invalidValue, at: reader.offset)
+                }
+                actor.node = node
+                self.actors.append(actor)
+            } else {
+                self.actors.append(
+                    ActorView(
+                        path: try reader.text(limit: ActorPath.bytesMax), node: node, definition: try reader.shortText(),
+                        state: try reader.shortText(), depth: Int(try reader.read(UInt32.self)),
+                        processed: try reader.read()))
+            }
+            mark = try reader.read(UInt8.self)
         }
+        self.hasMore = mark == 3
         try reader.end()
     }
-
-    init(actors: [ActorView]) { self.actors = actors }
 }

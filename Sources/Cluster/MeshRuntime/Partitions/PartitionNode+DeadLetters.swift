@@ -2,7 +2,6 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshMailboxes
 internal import MeshRaft
-internal import Synchronization
 
 // Dead letters of the partitions that this node leads.
 extension PartitionNode {
@@ -47,7 +46,7 @@ extension PartitionNode {
             }
         }
         let chosen = Dictionary(grouping: ids.sorted().prefix(page.limit), by: \.partition)
-        let gathering = DeadLetterGathering<DeadLetterAnswer.Entry>(of: chosen.count) {
+        let gathering = Gathering<DeadLetterAnswer.Entry>(of: chosen.count) {
             done(.list($0.sorted { $0.id < $1.id }))
         }
         for (partition, ids) in chosen {
@@ -73,6 +72,16 @@ extension PartitionNode {
         }
     }
 
+    /// Full views of those that exist. Bodies may be large, so they are read one at a time.
+    func views(ofDeadLetters ids: [DeadLetterID]) async -> [DeadLetterView] {
+        var views: [DeadLetterView] = []
+        for id in ids {
+            guard case .letter(let entry, let envelope)? = await firstResult(of: { self.show(id, $0) }) else { continue }
+            views.append(DeadLetterView(entry.id, entry.record, envelope))
+        }
+        return views
+    }
+
     /// A replay names the mailbox that its letters go back to: one command for each.
     private func act(
         _ action: DeadLetterAction, _ partition: Partition, _ numbers: [UInt64],
@@ -93,7 +102,7 @@ extension PartitionNode {
                     path.map { .replay($0, numbers) }
                 }
             }
-        let gathering = DeadLetterGathering<PartitionAnswer>(of: commands.count) { done(Self.sum($0)) }
+        let gathering = Gathering<PartitionAnswer>(of: commands.count) { done(Self.sum($0)) }
         for command in commands {
             self.surroundings.operate(
                 in: partition, request: { .deadLetters(command, $0) }, done: { gathering.add([$0]) })
@@ -132,26 +141,5 @@ extension PartitionNode {
         driver.read(reads, of: FirstGroups.group(of: partition)) { answer in
             if case .read(_, let found) = answer { done(found) } else { done([]) }
         }
-    }
-}
-
-/// Answers of several groups to one question.
-private final class DeadLetterGathering<Value: Sendable>: Sendable {
-    private let state: Mutex<(values: [Value], missing: Int)>
-    private let done: @Sendable ([Value]) -> Void
-
-    init(of count: Int, done: @escaping @Sendable ([Value]) -> Void) {
-        self.state = Mutex(([], count))
-        self.done = done
-        if count == 0 { done([]) }
-    }
-
-    func add(_ values: [Value]) {
-        let all = self.state.withLock { state -> [Value]? in
-            state.values += values
-            state.missing -= 1
-            return state.missing == 0 ? state.values : nil
-        }
-        if let all { self.done(all) }
     }
 }

@@ -161,7 +161,8 @@ final class PartitionService: ShardService {
             guard let partition = FirstGroups.partition(of: group) else { continue }
             switch request {
             case .message(let request), .refused(let request, _): self.refer(request.requester, partition)
-            case .openSession(let requester), .deadLetters(_, let requester), .erase(_, let requester):
+            case .openSession(let requester), .deadLetters(_, let requester), .erase(_, let requester),
+                .repair(_, _, let requester):
                 self.refer(requester, partition)
             case .delivery(let delivery, let route):
                 self.answer(

@@ -64,6 +64,7 @@ final class PartitionSurroundings: Sendable {
     /// Numbers of commands that hand over, with the group in the low bits; all others are counted up from 1.
     private static let handover: UInt64 = 1 << 60
 
+    let watchers = StateWatchers()
     private let connections = SetOnce<Connections>()
     private let forwarded = Counter(label: "meshnode_messages_forwarded_total")
     private let isRefusing = Atomic(false)
@@ -233,21 +234,22 @@ final class PartitionSurroundings: Sendable {
 
     func note(_ note: LeadNote) {
         switch note {
+        case .changed(let path): self.watchers.fire(path)
         case .retried(let path, let id, let attempts, let reason):
             self.logger.warning(
                 "a turn failed; its message is tried again",
-                metadata: ["path": "\(path)", "message": "\(id)", "attempt": "\(attempts)", "reason": "\(reason)"])
+                metadata: ["path": "\(path)", "message_id": "\(id)", "attempt": "\(attempts)", "reason": "\(reason)"])
         case .unheardError(let path, let id, let reason, let isDeadLetter):
             let now = self.clock().now
             guard self.parts.withLock({ $0.errorLog.allows(at: now) }) else { return }
             let fate = isDeadLetter ? "; its message is a dead letter now" : ""
             self.logger.warning(
                 "an actor answered with an error, and no sender waits for it\(fate)",
-                metadata: ["path": "\(path)", "message": "\(id)", "reason": "\(reason)"])
+                metadata: ["path": "\(path)", "message_id": "\(id)", "reason": "\(reason)"])
         case .deadLetter(let path, let id, let reason):
             self.logger.error(
                 "a message failed too often; it is a dead letter now",
-                metadata: ["path": "\(path)", "message": "\(id)", "reason": "\(reason)"])
+                metadata: ["path": "\(path)", "message_id": "\(id)", "reason": "\(reason)"])
         }
     }
 

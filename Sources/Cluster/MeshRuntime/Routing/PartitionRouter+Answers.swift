@@ -85,7 +85,7 @@ extension PartitionRouter {
             guard isCurrent else { return }
             let direction = self.believe(leader, of: pending.request.partition, toldBy: node, at: moment.now)
             self.goOn(pending, after: node, direction, at: moment, into: &effects)
-        case .session, .deadLetters, .erased: break
+        case .session, .deadLetters, .erased, .repaired: break
         }
     }
 
@@ -378,7 +378,7 @@ extension PartitionAnswer {
         switch self {
         case .accepted, .outcome, .session, .sessionExpired, .outOfOrder: true
         case .refused(let error): error.code == .notFound
-        case .elsewhere, .deadLetters, .erased: false
+        case .elsewhere, .deadLetters, .erased, .repaired: false
         }
     }
 }

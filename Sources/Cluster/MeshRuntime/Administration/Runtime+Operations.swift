@@ -1,0 +1,61 @@
+package import MeshAPI
+package import MeshCore
+internal import MeshPlacement
+
+extension Runtime: ActorOperations {
+    private static let repairTimeout = Duration.seconds(10)
+
+    var hasReliableActors: Bool { self.gate.version >= MeshVersion.reliableActors }
+
+    package func census() async -> ActorCensus {
+        await withTaskGroup(of: (NodeID, ActorCensus?).self) { group in
+            for node in Set(self.possibleHolders + [self.localNode]) {
+                group.addTask {
+                    guard self.hasReliableActors || node == self.localNode else { return (node, nil) }
+                    let answer = try? await self.ask(.census, on: node, timeout: self.configuration.listingTimeout)
+                    return (node, answer.flatMap { try? JSON.decode(ActorCensus.self, from: $0) })
+                }
+            }
+            var sum = ActorCensus()
+            for await (node, census) in group {
+                sum.waiting.merge(census?.waiting ?? [:], uniquingKeysWith: +)
+                sum.deadLetters.merge(census?.deadLetters ?? [:], uniquingKeysWith: +)
+                if census == nil { sum.missing.append(self.name(of: node)) }
+            }
+            sum.missing.sort()
+            return sum
+        }
+    }
+
+    package func state(of path: ActorPath, unless known: UInt64?) async throws -> ActorSnapshot {
+        let request = ActorService.Request.watch(path: path.description, known: known)
+        return try JSON.decode(from: await self.ask(request, about: path, timeout: PartitionNode.watchTime + .seconds(3)))
+    }
+
+    package func patch(_ path: ActorPath, _ patch: StatePatch) async throws -> UInt64 {
+        try JSON.decode(from: await self.ask(.patch(path: path.description, patch), about: path))
+    }
+
+    package func retry(_ path: ActorPath) async throws -> String { try await self.unblock(path, isSkipping: false) }
+
+    package func skip(_ path: ActorPath) async throws -> String { try await self.unblock(path, isSkipping: true) }
+
+    private func unblock(_ path: ActorPath, isSkipping: Bool) async throws -> String {
+        let head: HeadMessage = try JSON.decode(from: await self.ask(.head(path: path.description), about: path))
+        _ = try await self.ask(.unblock(path: path.description, head, isSkipping: isSkipping), about: path)
+        return head.id
+    }
+
+    private func ask(
+        _ request: ActorService.Request, about path: ActorPath, timeout: Duration = Runtime.repairTimeout
+    ) async throws -> [UInt8] {
+        try self.refuseDataOfSystemActor(at: path)
+        try await self.requireExtensions()
+        guard self.hasReliableActors else {
+            throw MeshError(
+                .unavailable, "watching and repairing actors needs a newer meshnode on every member",
+                hint: "upgrade them one at a time; 'meshnode members' shows their versions", retryAfter: .seconds(5))
+        }
+        return try await self.askLeader(request, of: self.partitions.partition(of: path), timeout: timeout)
+    }
+}
