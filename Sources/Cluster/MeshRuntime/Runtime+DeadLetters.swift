@@ -30,7 +30,8 @@ extension Runtime {
         return await withTaskGroup(of: [DeadLetterView].self) { group in
             for node in Set(holders + [self.localNode]) {
                 group.addTask {
-                    let answer = try? await self.ask(.deadLetters(ids: ids), on: node, timeout: self.configuration.listingTimeout)
+                    let answer = try? await self.ask(
+                        .deadLetters(ids: ids), on: node, timeout: self.configuration.listingTimeout)
                     return answer.flatMap { try? JSON.decode([DeadLetterView].self, from: $0) } ?? []
                 }
             }

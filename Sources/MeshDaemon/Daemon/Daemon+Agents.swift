@@ -88,7 +88,8 @@ extension Daemon {
         self.runtime.install(webhooks.meshExtension)
         self.runtime.install(SessionCopier(engine, memory: memory).meshExtension)
         self.runtime.install(hub.meshExtension)
-        self.runtime.install(MeshExtension(services: [self.troubles(engine), ActorWorkers(mesh: self.runtime, hub: hub)]))
+        self.runtime.install(
+            MeshExtension(services: [self.troubles(engine), ActorWorkers(mesh: self.runtime, hub: hub)]))
         self.runtime.install(TimeZones.system)
         self.runtime.install(ScheduleService.starters(of: engine))
         do { try await body(engine, workers, tools) } catch {

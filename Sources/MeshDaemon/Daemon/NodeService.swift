@@ -69,7 +69,8 @@ struct NodeService: NodeControl {
                 local_health: Int(await self.network.localHealth()), actors: load.actors, mailbox_depth: load.depth,
                 refused: self.network.refused,
                 warnings: self.warnings(
-                    of: members, with: troubles.members + self.warnings(about: failing) + troubles.runs
+                    of: members,
+                    with: troubles.members + self.warnings(about: failing) + troubles.runs
                         + self.warnings(about: troubles.actors))
                     + (self.absenceWarnings(roster) + self.partitionWarnings(roster, troubles)).map(\.description)),
             members: views)
@@ -158,7 +159,9 @@ struct NodeService: NodeControl {
         }
     }
 
-    func warnings(about actors: [StuckActors]) -> [Warning] { actors.map { $0.warning(isDetailed: self.quotesPrograms) } }
+    func warnings(about actors: [StuckActors]) -> [Warning] {
+        actors.map { $0.warning(isDetailed: self.quotesPrograms) }
+    }
 
     func linkWarnings(of members: [Member]) -> [Warning] {
         LinkReport.warnings(among: members, local: self.facts.id, own: self.network.brokenLinks)

@@ -9,10 +9,12 @@ extension StuckActors {
         let path = isDetailed ? self.path : "PATH"
         let fix =
             switch self.cause {
-            case .undefined: "apply their definition or start their worker, or remove each with 'meshnode state delete \(path)'"
+            case .undefined:
+                "apply their definition or start their worker, or remove each with 'meshnode state delete \(path)'"
             case .blocked: "'meshnode actors --stuck' lists them, and 'meshnode actors types' shows their workers"
             case .longTurn: "'meshnode actors retry \(path)' cuts the turn off, and 'skip' gives its message up"
-            case .failing: "'meshnode actors --stuck' shows the errors, and 'meshnode actors skip \(path)' gives the message up"
+            case .failing:
+                "'meshnode actors --stuck' shows the errors, and 'meshnode actors skip \(path)' gives the message up"
             }
         return Warning(isDetailed ? "\(text) (\(self.path): \(self.sentence))" : text, fix: fix)
     }

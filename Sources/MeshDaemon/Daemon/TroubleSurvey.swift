@@ -105,7 +105,8 @@ struct TroubleSurvey: MeshService {
             Report(
                 runs: runs, own: self.ownWarnings.map(Note.init), partitions: partitions.map(Note.init),
                 servers: self.runtime.expectedServers?.map(Server.init),
-                hasStoppedReplicas: self.runtime.hasStoppedReplicas, actors: Array(self.runtime.stuckActors.prefix(100))))
+                hasStoppedReplicas: self.runtime.hasStoppedReplicas, actors: Array(self.runtime.stuckActors.prefix(100))
+            ))
     }
 
     /// Nil without TLS.
@@ -153,7 +154,8 @@ struct TroubleSurvey: MeshService {
         if !isUnavailableHere { others += partitions.prefix(1) }
         let actors = StuckActors.merged(reports.flatMap { $0.1?.actors ?? [] })
         return Outcome(
-            runs: self.warnings(of: runs), actors: Array(actors.prefix(Self.warningsMax)), members: Array(others.prefix(Self.warningsMax)),
+            runs: self.warnings(of: runs), actors: Array(actors.prefix(Self.warningsMax)),
+            members: Array(others.prefix(Self.warningsMax)),
             servers: reports.lazy.compactMap { $0.1?.servers }.first?.compactMap(\.expected),
             hasUnavailablePartitions: isUnavailableHere || reports.contains { $0.1?.partitions.isEmpty == false })
     }

@@ -23,7 +23,8 @@ package struct ActorRoutes: RouteGroup {
             .json(await self.types(for: $0.caller))
         }
         routes.add(
-            .post, "/v1/actor-types/{name}/pin", label: "actor-types", teams: .scoped, options: [.body, .uninterrupted],
+            .post, "/v1/actor-types/{name}/pin", label: "actor-types", teams: .scoped,
+            options: [.body, .uninterrupted],
             on: self.engine
         ) { try await self.pin($0) }
         routes.add(.patch, "/v1/state/**", label: "state", teams: .ownActor, options: [.body, .uninterrupted]) {
@@ -57,10 +58,10 @@ package struct ActorRoutes: RouteGroup {
         view.version = spec.contract?.version
         view.pinned = spec.versions?.pinned
         view.versions = Set(workers.compactMap { $0.actorCode?[spec.name]?.version }).sorted()
-        view.methods = definition.json?["contract"]?["methods"]?.array ?? []
+        view.methods = (spec.contract?.methods ?? []).map { RawJSON(encoding: $0).value }
         view.state_schema = spec.contract?.stateSchema
         view.watchable = spec.contract?.watchable == true
-        view.timeout_ms = spec.contract?.timeout.map { Int($0) }
+        view.timeout_ms = spec.contract?.timeout.map { Int($0.nanoseconds / 1_000_000) }
         view.workers = workers.count
         return view
     }
@@ -114,7 +115,7 @@ package struct ActorRoutes: RouteGroup {
 extension DefinitionTable {
     /// The definitions of actors, by name.
     var actors: [ActorDefinition] {
-        self.entries.compactMap(\.definition).filter { $0.kind == ActorDefinition.actorKind || WorkerActorSpec($0) != nil }
+        self.entries.compactMap(\.definition).filter { $0.kind == ActorDefinition.actorKind }
     }
 
     func definition(ofActor path: ActorPath) throws(MeshError) -> ActorDefinition {

@@ -37,7 +37,8 @@ extension ActorPath {
         for segment in bytes.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false) {
             guard let decoded = percentDecodedBytes(String(decoding: segment, as: UTF8.self)) else {
                 throw MeshError(
-                    .invalidArgument, "the prefix has a % without two hexadecimal digits", hint: "write a % itself as %25")
+                    .invalidArgument, "the prefix has a % without two hexadecimal digits",
+                    hint: "write a % itself as %25")
             }
             segments.append(percentEncoded(bytes: decoded))
         }

@@ -48,7 +48,9 @@ extension StatePatch {
         }
         guard var schema = WorkerActorSpec(definition)?.contract?.stateSchema?.object else { return }
         // A recursive model is a reference to one of its own definitions.
-        if let name = schema["$ref"]?.string?.split(separator: "/").last, let model = schema["$defs"]?[String(name)]?.object {
+        if let name = schema["$ref"]?.string?.split(separator: "/").last,
+            let model = schema["$defs"]?[String(name)]?.object
+        {
             schema["$ref"] = nil
             schema = schema.merging(model) { first, _ in first }
         }
@@ -67,6 +69,8 @@ extension StatePatch {
         }
         // A schema that this node cannot check is left to the worker.
         let violations = (try? JSONSchema(.object(schema)))?.violations(in: .object(values)) ?? []
-        guard violations.isEmpty else { throw refusal("would be invalid: " + violations.prefix(5).joined(separator: "; ")) }
+        guard violations.isEmpty else {
+            throw refusal("would be invalid: " + violations.prefix(5).joined(separator: "; "))
+        }
     }
 }

@@ -12,12 +12,15 @@ public struct StateRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         routes.add(.get, "/v1/state", label: "state", query: ["prefix", "after"]) {
-            .json(try await self.actors.storedActors(prefix: $0.actorPrefix(), after: $0.query["after"].map(String.init)))
+            .json(
+                try await self.actors.storedActors(prefix: $0.actorPrefix(), after: $0.query["after"].map(String.init)))
         }
         routes.add(.get, "/v1/state/**", label: "state", teams: .ownActor, query: ["after"]) {
             let page = try await self.actors.records(of: ActorPath($0["**"]), after: $0.query["after"].map(String.init))
             var headers: HTTPFields = [.contentType: "application/json"]
-            headers[.eTag] = jsonMembers(of: page)?["version"].map { "\"\(String(decoding: page[$0], as: UTF8.self))\"" }
+            headers[.eTag] = jsonMembers(of: page)?["version"].map {
+                "\"\(String(decoding: page[$0], as: UTF8.self))\""
+            }
             return Response(
                 status: .ok, headers: headers, body: ResponseBody(byteBuffer: ByteBuffer(bytes: page)))
         }

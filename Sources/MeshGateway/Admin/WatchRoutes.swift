@@ -84,7 +84,8 @@ package struct WatchRoutes: RouteGroup {
         let isWatchable = WorkerActorSpec(definition)?.contract?.watchable == true
         guard caller.sees(namespace: definition.team), caller.role == .admin || isWatchable else {
             throw AccessError(
-                .forbidden, "only an admin may watch \(path)", hint: "declare the actor \(definition.name) as watchable")
+                .forbidden, "only an admin may watch \(path)", hint: "declare the actor \(definition.name) as watchable"
+            )
         }
     }
 }

@@ -141,7 +141,8 @@ extension NodeAPI {
         let hint = [error.hint, details ?? ""].filter { !$0.isEmpty }.map { printable($0) }.joined(separator: "\n  ")
         // An actor's refusal is final, also if its code is one that the node uses too.
         if status == .unprocessableEntity, error.accepted == .yes {
-            var failure = CommandFailure(printable("the actor refused with \(error.code): \(error.message)"), hint: hint)
+            var failure = CommandFailure(
+                printable("the actor refused with \(error.code): \(error.message)"), hint: hint)
             (failure.code, failure.accepted) = (.handlerFailed, .yes)
             return failure
         }

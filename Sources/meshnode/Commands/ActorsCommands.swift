@@ -57,7 +57,8 @@ struct ActorsListCommand: DataDirectoryCommand {
         for actor in actors {
             table.add([
                 actor.path, String(actor.depth),
-                actor.turn_age_ms.map { Human.duration(seconds: Double($0) / 1_000) } ?? "-", Human.count(actor.attempt),
+                actor.turn_age_ms.map { Human.duration(seconds: Double($0) / 1_000) } ?? "-",
+                Human.count(actor.attempt),
                 actor.worker ?? "-", [actor.stuck, actor.last_error].compactMap(\.self).joined(separator: ": "),
             ])
         }
@@ -140,7 +141,8 @@ struct ActorsUnpinCommand: DataDirectoryCommand {
 extension ClientCommand {
     fileprivate func unblock(_ text: String, _ verb: String, outcome: String) async throws {
         let path = try ActorPath(argument: text)
-        try await self.printResponse(JSONValue.self, "/v1/actors\(path):\(verb)", method: "POST", timeout: .seconds(60)) {
+        try await self.printResponse(JSONValue.self, "/v1/actors\(path):\(verb)", method: "POST", timeout: .seconds(60))
+        {
             printLine(printable("message \($0["message_id"]?.text ?? "") of \(path) \(outcome)"))
         }
     }

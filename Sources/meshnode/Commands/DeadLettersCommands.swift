@@ -74,7 +74,8 @@ struct DeadLettersShowCommand: DataDirectoryCommand {
         if let kind = letter.kind { printLine("kind      \(printable(kind))") }
         if let method = letter.method { printLine("method    \(printable(method))") }
         if let isReplayable = letter.replayable {
-            printLine("replay    " + (isReplayable ? "possible" : "not possible, since its sender was told of the failure"))
+            printLine(
+                "replay    " + (isReplayable ? "possible" : "not possible, since its sender was told of the failure"))
         }
         printLine("since     \(wallTime(letter.at))")
         printLine("failures  \(letter.failures)")

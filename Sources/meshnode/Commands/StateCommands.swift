@@ -80,7 +80,8 @@ struct StateWatchCommand: DataDirectoryCommand {
                         last = event.data
                         try self.output.showNext(event.data) {
                             let change = try node.decode(Change.self, from: event.data)
-                            printLine(printable("\(change.version)  \(String(decoding: change.state.bytes, as: UTF8.self))"))
+                            printLine(
+                                printable("\(change.version)  \(String(decoding: change.state.bytes, as: UTF8.self))"))
                         }
                     }
                 } catch let failure as CommandFailure
@@ -114,7 +115,8 @@ struct StateSetCommand: DataDirectoryCommand {
     func run() async throws {
         let path = try ActorPath(argument: self.path).description
         guard isJSON(Array(self.value.utf8)) else {
-            throw CommandFailure("the value is not JSON", hint: #"a text needs its quotes, as in '"text"'"#, status: .usage)
+            throw CommandFailure(
+                "the value is not JSON", hint: #"a text needs its quotes, as in '"text"'"#, status: .usage)
         }
         let body = JSON.encode(["set": [self.key: try JSON.decode(RawJSON.self, from: self.value.utf8)]])
         try await self.withNode { node in
@@ -125,7 +127,9 @@ struct StateSetCommand: DataDirectoryCommand {
                         JSONValue.self, "/v1/state" + path, method: "PATCH",
                         headers: [("Content-Type", "application/json"), ("If-Match", tag)], body: body,
                         timeout: .seconds(60))
-                    return try self.output.show(bytes) { printLine("\(path) has version \(patched["version"]?.text ?? "") now") }
+                    return try self.output.show(bytes) {
+                        printLine("\(path) has version \(patched["version"]?.text ?? "") now")
+                    }
                 } catch let failure as CommandFailure where failure.code == .conflict && attempt < Self.attemptsMax {}
             }
         }

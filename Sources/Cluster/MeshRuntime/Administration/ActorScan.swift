@@ -32,12 +32,15 @@ struct ActorScan: Sendable {
             let found = earlier + lists.joined().compactMap { self.record($0, upTo: end) }
             guard let end, found.count < self.count else { return done(found) }
             // Paths sort before DEL.
-            self.read(after: self.hidden.first(where: end.hasPrefix).map { $0 + "\u{7F}" } ?? end, found: found, done: done)
+            self.read(
+                after: self.hidden.first(where: end.hasPrefix).map { $0 + "\u{7F}" } ?? end, found: found, done: done)
         }
         for partition in self.partitions { self.node.read(reads, of: partition, gathering.add) }
     }
 
-    private static func path(of entry: StorageEntry) -> String { String(decoding: entry.key.dropFirst(), as: UTF8.self) }
+    private static func path(of entry: StorageEntry) -> String {
+        String(decoding: entry.key.dropFirst(), as: UTF8.self)
+    }
 
     private func record(_ entry: StorageEntry, upTo end: String?) -> Found.Element? {
         let text = Self.path(of: entry)

@@ -61,12 +61,14 @@ struct ActorService: MeshService {
             if query.limit != nil, !query.isOnlyStuck { listing.actors = listing.actors.map(node.completed) }
             return listing.encoded()
         case .census: return JSON.encode(node.census)
-        case .watch(let path, let known): return JSON.encode(try await node.snapshot(of: ActorPath(path), unless: known))
+        case .watch(let path, let known):
+            return JSON.encode(try await node.snapshot(of: ActorPath(path), unless: known))
         case .patch(let path, let patch): return JSON.encode(try await node.patch(ActorPath(path), patch))
         case .head(let path): return JSON.encode(try await node.head(of: ActorPath(path)))
         case .unblock(let path, let head, let isSkipping):
             try await node.unblock(ActorPath(path), at: head, isSkipping: isSkipping)
-        case .deadLetters(let ids): return JSON.encode(await node.views(ofDeadLetters: ids.compactMap { DeadLetterID($0) }))
+        case .deadLetters(let ids):
+            return JSON.encode(await node.views(ofDeadLetters: ids.compactMap { DeadLetterID($0) }))
         }
         return []
     }
@@ -90,7 +92,8 @@ extension PartitionNode {
         on path: ActorPath, expecting success: PartitionAnswer, _ request: (Requester) -> PartitionRequest
     ) async throws {
         let partition = self.partition(of: path)
-        let answer = await firstResult { done in self.surroundings.operate(in: partition, request: request, done: done) }
+        let answer = await firstResult { done in self.surroundings.operate(in: partition, request: request, done: done)
+        }
         if case .refused(let error)? = answer { throw error }
         guard answer == success else { throw Self.notLeader(of: partition) }
     }

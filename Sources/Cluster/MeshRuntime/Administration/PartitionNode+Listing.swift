@@ -28,7 +28,9 @@ struct LiveActor: Sendable {
 // The actors of the partitions that this node leads. Those of installed kinds are left out unless a prefix names their kind.
 extension PartitionNode {
     /// The page as storage has it. Only a query without a limit or for stuck actors goes through all that are in memory.
-    func list(_ query: ActorQuery, limit: Int, until deadline: Instant, done: @escaping @Sendable (ActorListing?) -> Void) {
+    func list(
+        _ query: ActorQuery, limit: Int, until deadline: Instant, done: @escaping @Sendable (ActorListing?) -> Void
+    ) {
         @Sendable func finish(_ actors: [ActorView]) {
             let sorted = actors.sorted { $0.path < $1.path }
             done(ActorListing(actors: Array(sorted.prefix(limit)), hasMore: sorted.count > limit))
@@ -70,7 +72,9 @@ extension PartitionNode {
     func live(_ path: ActorPath) -> LiveActor? {
         let partition = self.partition(of: path)
         return self.surroundings.lane(of: partition)?.driver.inspect { shard -> LiveActor? in
-            guard let replica = shard.replicas[FirstGroups.group(of: partition)], replica.raft.isReady else { return nil }
+            guard let replica = shard.replicas[FirstGroups.group(of: partition)], replica.raft.isReady else {
+                return nil
+            }
             return LiveActor(path, in: replica)
         }
     }
@@ -96,7 +100,8 @@ extension PartitionNode {
             census.waiting[self.definition(of: actor.path) ?? "", default: 0] += Int(clamping: actor.record?.count ?? 0)
         }
         let buried = self.gather { replica in
-            Array(replica.state.pathsOfDeadLetters(replica.state.deadLetters(after: nil, prefix: "", limit: .max)).values)
+            Array(
+                replica.state.pathsOfDeadLetters(replica.state.deadLetters(after: nil, prefix: "", limit: .max)).values)
         }
         for path in buried { census.deadLetters[self.definition(of: path) ?? "", default: 0] += 1 }
         return census

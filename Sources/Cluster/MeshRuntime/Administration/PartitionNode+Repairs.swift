@@ -50,20 +50,23 @@ extension PartitionNode {
         json += "}".utf8
         guard json.count < Self.snapshotBytesMax else { throw Self.tooLarge(path, Self.snapshotBytesMax) }
         return ActorSnapshot(
-            version: version, digest: sipHash24(json, key: (version, 0)), state: try JSON.decode(RawJSON.self, from: json))
+            version: version, digest: sipHash24(json, key: (version, 0)),
+            state: try JSON.decode(RawJSON.self, from: json))
     }
 
     /// The version and all values, as of one moment.
     private func stored(_ path: ActorPath, bytesMax: Int) async throws -> (version: UInt64, values: [StorageEntry]) {
         let prefix = PartitionKeys.values(of: path)
         let range = StateRead.range(prefix: prefix, start: prefix, limit: 2 * ActorState.keysMax, bytesMax: bytesMax)
-        let lists = try await self.readAsLeader(ActorRecords.versionReads(of: path) + [range], of: self.partition(of: path))
+        let lists = try await self.readAsLeader(
+            ActorRecords.versionReads(of: path) + [range], of: self.partition(of: path))
         let entries = lists.last ?? []
         guard entries.reduce(0, { $0 + $1.key.count + $1.value.count }) < bytesMax else {
             throw Self.tooLarge(path, bytesMax)
         }
         let values = try entries.map {
-            StorageEntry(key: PartitionKeys.stateKey(of: $0.key, path: path), value: try StateValue(decoding: $0.value).bytes)
+            StorageEntry(
+                key: PartitionKeys.stateKey(of: $0.key, path: path), value: try StateValue(decoding: $0.value).bytes)
         }
         return (try ActorRecords.version(in: lists), values)
     }
@@ -98,7 +101,9 @@ extension PartitionNode {
 
     func head(of path: ActorPath) async throws -> HeadMessage {
         guard let live = self.live(path) else { throw Self.notLeader(of: self.partition(of: path)) }
-        if let turn = live.activity?.turn { return HeadMessage(id: turn.message.description, offset: turn.offset?.rawValue) }
+        if let turn = live.activity?.turn {
+            return HeadMessage(id: turn.message.description, offset: turn.offset?.rawValue)
+        }
         guard let offset = live.head else { throw Self.noMessage(at: path) }
         let envelope = try Envelope(decoding: await self.message(offset, of: path))
         return HeadMessage(id: envelope.message.id.description, offset: offset.rawValue)
@@ -114,7 +119,8 @@ extension PartitionNode {
     }
 
     private func message(_ offset: MailboxOffset, of path: ActorPath) async throws -> [UInt8] {
-        let found = try await self.readAsLeader([.key(PartitionKeys.message(path, offset))], of: self.partition(of: path))
+        let found = try await self.readAsLeader(
+            [.key(PartitionKeys.message(path, offset))], of: self.partition(of: path))
         guard let entry = found.first?.first else {
             throw MeshError(.conflict, "the message has left the mailbox of \(path) meanwhile")
         }
@@ -122,7 +128,8 @@ extension PartitionNode {
     }
 
     private static func noMessage(at path: ActorPath) -> MeshError {
-        MeshError(.conflict, "no message waits at \(path)", hint: "'meshnode actors --stuck' lists those that are stuck")
+        MeshError(
+            .conflict, "no message waits at \(path)", hint: "'meshnode actors --stuck' lists those that are stuck")
     }
 
     private func repair(_ path: ActorPath, by repair: ActorRepair) async throws {

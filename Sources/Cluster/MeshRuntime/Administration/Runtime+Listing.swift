@@ -23,7 +23,9 @@ extension Runtime {
                 view.actors += listing?.actors ?? []
                 if listing?.isPartial ?? true { view.missing.append(self.name(of: node)) }
                 // Beyond the end of one member's page, the actors of the others are not known to be next.
-                if listing?.hasMore == true, let last = listing?.actors.last?.path { view.next = min(view.next ?? last, last) }
+                if listing?.hasMore == true, let last = listing?.actors.last?.path {
+                    view.next = min(view.next ?? last, last)
+                }
             }
             if let end = view.next { view.actors.removeAll { $0.path > end } }
             view.actors.sort { ($0.path, $0.node) < ($1.path, $1.node) }

@@ -29,7 +29,8 @@ extension Runtime: ActorOperations {
 
     package func state(of path: ActorPath, unless known: UInt64?) async throws -> ActorSnapshot {
         let request = ActorService.Request.watch(path: path.description, known: known)
-        return try JSON.decode(from: await self.ask(request, about: path, timeout: PartitionNode.watchTime + .seconds(3)))
+        return try JSON.decode(
+            from: await self.ask(request, about: path, timeout: PartitionNode.watchTime + .seconds(3)))
     }
 
     package func patch(_ path: ActorPath, _ patch: StatePatch) async throws -> UInt64 {

@@ -53,7 +53,8 @@ extension PartitionNode {
         }
         let waited = actor.activity?.waitingSince.map { now - $0 }
         if let obstacle = actor.activity?.obstacle {
-            return Hindrance(cause: .blocked, sentence: obstacle, isLasting: waited.map { $0 > Self.lastingWait } ?? true)
+            return Hindrance(
+                cause: .blocked, sentence: obstacle, isLasting: waited.map { $0 > Self.lastingWait } ?? true)
         }
         if let waited, waited > Self.startMax, actor.activity?.isPlacing == true {
             var awaited = "a host"

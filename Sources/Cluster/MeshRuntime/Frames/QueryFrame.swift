@@ -155,7 +155,8 @@ extension ActorListing {
             } else {
                 self.actors.append(
                     ActorView(
-                        path: try reader.text(limit: ActorPath.bytesMax), node: node, definition: try reader.shortText(),
+                        path: try reader.text(limit: ActorPath.bytesMax), node: node,
+                        definition: try reader.shortText(),
                         state: try reader.shortText(), depth: Int(try reader.read(UInt32.self)),
                         processed: try reader.read()))
             }

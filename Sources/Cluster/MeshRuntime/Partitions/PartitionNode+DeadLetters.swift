@@ -76,7 +76,9 @@ extension PartitionNode {
     func views(ofDeadLetters ids: [DeadLetterID]) async -> [DeadLetterView] {
         var views: [DeadLetterView] = []
         for id in ids {
-            guard case .letter(let entry, let envelope)? = await firstResult(of: { self.show(id, $0) }) else { continue }
+            guard case .letter(let entry, let envelope)? = await firstResult(of: { self.show(id, $0) }) else {
+                continue
+            }
             views.append(DeadLetterView(entry.id, entry.record, envelope))
         }
         return views
