@@ -5,7 +5,7 @@ import pathlib
 import sys
 import unittest
 
-from support import MeshCase, wait_until
+from support import MeshCase, Node, wait_until
 from upgrade_load import Writer, post
 
 # Counts its messages in the actor's state, so a lost or a repeated turn shows in the total.
@@ -71,6 +71,19 @@ class Upgrade(MeshCase):
 
         node.wait_until(f"{node.name} asks to upgrade {names}", names_them)
 
+    def assert_lists_actors(self, new: Node, old: Node) -> None:
+        def page(node: Node, query: str) -> tuple[list[str], str | None]:
+            answer = node.request("GET", "/v1/actors?prefix=/tally/" + query).json
+            return [actor["path"] for actor in answer["actors"]], answer.get("next")
+
+        paths = [f"/tally/{number}" for number in range(3)]
+        for node, query, expected in [
+            (old, "", (paths, None)),
+            (new, "&limit=2", (paths[:2], paths[1])),
+            (new, f"&after={paths[1]}", (paths[2:], None)),
+        ]:
+            wait_until(f"{node.name} lists {expected}", lambda n=node, q=query, e=expected: page(n, q) == e)
+
     def test_rolling_upgrade(self):
         self.mesh.binary = self.old
         alpha = self.mesh.create("alpha")
@@ -89,6 +102,7 @@ class Upgrade(MeshCase):
         self.assert_waits_for(alpha, ["gamma"])
         self.apply(alpha, "mixed", "/mixed/{key}", [sys.executable, "-c", TALLY])
         self.assertEqual(post([gamma], "/v1/call/mixed/a", "2", "first").json, {"value": 2})
+        self.assert_lists_actors(alpha, gamma)
 
         self.restart(gamma, self.new)
         for node in nodes:

@@ -26,9 +26,10 @@ def begin(what: str) -> int:
 
 @mesh.actor(
     ROOT + "/accounts/{user}",
-    version=os.environ.get("ACTOR_VERSION", "1"),
+    name=ROOT[1:] + "account",
+    version="1",
     timeout=600,
-    retry=Retry(attempts=10, first=300, max=300),
+    retry=Retry(attempts=10, delay=300),
     watchable=True,
 )
 class Account(Actor[Wallet]):
@@ -62,7 +63,7 @@ class Account(Actor[Wallet]):
         self.ctx.send(Account.at(to).fail(name, 1), on_error=self.me.credit(7))
 
 
-@mesh.actor(ROOT + "/vaults/{user}")
+@mesh.actor(ROOT + "/vaults/{user}", name=ROOT[1:] + "vault")
 class Vault(Actor[Wallet]):
     @method
     async def credit(self, amount: int) -> None:
