@@ -78,7 +78,7 @@ extension Runtime {
     public func deadLetter(_ id: DeadLetterID) async throws -> (letter: DeadLetterView, body: [UInt8]) {
         switch try await self.askLeader(of: id.partition, .show(id)) {
         case .letter(let entry, let envelope):
-            return (DeadLetterView(entry.id, entry.record, envelope), envelope.message.body)
+            return (DeadLetterView(entry.id, entry.record, envelope), envelope.shownBody)
         case .refused(let error): throw error
         default:
             throw MeshError(

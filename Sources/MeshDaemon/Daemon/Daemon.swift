@@ -369,7 +369,7 @@ package struct Daemon: Sendable {
                 },
                 OpenAIRoutes(agents, served: self.serving), ServingRoutes(self.serving), RecoveryRoutes(service),
                 WorkflowRoutes(agents) { _ = try await definitions.apply(definitions.read($0)) },
-                ActorRoutes(agents, workers, self.runtime), WatchRoutes(self.runtime, self.runtime),
+                ActorRoutes(agents, workers, self.runtime), WatchRoutes(self.runtime, workers.hub, self.runtime),
                 StateRoutes(self.runtime), AccessRoutes(agents, self.apiKeys),
                 A2ARoutes(agents, hasSnakeCase: self.configuration.a2aHasSnakeCase),
                 MCPRoutes(agents, version: Self.version), DashboardRoutes(agents),

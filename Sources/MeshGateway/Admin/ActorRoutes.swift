@@ -51,7 +51,7 @@ package struct ActorRoutes: RouteGroup {
         var view = ActorTypeView(name: definition.name, path: definition.path.description, handler: "exec")
         view.namespace = definition.team
         if case .exec(let exec) = definition.handler { view.timeout_ms = Int(exec.timeout.nanoseconds / 1_000_000) }
-        guard let spec = WorkerActorSpec(definition) else { return view }
+        guard let spec = self.registry.hub.spec(of: definition) else { return view }
         let workers = self.registry.hub.workers(of: definition)
         view.handler = "worker"
         view.description = spec.contract?.description

@@ -4,7 +4,7 @@ package import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshPlacement
-internal import MeshWorkers
+package import MeshWorkers
 
 /// An actor's latest state, as server-sent events.
 package struct WatchRoutes: RouteGroup {
@@ -21,11 +21,13 @@ package struct WatchRoutes: RouteGroup {
     private static let failuresMax = 3
 
     private let mesh: any MeshClient
+    private let hub: WorkerHub
     private let actors: any ActorOperations
     private let places = Permits(Self.watchersMax)
 
-    package init(_ mesh: any MeshClient, _ actors: any ActorOperations) {
+    package init(_ mesh: any MeshClient, _ hub: WorkerHub, _ actors: any ActorOperations) {
         self.mesh = mesh
+        self.hub = hub
         self.actors = actors
     }
 
@@ -81,8 +83,8 @@ package struct WatchRoutes: RouteGroup {
             throw AccessError(.forbidden, "only an admin may watch a path below /meshnode/")
         }
         let definition = try self.mesh.allDefinitions.definition(ofActor: path)
-        let isWatchable = WorkerActorSpec(definition)?.contract?.watchable == true
-        guard caller.sees(namespace: definition.team), caller.role == .admin || isWatchable else {
+        let spec = self.hub.spec(of: definition)
+        guard caller.sees(namespace: spec?.namespace), caller.role == .admin || spec?.contract?.watchable == true else {
             throw AccessError(
                 .forbidden, "only an admin may watch \(path)", hint: "declare the actor \(definition.name) as watchable"
             )

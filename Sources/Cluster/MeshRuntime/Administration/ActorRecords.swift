@@ -99,7 +99,7 @@ struct ActorRecords {
         members["sender"] = .string(envelope.message.sender)
         members["priority"] = .string(envelope.priority.name)
         members["deadline_ms"] = envelope.message.deadline.map { .integer(Int(clamping: $0)) }
-        return self.object(members, "body", holding: envelope.message.body)
+        return self.object(members, "body", holding: envelope.shownBody)
     }
 
     /// JSON stays as it is, other text becomes a string, and the rest goes into `NAME_base64`.
