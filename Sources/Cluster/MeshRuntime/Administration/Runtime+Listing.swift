@@ -41,7 +41,7 @@ extension Runtime {
         let (name, timeout) = (self.name(of: node), self.configuration.listingTimeout)
         if self.hasReliableActors || node == self.localNode {
             // This node's own list is worth waiting for, however long it is.
-            let timeout = node == self.localNode ? 5 * timeout : timeout
+            let timeout = node == self.localNode ? timeout * 5 : timeout
             let request = ActorService.Request.page(query, limit: query.limit ?? self.configuration.listingMax)
             return try? ActorListing(decoding: await self.ask(request, on: node, timeout: timeout), node: name)
         }
