@@ -125,7 +125,9 @@ final class RouteAudit: Sendable {
         case .always(let action): return action
         case .ofAdmins(let action): return request.caller.role == .admin ? action : nil
         case .forOwner: return request.caller.role == .admin && request.query["owner"] != nil ? .adminRequest : nil
-        case .unblocking: return ["retry": .actorRetried, "skip": .actorSkipped][request.actorAndVerb.verb]
+        case .unblocking:
+            let actions: [String: AuditEntry.Action] = ["retry": .actorRetried, "skip": .actorSkipped]
+            return actions[request.actorAndVerb.verb]
         case .message:
             guard let path = try? ActorPath(request["**"]), path.isReserved,
                 let kind = path.segments.dropFirst().first, !Self.plainActors.contains(kind)

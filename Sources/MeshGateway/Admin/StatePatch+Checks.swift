@@ -63,7 +63,7 @@ extension StatePatch {
         if let version = values.removeValue(forKey: Self.codeVersionKey), version.string == nil {
             throw refusal("has a string under '\(Self.codeVersionKey)'", hint: "")
         }
-        let isOpen = properties.isEmpty || schema["additionalProperties"] ?? false != false
+        let isOpen = properties.isEmpty || (schema["additionalProperties"] ?? .bool(false)) != .bool(false)
         if !isOpen, let key = values.keys.sorted().first(where: { properties[$0] == nil }) {
             throw refusal("has no key '\(key.prefix(64))'", hint: "it has " + properties.keys.joined(separator: ", "))
         }
