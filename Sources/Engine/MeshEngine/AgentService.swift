@@ -109,6 +109,7 @@ public struct AgentService: Sendable {
         request.watchers = [self.actors.mesh.localNode.description]
         request.created = direct?.created
         request.webhooks = start.webhooks
+        (request.actor, request.callbacks) = (start.actor, start.callbacks)
         request.traceparent = self.trace.isEmpty ? nil : self.trace
         // The start may still wait in a mailbox when a backup is taken. An ephemeral run may have used its keys already.
         if direct == nil { request.identify(as: start.identity ?? randomID(), in: self.engine.mesh) }

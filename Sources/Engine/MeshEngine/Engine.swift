@@ -109,6 +109,7 @@ public final class Engine: Sendable {
                 inline(.bases, BaseActor()),
                 inline(.snapshots, SnapshotActor()), inline(.audit, AuditActor()),
                 inline(.provider, ProviderActor(mesh: self.mesh)),
+                ActorStarter(engine: self).kind, LargeReplies(engine: self).kind,
             ], services: services)
         installed.workInProgress = { self.tokens.withLock { $0.count } }
         return installed

@@ -22,6 +22,7 @@ package struct StepKind: RawRepresentable, Hashable, Codable, Sendable, CustomSt
     package static let sleep = Self("sleep")
     package static let question = Self("question")
     package static let signal = Self("signal")
+    package static let actor = Self("actor")
     // Values and decisions that a replay must repeat.
     package static let now = Self("now")
     package static let random = Self("random")

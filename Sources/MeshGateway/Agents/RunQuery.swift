@@ -8,7 +8,7 @@ internal import MeshServices
 struct RunQuery {
     static let filters = [
         "agent", "session", "status", "owner", "label", "version", "user", "since", "until", "stalled", "trial", "q",
-        "parent", "namespace",
+        "parent", "namespace", "actor",
     ]
 
     private var values: [String: [String]]
@@ -55,6 +55,7 @@ struct RunQuery {
         (filter.isStalled, filter.isTrial) = (try self.flag("stalled"), try self.flag("trial"))
         filter.isOpen = try self.flag("open")
         filter.parent = self["parent"]
+        filter.actor = try self["actor"].map { try ActorPath($0).description }
         filter.namespace = self["namespace"]
         if let namespace = filter.namespace { try Namespaces.check(name: namespace) }
         if let parent = filter.parent, parent != RunFilter.noParent,

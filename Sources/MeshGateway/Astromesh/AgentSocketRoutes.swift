@@ -101,7 +101,9 @@ private struct AgentSocket: Sendable {
                     try await self.send("token", ["content": .string(event.body.data.text), "step": .string(key)])
                 }
                 if event.kind == .reset { try await self.send("reset", ["step": .string(key)]) }
-                guard event.kind == .step, ["tool", "agent"].contains(event.body.data["kind"]) else { continue }
+                guard event.kind == .step, ["tool", "agent", "actor"].contains(event.body.data["kind"]) else {
+                    continue
+                }
                 let step = event.body.data
                 if announced.insert(event.body.run + key).inserted {
                     let arguments = try await self.arguments(of: step, key: key, in: event.body.run)

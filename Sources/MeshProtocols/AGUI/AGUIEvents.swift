@@ -137,7 +137,9 @@ struct AGUIEvents: Sendable {
         let own = link.flatMap { $0.isPart == true ? nil : $0.id.key } ?? key
         if kind == "question" { self.asking[key] = hasEnded ? nil : link?.id.key }
         // A guardrail's classifier is no business of the user.
-        if kind == "tool" || kind == "agent", !key.hasSuffix(StepKey.classifierSuffix), !self.announced.contains(own) {
+        if ["tool", "agent", "actor"].contains(kind), !key.hasSuffix(StepKey.classifierSuffix),
+            !self.announced.contains(own)
+        {
             self.announce(step["name"]?.text ?? "", step["arguments"]?.json ?? "{}", at: own)
         }
         guard hasEnded else { return }

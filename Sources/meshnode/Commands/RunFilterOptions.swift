@@ -14,6 +14,7 @@ struct RunFilterOptions: ParsableArguments {
     var status: String?
     @Option(help: ArgumentHelp("Only the children of this run; none for top-level runs.", valueName: "ID")) var parent:
         String?
+    @Option(help: ArgumentHelp("Only the runs that this actor has started.", valueName: "PATH")) var actor: String?
     @Option(help: ArgumentHelp("Only the runs of this namespace.", valueName: "NAME")) var namespace: String?
     @Flag(help: "Only the runs that do not fit their agent's code.") var stalled = false
     @Option(help: ArgumentHelp("Only the runs with this label; may be given several times.", valueName: "NAME=VALUE"))
@@ -41,6 +42,7 @@ struct RunFilterOptions: ParsableArguments {
             "agent": self.agent, "session": self.session, "status": self.status, "stalled": self.stalled ? "true" : nil,
             "version": self.version, "user": self.user, "owner": self.owner, "since": self.since.map(Self.time),
             "until": self.until.map(Self.time), "q": self.search, "parent": self.parent, "namespace": self.namespace,
+            "actor": self.actor,
         ]
         return single.compactMap { name, value in value.map { (name, $0) } } + self.label.map { ("label", $0) }
     }

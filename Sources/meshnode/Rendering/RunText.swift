@@ -143,7 +143,7 @@ struct RunText {
             ("version", run.version), ("labels", run.labels.flatMap { $0.isEmpty ? nil : Human.labels($0) }),
             ("priority", run.priority.flatMap { $0 == 0 ? nil : String($0) }), ("user", run.user),
             ("fork of", run.forkedFrom), ("retried as", run.retriedAs), ("continues", run.continuedFrom),
-            ("next run", run.continuedAs), ("joined", run.joined),
+            ("next run", run.continuedAs), ("joined", run.joined), ("actor", run.actor),
         ]
     }
 

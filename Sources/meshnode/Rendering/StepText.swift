@@ -18,7 +18,9 @@ enum StepText {
             let isCall =
                 step.kind == "agent"
                 && step.key.lastIndex(of: "/").map { models.contains(String(step.key[..<$0])) } == true
-            if detail.isRecorded, step.kind == "tool" || isCall || step.kind == "step" && detail.input != .null {
+            if detail.isRecorded,
+                ["tool", "actor"].contains(step.kind) || isCall || step.kind == "step" && detail.input != .null
+            {
                 if let preview = detail.preview { fields.append(("arguments", preview)) }
                 if step.ended != nil, step.error == nil { fields.append(("result", detail.output.text)) }
             } else if let preview = detail.preview, let label = self.label(ofPreview: detail) {

@@ -1,3 +1,4 @@
+import MeshRuns
 import Synchronization
 import Testing
 

@@ -59,7 +59,7 @@ package struct KeptParts {
                 rest = Self.changing(Self.path(place), in: rest) { part in
                     guard kept.contains(part) else { return part }
                     guard var standIn = kind.standIn.object else { return kind.standIn }
-                    standIn["name"] = part["name"]
+                    standIn["name"] = part["name"] ?? part["methods"]?.array?.first
                     return .object(standIn)
                 }
             }

@@ -158,11 +158,12 @@ indirect enum TeamFields: Sendable {
 
     static let tool = fields(
         "name description parameters timeout once rate_limit requires_approval approval_timeout approvers exclude_owner "
-            + "agent context_transform function pipeline tools command args api_key_header end_user_header workspace strict filter end_user",
+            + "agent context_transform function pipeline tools command args api_key_header end_user_header workspace strict filter end_user"
+            + " path methods",
         [
             "type": .oneOf([
-                "a2a", "agent", "builtin", "client", "exec", "function", "mcp_http", "mcp_sse", "mcp_stdio", "rag",
-                "webhook",
+                "a2a", "actor", "agent", "builtin", "client", "exec", "function", "mcp_http", "mcp_sse", "mcp_stdio",
+                "rag", "webhook",
             ]),
             // `TeamDefinitions` refuses a program without it. Its limits and paths are an admin's choice.
             "sandbox": .oneOf(["true"]), "environment": .withoutVariables,

@@ -85,7 +85,7 @@ extension AgentSpec: Decodable {
         var names: Set<String> = []
         for (index, entry) in tools.enumerated() {
             for tool in entry.expanded where !names.insert(tool.name).inserted {
-                let isOfWorkspace = FileTool(rawValue: tool.name) != nil && tools.contains { $0.expanded.count > 1 }
+                let isOfWorkspace = FileTool(rawValue: tool.name) != nil && tools.contains(where: \.isFiles)
                 throw decoder.error(
                     "repeats '\(tool.name)'", at: ["spec", "tools", "\(index)", "name"],
                     hint: isOfWorkspace
@@ -94,4 +94,8 @@ extension AgentSpec: Decodable {
         }
         return tools.flatMap(\.expanded)
     }
+}
+
+extension ToolSpec {
+    fileprivate var isFiles: Bool { if case .file = self.action { true } else { false } }
 }

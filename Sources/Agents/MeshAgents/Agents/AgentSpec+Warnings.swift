@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshAstromesh
+internal import MeshCore
 internal import MeshEngine
 internal import MeshKnowledge
 internal import MeshModels
@@ -19,6 +20,9 @@ extension AgentSpec {
             if let problem = Self.problem(of: tool.action, hasKnowledge: knowledge != nil, among: known) {
                 warnings.append("the tool '\(tool.name)' \(problem)")
             }
+            guard case .actorMethod(let target) = tool.action else { continue }
+            let patterns = known.values.map(\.path).filter { !$0.isReserved }
+            warnings += target.warnings(among: patterns).map { "the tool '\(tool.entry)' \($0)" }
         }
         // An MCP server's tools are known only when it runs.
         if !self.tools.contains(where: { if case .mcp = $0.action { true } else { false } }) {

@@ -37,6 +37,7 @@ extension Toolbox {
         let place = self.tools.firstIndex { $0.entry == server && $0.isServer } ?? -1
         toolbox.tools = self.tools.enumerated().filter { index, tool in
             if case .function = tool.action { return tool.entry == server || place >= 0 }
+            if case .actorMethod = tool.action { return tool.entry == server || place >= 0 }
             return !tool.isClients && (!tool.isServer || index <= place)
         }.map(\.element)
         toolbox = try await toolbox.listed(in: run, skills: lent.skills, isRecorded: false)

@@ -5,7 +5,7 @@ internal import MeshEngine
 internal import MeshRuns
 internal import MeshSandbox
 
-/// A tool as an MCP server or a function's contract describes it. Steps record it.
+/// A tool as an MCP server or the contract of a function or an actor describes it. Steps record it.
 struct ListedTool: Codable, Sendable {
     var name: String
     var description: String
@@ -25,6 +25,8 @@ extension Toolbox {
         var toolbox = self
         toolbox.tools = []
         var names = Set(self.tools.filter { !$0.isServer }.map(\.name) + (skills == nil ? [] : [ToolCall.skillTool]))
+        // The tools of an actor's entry follow one another, and share a listing.
+        var methods: [ListedTool] = []
         for entry in self.tools {
             switch entry.action {
             case .mcp(let server):
@@ -41,6 +43,16 @@ extension Toolbox {
                     tool.action = .function(name, wrapsInput: true)
                 }
                 if !entry.description.isEmpty { tool.description = entry.description }
+                toolbox.tools.append(tool)
+            case .actorMethod(let target):
+                if target.method == target.methods[0] { methods = [] }
+                guard self.permissions.permits(entry.name, entry.entry) else {
+                    toolbox.tools.append(entry)
+                    continue
+                }
+                if methods.isEmpty { methods = try await list(entry) { try target.listing(in: run) } }
+                var tool = methods.first { $0.name == target.method }.map(entry.described(as:)) ?? entry
+                tool.description = [entry.description, tool.description].filter { !$0.isEmpty }.joined(separator: " ")
                 toolbox.tools.append(tool)
             case .sandboxed(var confined) where confined.program == nil:
                 confined.sandbox.network = try confined.sandbox.network?.bound(to: run.session, ticket: nil)

@@ -177,6 +177,12 @@ struct Toolbox: Boxable, Sendable {
                 name, input, variables: run.variables, timeout: tool.timeout, isTimeoutDefault: tool.isTimeoutDefault,
                 key: key)
             return ToolLimits.text(of: Array(output.text.utf8)) + Self.note(onChildAt: key, in: run)
+        case .actorMethod(let target):
+            // A placeholder without a value fails a step, so that the run shows it.
+            guard let path = try? target.path(in: run) else { return try await step { _ in try target.path(in: run) } }
+            var message = ActorCall(name: tool.name, path: path, method: target.method, arguments: arguments)
+            message.timeout = tool.isTimeoutDefault ? nil : tool.timeout.wholeMilliseconds
+            return ToolLimits.text(of: Array(try await run.call(message, key: key).text.utf8))
         case .agent(let name, let transform):
             let input = arguments.object?.count == 1 ? arguments["query"] ?? arguments : arguments
             let variables = try run.variables.merging(Self.context(transform, of: arguments)) { $1 }

@@ -10,6 +10,8 @@ public struct ToolSpec: Sendable {
         case agent(name: String, contextTransform: Template?)
         /// A child run of a worker's function. With `wrapsInput` its input is the argument `input`.
         case function(String, wrapsInput: Bool)
+        /// An entry has its first method, and `expanded` gives all.
+        case actorMethod(ActorTool)
         case external(any ExternalTool)
         case builtin(Builtin)
         case sandboxed(SandboxTool)
@@ -62,6 +64,13 @@ public struct ToolSpec: Sendable {
 
     /// The tools that this entry of `spec.tools` stands for.
     var expanded: [ToolSpec] {
+        if case .actorMethod(let target) = self.action {
+            return target.expanded.map { method in
+                var tool = self
+                (tool.name, tool.action) = (method.name, .actorMethod(method))
+                return tool
+            }
+        }
         guard case .file = self.action else { return [self] }
         return FileTool.allCases.map { kind in
             var tool = self
@@ -86,6 +95,7 @@ public struct ToolSpec: Sendable {
 extension ToolSpec: Decodable {
     private static let types: [String: @Sendable (FieldReader) throws -> Action] = [
         "a2a": { .remote(try RemoteAgent($0)) },
+        "actor": { .actorMethod(try ActorTool($0)) },
         "agent": { try AgentTool.action($0) },
         "builtin": {
             switch try $0.required($0.has("builtin") ? "builtin" : "name", as: String.self) {
@@ -122,7 +132,9 @@ extension ToolSpec: Decodable {
 
     public init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
-        self.name = try fields.required("name")
+        // The tools of an actor may have only the names of its methods.
+        let isUnnamed = try !fields.has("name") && (try? fields.optional("type", as: String.self)) == "actor"
+        self.name = try isUnnamed ? ActorTool.methods(in: fields)[0] : fields.required("name")
         guard self.name.isIdentifier(bytesMax: 64, punctuation: "_-") else {
             throw fields.error("name", "is not a valid tool name", hint: "use up to 64 letters, digits, '_' and '-'")
         }

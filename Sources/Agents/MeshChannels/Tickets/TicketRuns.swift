@@ -200,6 +200,6 @@ struct TicketRuns {
         else { return false }
         guard turn.status == .failed else { return turn.view.attempts == 0 }
         return !Self.refusals.contains { turn.end?.error?.has($0) == true }
-            && !turn.steps.values.contains { $0.start.kind == .tool || $0.start.kind == .agent }
+            && !turn.steps.values.contains { [.tool, .agent, .actor].contains($0.start.kind) }
     }
 }

@@ -80,7 +80,9 @@ package final class CaseInterceptor: StepInterceptor {
         let input = step?.input
         if !evaluation.isLive, let result = Self.skipped(start) { return result }
         // The history may lack the model's step that has asked for the tool.
-        if [.tool, .agent].contains(start.purposeKind ?? start.kind), !evaluation.isLive { await attempt.refresh() }
+        if [.tool, .agent, .actor].contains(start.purposeKind ?? start.kind), !evaluation.isLive {
+            await attempt.refresh()
+        }
         guard let call = attempt.history.call(of: start, prompt: asking?.prompt, below: evaluation.path)
         else { return nil }
         // Any answer may lead to a tool that executes, unless it only approves one that does not.

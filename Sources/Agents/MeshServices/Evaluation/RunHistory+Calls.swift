@@ -24,7 +24,7 @@ extension RunHistory {
         case .signal where start.node == nil: call.kind = .signal
         case let kind:
             // A refused call and a client's tool have no digest.
-            let isDaemonsTool = [.tool, .agent].contains(kind) && start.digest != nil && !start.isClassifier
+            let isDaemonsTool = [.tool, .agent, .actor].contains(kind) && start.digest != nil && !start.isClassifier
             let isHarmless = Self.harmlessKinds.contains(start.purposeKind ?? kind)
             guard start.node == nil ? isDaemonsTool : !isHarmless else { return nil }
             let stated = start.purpose?.arguments
@@ -36,7 +36,7 @@ extension RunHistory {
             if start.purposeKind == .tool { (call.name, call.digest) = (call.alias ?? call.name, nil) }
             let text = stated ?? asked?["arguments"]?.string
             let arguments = text.flatMap { try? JSON.decode(JSONValue.self, from: $0.utf8) }
-            call.arguments = start.arguments ?? (kind == .agent ? nil : arguments)
+            call.arguments = start.arguments ?? (kind == .agent ? nil : arguments ?? start.message?.value["args"])
         }
         return call
     }

@@ -19,6 +19,8 @@ extension StepDetail {
             case .cut: self.output["summary"]?.text ?? ""
             case .steer: self.output["text"]?.text ?? ""
             case .guardrail: self.output["reason"]?.string ?? ""
+            case .actor where self.input["path"] != nil:
+                (self.input["path"]?.text ?? "") + " " + Self.summary(of: self.input["args"] ?? .null)
             default: Self.summary(of: self.input)
             }
         return text.isEmpty ? nil : Self.line(text)

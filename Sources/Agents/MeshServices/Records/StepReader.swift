@@ -198,7 +198,8 @@ package struct StepReader: Sendable {
         }
         // These quote the results of tools, which may be a worker's.
         let quotesTools = step.start.kind == .recall || step.start.key.contains("/cut#")
-        let isWorkersTool = self.isOfWorker && step.start.kind == .tool && step.start.node != nil
+        let isWorkersTool =
+            self.isOfWorker && (step.start.kind == .tool && step.start.node != nil || step.start.isActorCall)
         if self.audience != .operators,
             step.isPython && reply == nil || isWorkersTool || quotesTools || step.start.key == "memory/knowledge"
                 || self.audience == .browser && !self.isInConversation(step)
@@ -207,7 +208,7 @@ package struct StepReader: Sendable {
             detail.notes = [self.audience.note(hiding: "Its input and output are")]
             return detail
         }
-        var input = record?.input ?? step.start.arguments
+        var input = step.start.message?.value ?? record?.input ?? step.start.arguments
         if let packed = record?.arguments {
             var isWhole = true
             input = self.pool.restore(packed) { _, _ in
@@ -238,7 +239,8 @@ package struct StepReader: Sendable {
     /// A worker's request to a model has the results of its tools and their summaries, also those of earlier runs.
     private var mayQuoteWorkersTools: Bool {
         guard self.isOfWorker else { return false }
-        return self.history.record.session != nil || self.history.steps.values.contains { $0.start.kind == .tool }
+        return self.history.record.session != nil
+            || self.history.steps.values.contains { $0.start.kind == .tool || $0.start.isActorCall }
     }
 
     /// The name may have been a worker's before, whose results the session's exchanges and summaries still have.
@@ -264,7 +266,7 @@ package struct StepReader: Sendable {
     private func isInConversation(_ step: RunHistory.Step) -> Bool {
         let key = step.start.key
         let above = key.lastIndex(of: "/").flatMap { self.history.steps[String(key[..<$0])] }
-        let isCall = [.tool, .agent].contains(step.start.kind) && above?.start.kind == .model
+        let isCall = [.tool, .agent, .actor].contains(step.start.kind) && above?.start.kind == .model
         return isCall || [.model, .question, .steer].contains(step.start.kind)
     }
 

@@ -257,6 +257,7 @@ paths:
         - {$ref: '#/components/parameters/RunStalled'}
         - {name: open, in: query, schema: {type: boolean}, description: Whether the run has yet to end.}
         - {$ref: '#/components/parameters/RunParent'}
+        - {$ref: '#/components/parameters/RunActor'}
         - {$ref: '#/components/parameters/RunNamespace'}
         - {$ref: '#/components/parameters/RunTrial'}
         - {$ref: '#/components/parameters/RunLabel'}
@@ -342,6 +343,7 @@ paths:
         - {$ref: '#/components/parameters/RunStatus'}
         - {$ref: '#/components/parameters/RunStalled'}
         - {$ref: '#/components/parameters/RunParent'}
+        - {$ref: '#/components/parameters/RunActor'}
         - {$ref: '#/components/parameters/RunNamespace'}
         - {$ref: '#/components/parameters/RunTrial'}
         - {$ref: '#/components/parameters/RunLabel'}
@@ -400,6 +402,7 @@ paths:
         - {$ref: '#/components/parameters/RunStatus'}
         - {$ref: '#/components/parameters/RunStalled'}
         - {$ref: '#/components/parameters/RunParent'}
+        - {$ref: '#/components/parameters/RunActor'}
         - {$ref: '#/components/parameters/RunNamespace'}
         - {$ref: '#/components/parameters/RunTrial'}
         - {$ref: '#/components/parameters/RunLabel'}
@@ -426,6 +429,7 @@ paths:
         - {$ref: '#/components/parameters/RunStatus'}
         - {$ref: '#/components/parameters/RunStalled'}
         - {$ref: '#/components/parameters/RunParent'}
+        - {$ref: '#/components/parameters/RunActor'}
         - {$ref: '#/components/parameters/RunNamespace'}
         - {$ref: '#/components/parameters/RunTrial'}
         - {$ref: '#/components/parameters/RunLabel'}
@@ -453,6 +457,7 @@ paths:
         - {$ref: '#/components/parameters/RunStatus'}
         - {$ref: '#/components/parameters/RunStalled'}
         - {$ref: '#/components/parameters/RunParent'}
+        - {$ref: '#/components/parameters/RunActor'}
         - {$ref: '#/components/parameters/RunNamespace'}
         - {$ref: '#/components/parameters/RunTrial'}
         - {$ref: '#/components/parameters/RunLabel'}
@@ -3539,6 +3544,7 @@ components:
     RunSession: {name: session, in: query, schema: {type: string}}
     RunStatus: {name: status, in: query, schema: {$ref: '#/components/schemas/RunStatus'}}
     RunParent: {name: parent, in: query, description: 'The id of a run, or none for top-level runs.', schema: {type: string}}
+    RunActor: {name: actor, in: query, description: The path of the actor that has started the run., schema: {type: string}}
     RunNamespace: {name: namespace, in: query, schema: {type: string}}
     RunStalled: {name: stalled, in: query, schema: {type: boolean}}
     RunTrial: {name: trial, in: query, schema: {type: boolean}, description: Whether it belongs to an evaluation or a draft.}
@@ -3743,6 +3749,7 @@ components:
          version: {type: [string, 'null']}, labels: {$ref: '#/components/schemas/Labels'}, priority: {type: integer},
          user: {type: [string, 'null']}, forked_from: {type: [string, 'null']}, retried_as: {type: string},
          continued_as: {type: string}, continued_from: {type: string}, undoing: {type: boolean}, rows: {type: integer},
+         actor: {type: string, description: 'The path of the actor that has started it, or the run that it continues or retries.'},
          joined: {type: string, description: "The run that has taken its message. It ends with that run's status and output, and has no usage."},
          ticket: {type: object, required: [title], properties: {title: {type: string}, url: {type: string}}, description: "Of a ticket's run. A listing may lack it."},
          questions_only: {type: boolean, description: The caller may read no more of the run than its questions.},
@@ -3773,7 +3780,7 @@ components:
       properties:
         {agent: {type: string}, session: {type: string}, status: {$ref: '#/components/schemas/RunStatus'}, stalled: {type: boolean},
          labels: {$ref: '#/components/schemas/Labels'}, version: {type: string}, user: {type: string}, owner: {type: string},
-         since: {type: string}, until: {type: string}, q: {type: string}, parent: {type: string}, namespace: {type: string}, dry_run: {type: boolean}}
+         since: {type: string}, until: {type: string}, q: {type: string}, parent: {type: string}, actor: {type: string}, namespace: {type: string}, dry_run: {type: boolean}}
     RetryPreview:
       type: object
       required: [repeats, repeats_if_changed, complete]

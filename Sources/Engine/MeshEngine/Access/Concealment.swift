@@ -27,7 +27,9 @@ package enum Concealment: Sendable {
         switch entry {
         case .ended(var end):
             let kind = history.steps[end.key]?.start.kind
-            guard kind != .question, self == .values || [.tool, .agent, .remoteAgent].contains(kind) else { break }
+            guard kind != .question, self == .values || [.tool, .agent, .actor, .remoteAgent].contains(kind) else {
+                break
+            }
             end.error = end.error.map(Self.withoutText)
             end.network = nil
             if self == .values {
@@ -42,6 +44,7 @@ package enum Concealment: Sendable {
         case .accepted where self == .values: return .accepted(input: RawJSON.null, variables: nil)
         case .began(var start) where self == .values:
             start.arguments = nil
+            start.message = nil
             return .began(start)
         case .finished(var end) where self == .values:
             end.output = nil

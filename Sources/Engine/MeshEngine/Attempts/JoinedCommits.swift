@@ -96,7 +96,7 @@ struct JoinedCommits {
         held?.isSent.store(true, ordering: .relaxed)
         let verdict: RunActor.Verdict = try await attempt.actors.call(
             run: attempt.id, command, entries: entries,
-            hasParent: attempt.state.withLock { $0.history.record.parent != nil },
+            hasParent: attempt.state.withLock { $0.history.record.handsOutputOn },
             holding: attempt.service.engine.commands.force()
         ).answer
         guard let held else { return verdict }

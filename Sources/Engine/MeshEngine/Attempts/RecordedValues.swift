@@ -40,7 +40,8 @@ struct RecordedValues {
         guard notes.style != .remembered else { return history }
         let steps = history.steps.values.filter { step in
             step.end?.isAbridged == true && step.start.call.flatMap { notes.calls[$0.id]?.result } == nil
-                && ([.tool, .agent, .remoteAgent, .recall, .toolListing].contains(step.start.kind) || step.reply != nil)
+                && ([.tool, .agent, .actor, .remoteAgent, .recall, .toolListing].contains(step.start.kind)
+                    || step.reply != nil)
         }
         for step in steps.sorted(by: { $0.index < $1.index }) where bytes < AgentLimits.conversationBytesMax {
             guard let end = step.end else { continue }

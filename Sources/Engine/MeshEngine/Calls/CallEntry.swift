@@ -90,7 +90,8 @@ package struct CallEntry {
             return main.accountNote.map { "Error: \($0) \(Self.unknownOutcome)" } ?? Self.unknownOutcome
         }
         if let error = end.error {
-            return "Error: \(main.start.isWait == true ? error.ofChild(with: main.accountNote) : error.warningOfEffect)"
+            let isChild = main.start.isWait == true && !main.start.isActorCall
+            return "Error: \(isChild ? error.ofChild(with: main.accountNote) : error.warningOfEffect)"
         }
         guard let task = self.remoteTask else { return main.resultText }
         return task["state"] == "completed" ? task["text"]?.text ?? "" : Self.unknownOutcome

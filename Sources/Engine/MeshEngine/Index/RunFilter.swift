@@ -12,6 +12,8 @@ public struct RunFilter: Codable, Equatable, Sendable {
     public var user: String?
     /// A run's id, or `noParent`.
     public var parent: String?
+    /// The path of the actor that has started it, in its canonical spelling.
+    public var actor: String?
     /// The parent's `RunRecord.hasChildList`.
     package var hasChildList: Bool?
     package var namespace: String?
@@ -37,7 +39,10 @@ public struct RunFilter: Codable, Equatable, Sendable {
         self.status = status
     }
 
-    var terms: [String] { IndexEntry.terms(labels: self.labels, user: self.user, namespace: self.namespace) }
+    var terms: [String] {
+        (self.actor.map { [IndexEntry.term(ofActor: $0)] } ?? [])
+            + IndexEntry.terms(labels: self.labels, user: self.user, namespace: self.namespace)
+    }
 
     /// For the old index. An open entry may have any status, since that index lags behind its runs.
     func mayMatch(_ entry: IndexEntry) -> Bool {

@@ -38,6 +38,8 @@ package struct IndexEntry: Codable, Equatable, Sendable {
         let digests = (labels ?? [:]).map { digest($0, $1) } + [user.map { digest($0) }].compactMap(\.self)
         return (digests.sorted() + (namespace.map { [digest("", $0)] } ?? [])).map { String($0.prefix(16)) }
     }
+
+    static func term(ofActor path: String) -> String { String(digest("", "", path).prefix(16)) }
 }
 
 /// Finds runs in the keys of their partitions.
@@ -190,6 +192,7 @@ extension RunRecord {
         if self.open != nil { entry.release = self.release?.whole }
         entry.isStalled = self.open?.stall.map { _ in true }
         entry.terms = self.tags.map { IndexEntry.terms(labels: $0.labels, user: $0.user, namespace: $0.namespace) }
+        if let actor = self.actor { entry.terms = (entry.terms ?? []) + [IndexEntry.term(ofActor: actor)] }
         entry.parent = self.parent?.run ?? RunFilter.noParent
         if self.open != nil { entry.above = self.parent?.above }
         if self.hasChildList == true, let parent = self.parent { entry.terms = (entry.terms ?? []) + [parent.run] }

@@ -79,6 +79,7 @@ package enum MeshFeature: String {
     case markedVariables = "lists of secret and plain variables"
     // Need protocol 13.
     case derivedKeys, continuedUndo
+    case actorSteps = "runs that call actors"
 
     /// The `MeshVersion` from which every member understands the feature.
     fileprivate var version: UInt16 {
@@ -101,7 +102,7 @@ package enum MeshFeature: String {
         case .stepTables, .overlays, .packageSources, .forgeChannels, .webhookTemplates, .ignoredFiles, .reranking,
             .expectedFiles, .contentClassifiers, .sessionRules, .changedGuidance, .otherOwners, .markedVariables:
             MeshVersion.sixthRunFormat
-        case .derivedKeys, .continuedUndo: MeshVersion.reliableActors
+        case .derivedKeys, .continuedUndo, .actorSteps: MeshVersion.reliableActors
         }
     }
 }

@@ -56,6 +56,10 @@ enum NewerFields {
         }
     }
 
+    static func hasActorTool(_ document: JSONValue) -> Bool {
+        (document["spec"]?["tools"]?.array ?? []).contains { $0["type"] == "actor" }
+    }
+
     static func hasScratch(_ document: JSONValue) -> Bool {
         self.first(of: ["tools.*.config.scratch", "tools.*.sandbox.scratch"], in: document) != nil
     }
@@ -153,6 +157,9 @@ extension MeshClient {
             definitions.contains(where: { NewerFields.hasWebhookTemplates($0.json ?? .null) })
         {
             try await self.awaitSupport(of: .webhookTemplates)
+        }
+        if !self.supports(.actorSteps), definitions.contains(where: { NewerFields.hasActorTool($0.json ?? .null) }) {
+            try await self.awaitSupport(of: .actorSteps)
         }
         if !self.supports(.forgeChannels), definitions.contains(where: \.hasForgeChannel) {
             try await self.awaitSupport(of: .forgeChannels)

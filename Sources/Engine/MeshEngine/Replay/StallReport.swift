@@ -103,6 +103,7 @@ struct StallReport {
 
 extension RunHistory {
     func recordedInput(of step: Step) -> JSONValue? {
+        if let message = step.start.message { return message.value }
         let record = step.end?.decodedRecord
         guard record?.input == nil, let packed = record?.arguments ?? record?.request else { return record?.input }
         let pool = RequestPool(self.steps.values.lazy.compactMap { $0.end?.decodedRecord })

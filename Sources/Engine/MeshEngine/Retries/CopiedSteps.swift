@@ -46,7 +46,7 @@ struct CopiedSteps: Sendable {
 extension RunHistory.Step {
     var hasEffect: Bool {
         self.end != nil && self.end?.error == nil
-            && ([.step, .tool, .agent].contains(self.start.kind) || self.start.isSwiftStep)
+            && ([.step, .tool, .agent, .actor].contains(self.start.kind) || self.start.isSwiftStep)
     }
 }
 

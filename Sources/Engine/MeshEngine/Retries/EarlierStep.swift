@@ -83,7 +83,7 @@ extension EarlierStep {
         step.noteEffects(in: &self.start)
         self.start.ranOn = step.last.node
         self.question = self.start.kind == .question ? run.question(at: self.start.key) : nil
-        self.input = step.last.end?.decodedRecord?.input.map(Self.shown)
+        self.input = (step.last.end?.decodedRecord?.input ?? step.start.message?.value).map(Self.shown)
         self.position = step.last.position
         self.set(.effect, step.hasEffect)
         self.set(.once, step.isOnce)

@@ -222,6 +222,7 @@ package struct Retries: CallerService {
         }
         if record.hasLentWorkspace, self.engine.mesh.supports(.lentWorkspaces) { lineage.hasLentWorkspace = true }
         request.parent = copy.parent
+        request.actor = record.actor
         request.lineage = lineage
         request.attachments = try await JournalCopy(of: history, to: copy.id, takesOver: false, through: self.actors)
             .files(record.attachments)

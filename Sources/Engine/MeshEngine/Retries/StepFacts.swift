@@ -60,7 +60,7 @@ extension StepStart {
 
     /// It runs a user's code or reaches another system. A Swift step has its name as its kind.
     var mayTakeEffect: Bool {
-        [.tool, .agent, .remoteAgent, .divert].contains(self.kind)
+        [.tool, .agent, .actor, .remoteAgent, .divert].contains(self.kind)
             || self.work != nil && !self.isBookkeeping && !self.draws && self.kind != .graph
     }
 

@@ -74,6 +74,8 @@ extension ActorClient {
     ///
     /// A repeat keeps the permit only if this node leads the partition, and so is slow itself. Otherwise a partition
     /// without a leader could take every permit.
+    ///
+    /// - Parameter hasParent: a parent or an actor gets the run's output.
     package func call<Answer: Decodable>(
         run id: String, _ command: RunActor.Command, entries: [[UInt8]] = [], hasParent: Bool = false,
         holding permit: Permits.Permit? = nil

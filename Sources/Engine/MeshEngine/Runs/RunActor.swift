@@ -88,6 +88,10 @@ package struct RunActor: CommandActor {
         case indexed(slot: Int)
         /// `isKnown` says that the child has handed this end to the attempt directly.
         case waitEnded(StepEnd, isKnown: Bool? = nil)
+        /// Ends the step of an actor's call, whose reply had to be stored as a blob first.
+        case actorAnswered(ActorMessage.Ticket, StepEnd)
+        /// To a retry that takes over from an open run.
+        case adopt(RunCallbacks)
         /// Whether the child of this step waits for a provider.
         case throttled(step: String, Bool)
         case asked(Question)
@@ -119,6 +123,7 @@ package struct RunActor: CommandActor {
         case sleep(milliseconds: UInt64)
         case question(prompt: String, schema: JSONValue, timeout: UInt64?, approvers: Approvers? = nil)
         case signal(name: String, timeout: UInt64?)
+        indirect case actor(ActorMessage)
     }
 
     package enum Release: String, Codable, Sendable {
@@ -199,12 +204,25 @@ package struct RunActor: CommandActor {
         case .admitted(let gate, _, _), .leftOut(let gate, _): turn.leave(Gate(path: gate, capacity: 1))
         case .indexed(let slot): turn.updateIndex(slot, nil)
         case .signal: turn.reply(SignalReceipt.noRun)
+        case .actorAnswered(_, let end): turn.release(end.blob)
+        case .adopt(let callbacks):
+            callbacks.send(.failure(AgentError(.canceled, "the retry of the run did not begin")), in: &turn)
         case .handOver(let retry, _):
             turn.tell(SystemPath.run(retry), Command.takeOver)
             turn.reply(true)
         case .webhooks: turn.reply([RunWebhook]())
         default: turn.reply(false)
         }
+    }
+
+    /// A run that has ended, or is gone, ignores the outcome.
+    func heard(_ outcome: Outcome, for call: [UInt8], in turn: inout ActorTurn) throws(MeshError) {
+        guard let ticket = try? JSON.decode(ActorMessage.Ticket.self, from: call) else { return }
+        let recent = self.engine.recentRecords.take(of: turn.runID, storedAs: turn.state[Self.recordKey])
+        guard let record = try recent == nil ? turn.load(Self.recordKey, as: RunRecord.self) : recent else { return }
+        var run = RunMachine(record, turn, self.engine)
+        run.receive(outcome, for: ticket)
+        turn = run.commit()
     }
 
     func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError) {

@@ -230,6 +230,7 @@ public struct RunHistory: Sendable {
         view.priority = tags?.priority ?? 0
         view.user = tags?.user
         view.ticket = self.ticket
+        view.actor = self.record.actor
         view.deploy = self.record.release.map { $0.project + "@" + $0.version }
         view.version = (open?.stall == nil ? open?.claim?.code ?? self.record.code : self.record.code)?.name
         view.stalled = open == nil ? nil : self.record.stall?.withoutValues

@@ -230,6 +230,7 @@ extension RunMachine {
             let end = RunActor.Command.waitEnded(StepEnd(key: step.key, error: error))
             self.turn.setTimer(Self.timer(ofSleep: step.key), after: timeout, end)
         case .signal(let name, let timeout): self.addReceiver(step.key, of: name, timeout: timeout)
+        case .actor(let message): self.send(message, at: step.key)
         case .retriedChild(let child):
             guard [child.old, child.new].allSatisfy(SystemPath.isSegment) else { return .stale }
             self.turn.tell(
@@ -252,13 +253,15 @@ extension RunMachine {
         }
         if wait != nil {
             step.markWait()
-            self.record.open?.waits.byKey[step.key] = step.child.map(RunRecord.Wait.child) ?? .timer
+            self.record.open?.waits.byKey[step.key] =
+                step.child.map(RunRecord.Wait.child) ?? (step.kind == .actor ? .actor : .timer)
             self.noteWait(step)
         }
         self.append(.began(step))
         self.noteProgress(step)
         if let question { self.asked(question) }
         if case .signal = wait { self.deliverSignals() }
+        if case .actor(let message) = wait, !message.waits { self.endWait(StepEnd(key: step.key)) }
         return self.accepted
     }
 
@@ -336,7 +339,8 @@ extension RunMachine {
         }
         if wait.child != nil { self.record.summary?.countChild(endingWith: step.error, hasRun: true) }
         step = self.recordEnd(of: step)
-        self.reportWait(step)
+        self.reportWait(step, isOfActor: wait == .actor)
+        if wait == .actor { self.turn.cancelTimer(Self.timer(ofSleep: step.key)) }
         let isOnlyChange = self.record.open?.questions == nil && self.record.open?.stop == nil
         if self.record.open?.questions != nil {
             if step.token != nil { self.turn.cancelTimer(Self.timer(ofSleep: step.key)) }
@@ -345,11 +349,12 @@ extension RunMachine {
         self.wake(with: isOnlyChange ? step : nil)
     }
 
-    /// A sleep or a question ends at once. A child's step ends when the child has, so that its usage is counted.
+    /// A child's step ends when the child has, so that its usage is counted. Any other wait ends at once, and a message
+    /// to an actor is not taken back.
     mutating func cancelWait(_ key: String) {
         guard let wait = self.record.open?.waits.byKey[key] else { return }
         if let child = wait.child { return self.cancelChild(child) }
-        self.turn.cancelTimer(Self.timer(ofSleep: key))
+        if wait == .timer { self.turn.cancelTimer(Self.timer(ofSleep: key)) }
         self.endWait(StepEnd(key: key, error: .canceled))
     }
 

@@ -47,6 +47,7 @@ extension RunMachine {
                 self.cancelChild(child)
             } else {
                 self.turn.cancelTimer(Self.timer(ofSleep: key))
+                if wait == .actor { self.reportWait(StepEnd(key: key, error: .canceled), isOfActor: true) }
             }
         }
         self.dropProviderWaits { _ in true }
@@ -101,6 +102,7 @@ extension RunMachine {
         if let questions = open.questions { self.tellParent(.settled(questions: questions)) }
         if self.record.lineage?.next == nil {
             self.tellParent(of: end, costs: open.costs, effects: effects, claim: claim)
+            self.callBack(with: end)
             self.tellOrigin(isOpen: false)
             self.noteUnreceivedSignals()
         }

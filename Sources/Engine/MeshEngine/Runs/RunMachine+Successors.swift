@@ -100,6 +100,10 @@ extension RunMachine {
             return self.turn.reply(false)
         }
         self.setNext(retry)
+        // A run that has ended has called back already, and has none.
+        if let callbacks = self.takeCallbacks() {
+            self.turn.tell(SystemPath.run(retry), RunActor.Command.adopt(callbacks))
+        }
         if let open = self.record.open, open.gates.admitted > 0, let session = open.gates.all.first, session.isSession,
             let path = session.actor
         {
@@ -161,6 +165,8 @@ extension RunMachine {
         }
         if self.record.parent != nil { request.undo = request.undo ?? self.record.undo }
         request.parent = self.record.parent
+        request.actor = self.record.actor
+        request.callbacks = self.takeCallbacks()
         request.watchers = open.watchers
         request.keyMarker = self.record.keyMarker
         request.budget = open.costs.budget

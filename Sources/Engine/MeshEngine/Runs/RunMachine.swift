@@ -68,6 +68,7 @@ package struct RunMachine {
         record.digitsDigest = request.digitsDigest
         record.attachments = request.attachments
         record.tags = request.tags
+        record.actor = request.actor
         record.code = request.code
         record.release = request.definition.release
         record.lineage = request.lineage
@@ -89,6 +90,7 @@ package struct RunMachine {
         var run = RunMachine(record, turn, engine, isNew: true)
         run.isForeseen = isForeseen
         if !isForeseen { run.turn.store(request.definition, as: RunActor.definitionKey) }
+        if let callbacks = request.callbacks { run.turn.store(callbacks, as: RunCallbacks.key) }
         run.turn.own(request.attachments?.blob)
         for webhook in request.webhooks ?? [] { try run.changeWebhooks(put: webhook, remove: nil) }
         run.append(.accepted(input: request.input, variables: request.variables, blob: request.large?.blob))
@@ -206,6 +208,9 @@ package struct RunMachine {
         case .waitEnded(let step, let isKnown):
             self.endWait(step)
             self.turn.answer.isDeferrable = isKnown == true && self.record.open?.claim != nil
+        case .actorAnswered(let ticket, let end):
+            if self.awaits(ticket) { self.endWait(end) } else { self.turn.release(end.blob) }
+        case .adopt(let callbacks): self.turn.store(callbacks, as: RunCallbacks.key)
         case .answer(let step, let audit):
             if let audit, self.record.open?.waits.byKey[step.key] != nil {
                 self.turn.tell(AuditActor.path, AuditActor.Command.settle(id: step.token ?? step.key, [audit]))

@@ -6,22 +6,24 @@ package import MeshWorkspaces
 
 /// A run actor's state apart from its journal. This is a stored format, like `JournalEntry`.
 package struct RunRecord: Boxable, Codable, Sendable {
-    /// What ends a step that outlives its attempt. It is stored as the child's id, or as an empty text.
+    /// What ends a step that outlives its attempt. It is stored as the child's id, an empty text or a slash.
     package enum Wait: Codable, Equatable, Sendable {
         case child(String)
         /// A sleep, a question or a signal.
         case timer
+        /// The outcome of a message. It needs `MeshFeature.actorSteps`.
+        case actor
 
         package var child: String? { if case .child(let id) = self { id } else { nil } }
 
         package init(from decoder: any Decoder) throws {
             let id = try decoder.singleValueContainer().decode(String.self)
-            self = id.isEmpty ? .timer : .child(id)
+            self = id.isEmpty ? .timer : id == "/" ? .actor : .child(id)
         }
 
         package func encode(to encoder: any Encoder) throws {
             var container = encoder.singleValueContainer()
-            try container.encode(self.child ?? "")
+            try container.encode(self == .actor ? "/" : self.child ?? "")
         }
     }
 
@@ -75,6 +77,8 @@ package struct RunRecord: Boxable, Codable, Sendable {
     package var agent: String
     package var session: String?
     @Boxed package var parent: RunParent? = nil
+    /// The path of the actor whose turn has started it, or has started the run that it continues or retries.
+    package var actor: String?
     var fingerprint: String
     var digitsDigest: String?
     package var created: UInt64
@@ -143,7 +147,7 @@ package struct RunRecord: Boxable, Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
-        case hasChildList, reported, joined, workspace, summary
+        case hasChildList, reported, joined, workspace, summary, actor
         case open, owner, tokensPerDay, keyMarker, attachments, digitsDigest, tags, isDetached, code, copiedCode
         case lineage, undo, budget, timeout, changed, history, isAside, warnings, unreceived, inheritsCode, release
     }

@@ -31,6 +31,9 @@ package struct RunRequest: Codable, Sendable {
     var delay: UInt64?
     var retention: UInt64
     @Boxed package var parent: RunParent? = nil
+    /// See `RunRecord`.
+    var actor: String?
+    @Boxed var callbacks: RunCallbacks? = nil
     @Boxed package var budget: Budget? = nil
     /// The `Caller.id` that started the run or its root, and that caller's budget at the time.
     package var owner: String?
@@ -73,7 +76,7 @@ package struct RunRequest: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, input, variables, definition, gates, timeout, retention, parent, budget, owner
-        case ownTimeout, delay, hasChildList, webhooks, workspace, begun
+        case ownTimeout, delay, hasChildList, webhooks, workspace, begun, actor, callbacks
         case tokensPerDay, watchers, large, traceparent, keyMarker, claim, created, isDetached, inputDigest
         case attachments, digitsDigest, tags, code, waitsForVersion, lineage, undo, fork, usage, spent, inheritsCode
     }

@@ -37,6 +37,9 @@ public struct RunStart: Sendable {
     /// For the models of this run, but not of its children. Only this node's memory has it.
     public var providerKey: ProviderKey?
     public var budget: Budget?
+    /// See `RunRecord.actor`.
+    var actor: String?
+    @Boxed var callbacks: RunCallbacks? = nil
     /// See `RunTags.payer`.
     package var payer: Payer?
     /// See `RunTags.starter`.

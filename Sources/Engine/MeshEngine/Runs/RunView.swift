@@ -35,6 +35,8 @@ public struct RunView: Boxable, Codable, Sendable {
     public var unpriced: Bool?
     public var attempts: Int
     @Nullable public var parent: String?
+    /// Only of a run that an actor has started: its path.
+    public var actor: String?
     /// The first of `questions`.
     @Nullable public var question: Question?
     /// Those that are open, with those of its descendants.
@@ -100,7 +102,7 @@ public struct RunView: Boxable, Codable, Sendable {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
         case questions, owner, truncated, sources, files, version, labels, priority, user, stalled, undoing, rows
         case warnings, unpriced, discards, latest, progress, children, withheld, joined, page, deploy
-        case ticket
+        case ticket, actor
         case questionsOnly = "questions_only"
         case waitingBehind = "waiting_behind"
         case unreceivedSignals = "unreceived_signals"

@@ -19,7 +19,7 @@ extension StepStart {
         case .node(let once): once ? true : nil
         case .worker(let work): work.isOnce ? true : nil
         case .child(let child): child.isOnce ? true : nil
-        case .wait: nil
+        case .wait: self.kind == .actor ? true : nil
         }
     }
 
@@ -32,7 +32,7 @@ extension StepStart: Codable {
     private enum CodingKeys: String, CodingKey {
         case key, kind, name, digest, arguments, child, isHidden, isWait, node, values, of, undo, isBeside, copy, at
         case once, isUnrecorded, guardrails, ranOn, isOrdered, purpose, slot, earlierChild, item, turn, isInner, call
-        case facts
+        case facts, message
     }
 
     package init(from decoder: any Decoder) throws {
@@ -55,6 +55,7 @@ extension StepStart: Codable {
         self.facts = try optional(.facts)
         self.isUnrecorded = try optional(.isUnrecorded)
         self.guardrails = try optional(.guardrails)
+        self.message = try optional(.message)
     }
 
     private static func action(ofKind kind: StepKind, in fields: KeyedDecodingContainer<CodingKeys>) throws -> Action {
@@ -116,5 +117,6 @@ extension StepStart: Codable {
         try put(.isInner, self.isInner)
         try put(.call, self.call)
         try put(.facts, self.facts)
+        try put(.message, self.message)
     }
 }

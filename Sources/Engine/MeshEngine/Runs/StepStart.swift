@@ -9,7 +9,7 @@ package struct StepStart: Boxable, Sendable {
         case node(once: Bool)
         indirect case worker(Work)
         indirect case child(Child)
-        /// A sleep, a question or a signal, which the run actor ends.
+        /// A sleep, a question, a signal or the call of an actor, which the run actor ends.
         case wait
     }
 
@@ -102,6 +102,8 @@ package struct StepStart: Boxable, Sendable {
 
     /// The arguments of a `client` tool.
     package var arguments: JSONValue?
+    /// The `ActorCall.input` of an actor's call, whose end no attempt records.
+    package var message: RawJSON?
     /// Its agent has turned recording off.
     package var isUnrecorded: Bool?
     /// The agent's `spec.guardrails`, in the first steps only. They apply to what all steps show.
@@ -134,6 +136,9 @@ package struct StepStart: Boxable, Sendable {
 
     /// Names the step's effect in all tries and retries.
     package var effect: String { self.slot ?? self.of ?? self.key }
+
+    /// A Swift step has its name as its kind, which may be the same.
+    package var isActorCall: Bool { self.kind == .actor && self.work == nil }
 
     /// No worker's function asks for it.
     var isNodes: Bool { self.isInner == true || self.kind.isBesideModel }

@@ -71,6 +71,10 @@ struct WaitingText {
                 let others = open.unreceived.map { " (it has signals for \($0.joined(separator: ", ")))" } ?? ""
                 return "the signal \(step.start.name ?? "")\(others)"
             }
+            if step.start.isActorCall {
+                let path = step.start.message?.value["path"]?.string
+                return "the reply of \(path ?? "an actor") to \(step.start.name ?? step.start.key)"
+            }
             if let child = step.start.child { return "run \(child) of \(step.start.name ?? "")" }
             let name = step.start.name.map { " (\($0))" } ?? ""
             return "step \(step.start.key)\(name)"

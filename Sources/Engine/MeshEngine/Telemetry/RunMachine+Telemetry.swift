@@ -59,7 +59,7 @@ extension RunMachine {
         self.report(.span(span))
     }
 
-    /// A sleep or a question has begun. A child has a span of its own.
+    /// A wait has begun. A child has a span of its own.
     mutating func noteWait(_ step: StepStart) {
         guard step.child == nil, let trace = self.record.trace, trace.isSampled, trace.span != nil else { return }
         var starts = self.record.open?.waits.starts ?? [:]
@@ -68,12 +68,12 @@ extension RunMachine {
     }
 
     /// Before the question is settled.
-    mutating func reportWait(_ step: StepEnd) {
+    mutating func reportWait(_ step: StepEnd, isOfActor: Bool = false) {
         guard let start = self.record.open?.waits.starts?.removeValue(forKey: step.key) else { return }
         let run = self.turn.runID
         let now = self.turn.now
         let isQuestion = self.record.open?.questions?.contains(Self.question(at: step.key, of: run)) == true
-        let kind = isQuestion ? "question" : "sleep"
+        let kind = isQuestion ? "question" : isOfActor ? "actor" : "sleep"
         guard var span = Span(run: run, self.record, step: step.key, name: kind, start: start, end: now) else { return }
         span.set("meshnode.step.kind", kind)
         span.set(ofStep: step.error, withContent: false)

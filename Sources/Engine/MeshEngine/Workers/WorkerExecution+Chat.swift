@@ -66,11 +66,13 @@ extension WorkerExecution {
         let tools = Result { try permissions.tools(of: frame.agent, all: true) }
         if case .success(let source) = tools { self.chats.withLock { $0.fileSource = source } }
         let value: JSONValue
-        // A replay does not need the agent. A child and a remote agent have further steps to replay.
+        // A replay does not need the agent. A child and a remote agent have further steps to replay, and the step of
+        // an actor has its reply instead of the tool's text.
         var known = self.attempt.state.withLock { $0.history.steps[key] }
         if let end = known?.end, known?.start.kind != .agent { known?.end = try await self.attempt.values.whole(end) }
         if let known, let end = known.end,
-            known.start.copy ?? .exact == .exact, known.start.kind != .agent, known.start.facts?.isProvisional != true,
+            known.start.copy ?? .exact == .exact, known.start.kind != .agent, !known.start.isActorCall,
+            known.start.facts?.isProvisional != true,
             frame.call == nil || end.result?.value.object == nil
         {
             self.attempt.state.withLock { $0.changeRetry { $0.path.reach(key, withInner: true) } }

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshRuns
 internal import MeshStore
+internal import MeshWorkers
 internal import Synchronization
 
 // The frames for which the worker executes nothing itself.
@@ -17,6 +18,9 @@ extension WorkerExecution {
                     timeout: frame.timeout.map(Duration.milliseconds), budget: frame.budget, key: key)
             }
             return result(try await frame.stream == true ? self.streaming(call, key: key) : call())
+        case .actor(let frame):
+            let isLimited = self.channel.features.contains(WorkerKey.limitedFeature)
+            return result(try await ActorStep(frame, at: key, of: self.attempt, isOfLimitedWorker: isLimited).reply())
         case .chat(let frame): return try await self.chat(frame, key: key)
         case .mcp(let frame): return result(try await self.useTools(frame, key: key))
         case .sleep(let milliseconds):
@@ -138,6 +142,7 @@ extension WorkerFrame.Request {
     var serves: CallLink? {
         switch self {
         case .call(let frame): frame.serves
+        case .actor(let frame): frame.serves
         case .mcp(let frame): frame.serves
         case .ask(let frame): frame.serves
         case .chat, .sleep, .search, .receive, .file, .patch, .peek, .history: nil
@@ -146,7 +151,7 @@ extension WorkerFrame.Request {
 
     var isStep: Bool {
         switch self {
-        case .call, .chat, .mcp, .sleep, .ask, .search, .receive: true
+        case .call, .actor, .chat, .mcp, .sleep, .ask, .search, .receive: true
         case .file, .patch, .peek, .history: false
         }
     }

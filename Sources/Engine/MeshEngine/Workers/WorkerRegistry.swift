@@ -166,8 +166,7 @@ public struct WorkerRegistry: Sendable {
                 group.addTask { for await keys in keys { return await self.untilTaken(keys, from: namespace) } }
             }
             group.addTask {
-                await self.hub.serve(socket, isRestricted: !caller.isMeshAdmin, namespace: caller.namespace) {
-                    hello in
+                await self.hub.serve(socket, isRestricted: !caller.isMeshAdmin, key: caller.workerKey) { hello in
                     try Self.check(hello, against: caller)
                     let (contracts, keys) = try await AuditLog.$caller.withValue(caller) {
                         try await self.register(hello, as: caller)

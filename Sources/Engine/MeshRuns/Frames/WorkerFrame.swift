@@ -133,6 +133,7 @@ package enum WorkerFrame: Sendable {
     /// What the node does for the worker, and answers with a result.
     package enum Request: Sendable {
         case call(Call)
+        case actor(ActorCall)
         case chat(Chat)
         case mcp(MCP)
         case sleep(milliseconds: UInt64)
@@ -221,7 +222,7 @@ package enum WorkerFrame: Sendable {
 
     package enum Kind: String, Codable, Sendable {
         case step, end, chunk, progress, reset, call, sleep, ask, peek, history, cancel, finish, stopped, drain, note
-        case receive, patch, skip, stall, file, chat, mcp, warn, described, search
+        case receive, patch, skip, stall, file, chat, mcp, warn, described, search, actor
         case readID = "read_id"
         case busy
     }
@@ -254,6 +255,7 @@ extension WorkerFrame: Codable {
         case .progress: self = try .output(key: key(), .progress(data()))
         case .reset: self = try .output(key: key(), .reset)
         case .call: self = try .request(key: key(), .call(Call(from: decoder)))
+        case .actor: self = try .request(key: key(), .actor(ActorCall(from: decoder)))
         case .chat: self = try .request(key: key(), .chat(Chat(from: decoder)))
         case .mcp: self = try .request(key: key(), .mcp(MCP(from: decoder)))
         case .sleep: self = try .request(key: key(), .sleep(milliseconds: fields.decode(UInt64.self, forKey: .ms)))
@@ -300,6 +302,7 @@ extension WorkerFrame: Codable {
             try fields.encode(data, forKey: .data)
         case .output(let key, .reset): try write(.reset, key)
         case .request(let key, .call(let call)): try write(.call, key, call)
+        case .request(let key, .actor(let call)): try write(.actor, key, call)
         case .request(let key, .chat(let chat)): try write(.chat, key, chat)
         case .request(let key, .mcp(let frame)): try write(.mcp, key, frame)
         case .request(let key, .sleep(let milliseconds)):

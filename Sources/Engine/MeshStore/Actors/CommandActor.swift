@@ -21,10 +21,13 @@ package protocol CommandActor: InlineActor {
     func demand(of command: Command) -> MessageDemand
     /// A message that this actor sent was answered, or was given up.
     func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError)
+    /// A message that this actor sent with `Callbacks` has ended. `call` is the callback for that outcome.
+    func heard(_ outcome: Outcome, for call: [UInt8], in turn: inout ActorTurn) throws(MeshError)
 }
 
 extension CommandActor {
     package func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError) {}
+    package func heard(_ outcome: Outcome, for call: [UInt8], in turn: inout ActorTurn) throws(MeshError) {}
 
     package var readBytesMax: Int { 64 << 10 }
 
@@ -46,7 +49,9 @@ extension CommandActor {
     ) throws(MeshError) -> TurnAnswer {
         var turn = ActorTurn(path: path, now: wall, state: state)
         turn.isTimer = envelope.kind == .timer
-        if envelope.kind == .reply || envelope.kind == .failure {
+        if let callback = envelope.callback {
+            try self.heard(callback.outcome, for: callback.call, in: &turn)
+        } else if envelope.kind == .reply || envelope.kind == .failure {
             turn.entries = [envelope.message.body]
             try self.answered(envelope.reference, in: &turn)
         } else {

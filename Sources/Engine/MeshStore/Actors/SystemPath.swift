@@ -8,7 +8,7 @@ package enum SystemPath: String {
     case indexPage = "index-page"
     case usage, audit, provider
     case blob, range, feed, files, snapshots
-    case bases
+    case bases, starter, relay
 
     /// The segments are ids, numbers, agent names or encoded session names, all checked where they entered.
     package func callAsFunction(_ segments: String...) -> ActorPath {

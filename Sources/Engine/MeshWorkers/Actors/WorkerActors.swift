@@ -69,7 +69,8 @@ private final class WorkerActivation: ActorHandler {
             let route = first.take() ?? hub.route(wanted, versions: versions, from: nil)
             let link = ActorLink(route) { [ended] in ended.finish() }
             let isOpen = await link.open(self.path, versions: versions, in: hub) { waited in
-                .now < deadline && hub.rosterChanges.version == roster && (route.instance == nil || waited < .seconds(1))
+                .now < deadline && hub.rosterChanges.version == roster
+                    && (route.instance == nil || waited < .seconds(1))
             }
             if isOpen {
                 self.state.withLock { $0 = State(link: link, chosen: (.now, roster)) }
@@ -213,7 +214,7 @@ private final class WorkerActivation: ActorHandler {
         }
         guard let starts = answer.starts else { return turn }
         guard self.hub.knowsActorMethods else { throw refusal("a turn can start a run once all members are upgraded") }
-        let origin = TurnStarts.Origin(spec: self.spec, message: message, isRestricted: answer.isRestricted)
+        let origin = TurnStarts.Origin(message: message, key: answer.key)
         turn.sendings += try TurnStarts.sendings(starts, of: origin, at: self.path)
         return turn
     }

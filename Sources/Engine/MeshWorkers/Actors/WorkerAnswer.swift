@@ -11,6 +11,8 @@ struct WorkerAnswer {
     let changes: [(key: String, value: [UInt8]?)]
     /// The worker may send no message to a path below `/meshnode/`.
     let isRestricted: Bool
+    /// The worker's, if the answer starts runs.
+    let key: WorkerKey?
 
     init(_ frame: [UInt8], to id: MessageID, retry: RetryPolicy? = nil) throws(TurnFailure) {
         guard let members = jsonMembers(of: frame) else { throw .answerIsNotJSON }
@@ -26,6 +28,8 @@ struct WorkerAnswer {
         }
         self.changes = try Self.deletions(member("delete")) + Self.values(member("set"))
         self.isRestricted = members["restricted"] != nil
+        let key = self.starts == nil ? nil : member("caller")
+        self.key = key.flatMap { try? JSON.decode(WorkerKey.self, from: $0) }
     }
 
     private static func deletions(_ list: [UInt8]?) throws(TurnFailure) -> [(key: String, value: [UInt8]?)] {

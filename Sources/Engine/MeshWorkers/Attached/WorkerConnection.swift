@@ -43,16 +43,19 @@ final class WorkerConnection: Sendable {
     let outgoing = MessageQueue(bytesMax: 8 << 20)
     private let hub: WorkerHub
     private let socket: any WorkerSocket
-    private let isRestricted: Bool
-    private let namespace: String?
+    private let key: WorkerKey?
+    /// The members that each frame of an actor gets. A worker cannot forge them, since a repeated name is refused.
+    private let stamp: [UInt8]
     private let number: Int
     private let state = Mutex(State())
     private let closing = MessageQueue()
     private let greeting = AsyncStream.makeStream(of: WorkerHello.self)
 
-    init(hub: WorkerHub, socket: any WorkerSocket, isRestricted: Bool, namespace: String? = nil) {
-        self.isRestricted = isRestricted
-        self.namespace = namespace
+    init(hub: WorkerHub, socket: any WorkerSocket, isRestricted: Bool, key: WorkerKey? = nil) {
+        self.key = key
+        var stamp = isRestricted ? Array(#""restricted":true,"#.utf8) : []
+        if let key { stamp += Array(#""caller":"#.utf8) + JSON.encode(key) + [UInt8(ascii: ",")] }
+        self.stamp = stamp
         self.hub = hub
         self.socket = socket
         self.number = hub.nextNumber()
@@ -273,8 +276,8 @@ final class WorkerConnection: Sendable {
             guard let slot = self.state.withLock({ $0.slots[id] }) else { return }
             var frame = frame
             // The activation may be on another node, so the frame itself says how far its sender is trusted.
-            if self.isRestricted, slot.target.isActor, let brace = frame.firstIndex(of: UInt8(ascii: "{")) {
-                frame.insert(contentsOf: #""restricted":true,"#.utf8, at: brace + 1)
+            if !self.stamp.isEmpty, slot.target.isActor, let brace = frame.firstIndex(of: UInt8(ascii: "{")) {
+                frame.insert(contentsOf: self.stamp, at: brace + 1)
             }
             if type == "answer" { slot.noteAnswer() }
             let isLast = type == "finish" || type == "stopped"
@@ -307,7 +310,8 @@ final class WorkerConnection: Sendable {
         }
         self.state.withLock { $0.hasDiagnostics = hello.features?.contains("diagnostics") == true }
         let further = (hello.features ?? []).filter { !["order", "diagnostics"].contains($0) && $0.utf8.count <= 32 }
-        self.state.withLock { $0.features = Array(further.prefix(16)) }
+        let limits = self.key?.isLimited == true ? [WorkerKey.limitedFeature] : []
+        self.state.withLock { $0.features = further.prefix(16) + limits }
         // A new mesh learns its version within moments, and the welcome depends on it.
         if self.features.contains(Self.actorMethods) { try? await self.hub.mesh.requireExtensions() }
         var welcome = self.welcome()
@@ -333,7 +337,7 @@ final class WorkerConnection: Sendable {
         view.release = hello.release
         view.replica = hello.replica.map { String($0.prefix(20)) }
         view.retired = self.hub.isRetired(hello) ? true : nil
-        view.namespace = self.namespace
+        view.namespace = self.key?.namespace
         view.ordered = isOrdered ? true : nil
         view.features = self.features.isEmpty ? nil : self.features
         view.diagnostics = self.hasDiagnostics ? true : nil

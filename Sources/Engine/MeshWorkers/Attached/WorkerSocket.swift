@@ -64,13 +64,13 @@ extension WorkerHub {
     ///
     /// - Parameters:
     ///   - isRestricted: the worker's actors may send no message to a path below `/meshnode/`.
-    ///   - namespace: that of the worker's key.
+    ///   - key: nil for the admin token.
     ///   - register: checks and stores the contracts.
     public func serve(
-        _ socket: any WorkerSocket, isRestricted: Bool = false, namespace: String? = nil,
+        _ socket: any WorkerSocket, isRestricted: Bool = false, key: WorkerKey? = nil,
         register: @escaping @Sendable (WorkerHello) async throws -> Void
     ) async {
-        await WorkerConnection(hub: self, socket: socket, isRestricted: isRestricted, namespace: namespace).run(
+        await WorkerConnection(hub: self, socket: socket, isRestricted: isRestricted, key: key).run(
             .attach(register))
     }
 

@@ -17,7 +17,7 @@ const TAIL_ROWS = 16;
 const [CODE_LINES, RESULT_LINES, OPEN_CALLS] = [8, 3, 4];
 
 const isLandmark = ({ step }) => step.kind === "cut" || step.kind === "steer";
-export const isCall = ({ kind }) => ["tool", "agent", "a2a", "recall"].includes(kind);
+export const isCall = ({ kind }) => ["tool", "agent", "actor", "a2a", "recall"].includes(kind);
 const isEdit = (input) => [input?.path, input?.old_string, input?.new_string].every((part) => typeof part === "string");
 export const oneLine = (text) => format.clip(text.slice(0, 1000).replace(/\s+/g, " "), 160);
 export const dot = (status) => h("span.dot", { class: tone(status), role: "img", "aria-label": stateName(status) });

@@ -1,3 +1,4 @@
+internal import MeshRuns
 internal import Synchronization
 
 /// The idempotency keys for the requests that one execution of a step or a turn sends without one.
@@ -64,7 +65,6 @@ final class DerivedKeys: Sendable {
     }
 
     private static func digest(_ parts: [[UInt8]]) -> String {
-        let words = SHA256.hash(parts.flatMap { Array("\($0.count):".utf8) + $0 })
-        return words.prefix(4).map { String(UInt64($0) | 1 << 32, radix: 16).dropFirst() }.joined()
+        SHA256.digest(of: parts)
     }
 }

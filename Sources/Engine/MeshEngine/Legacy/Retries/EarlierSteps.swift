@@ -14,7 +14,7 @@ package struct EarlierSteps: Codable, Sendable {
 
         /// Nil for a step that is known only by its key, such as one that a library takes.
         init?(_ start: StepStart) {
-            guard [.step, .agent].contains(start.kind) && start.digest != nil || start.isSwiftStep,
+            guard [.step, .agent, .actor].contains(start.kind) && start.digest != nil || start.isSwiftStep,
                 StepKey.isPlain(StepKey.branch(of: start.key))
             else { return nil }
             self.slot = start.effect

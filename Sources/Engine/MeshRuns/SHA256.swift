@@ -1,11 +1,17 @@
-/// SHA-256 (FIPS 180-4). This library links no cryptography that it could call for it.
-enum SHA256 {
+/// SHA-256 (FIPS 180-4). The library links no cryptography that it could call for it.
+package enum SHA256 {
     private static let primes = (2...311).filter { number in !(2..<number).contains { number.isMultiple(of: $0) } }
     private static let initial = Self.primes.prefix(8).map { Self.fraction(ofRoot: 2, of: $0) }
     private static let constants = Self.primes.map { Self.fraction(ofRoot: 3, of: $0) }
 
+    /// The `hash` of docs/reference/worker-protocol.md, which every SDK computes alike.
+    package static func digest(of parts: [[UInt8]]) -> String {
+        let words = Self.hash(parts.flatMap { Array("\($0.count):".utf8) + $0 })
+        return words.prefix(4).map { String(UInt64($0) | 1 << 32, radix: 16).dropFirst() }.joined()
+    }
+
     /// The eight words of the hash.
-    static func hash(_ message: [UInt8]) -> [UInt32] {
+    package static func hash(_ message: [UInt8]) -> [UInt32] {
         var bytes = message + [0x80] + [UInt8](repeating: 0, count: (119 - message.count % 64) % 64)
         bytes += (0..<8).reversed().map { UInt8(truncatingIfNeeded: (message.count * 8) >> ($0 * 8)) }
         var state = Self.initial

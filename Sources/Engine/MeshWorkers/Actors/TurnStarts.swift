@@ -1,0 +1,87 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshMailboxes
+
+/// The runs that an actor's turn starts.
+enum TurnStarts {
+    struct Origin {
+        var message: MessageID
+        /// Nil for the admin token.
+        var key: WorkerKey?
+    }
+
+    private static let countMax = 256
+    /// So many starters serve all actors.
+    private static let starters: UInt64 = 64
+
+    /// The messages that start the runs of an answer's `start`. The starter checks the agent, the input and the rights.
+    static func sendings(
+        _ list: [UInt8], of origin: Origin, at path: ActorPath
+    ) throws(TurnFailure) -> [TurnAnswer.Sending] {
+        guard let places = jsonElements(of: list), places.count <= Self.countMax else {
+            throw .invalidAnswer("start of its answer must be a list of at most \(Self.countMax) items")
+        }
+        let number = Fingerprint(of: path.description.utf8).low % Self.starters
+        guard let starter = try? ActorPath("/meshnode/starter/\(number)") else { preconditionFailure("not a path") }
+        var sendings: [TurnAnswer.Sending] = []
+        for (index, place) in places.enumerated() {
+            do throws(JSONFields.Mistake) {
+                let start = try TurnStart(Array(list[place]), at: index, of: origin, by: path)
+                sendings.append(TurnAnswer.Sending(to: starter, start.body))
+            } catch { throw .invalidAnswer("\(error)") }
+        }
+        return sendings
+    }
+}
+
+/// One entry of an answer's `start`. It waits in the mailbox of a starter, so it is a stored format.
+package struct TurnStart: Codable, Sendable {
+    package var actor: String
+    /// The id of the turn's message, and the entry's position.
+    package var message: String
+    package var index: Int
+    package var key: WorkerKey?
+    package var agent: String
+    package var session: String?
+    package var onReply: String?
+    package var onError: String?
+    /// How often the starter has put it off.
+    package var tries = 0
+    /// JSON, which follows the other fields on a line of its own.
+    package var input: [UInt8] = []
+
+    private enum CodingKeys: String, CodingKey {
+        case actor, message, index, key, agent, session, onReply, onError, tries
+    }
+
+    package init?(body: [UInt8]) {
+        guard let end = body.firstIndex(of: 0x0A), let head = try? JSON.decode(Self.self, from: Array(body[..<end]))
+        else { return nil }
+        self = head
+        self.input = Array(body[(end + 1)...])
+    }
+
+    fileprivate init(_ text: [UInt8], at index: Int, of origin: TurnStarts.Origin, by actor: ActorPath)
+        throws(JSONFields.Mistake)
+    {
+        let name = "start[\(index)] of its answer"
+        var fields = try JSONFields(text, of: name)
+        fields.dropNulls()
+        guard let agent = try fields.string("agent", bytesMax: 256) else {
+            throw JSONFields.Mistake("\(name) needs an agent")
+        }
+        self.actor = actor.description
+        self.message = origin.message.description
+        self.index = index
+        self.key = origin.key
+        self.agent = agent
+        self.session = try fields.string("session", bytesMax: 1_024)
+        self.input = fields.value("input") ?? Array("null".utf8)
+        let callbacks = try fields.callbacks(of: name)
+        self.onReply = callbacks?.onReply.map { String(decoding: $0, as: UTF8.self) }
+        self.onError = callbacks?.onError.map { String(decoding: $0, as: UTF8.self) }
+        try fields.end()
+    }
+
+    package var body: [UInt8] { JSON.encode(self) + [0x0A] + self.input }
+}
