@@ -35,6 +35,14 @@ import { agent } from "meshnode/worker";
 import { text } from "greeting";
 export const hello = agent({ name: "hello", input: { type: "string" }, run: async (): Promise<string> => text });
 """
+COUNTER = """
+import { actor, method } from "meshnode/worker";
+export const counter = actor({
+  path: "/counters/{name}",
+  state: { type: "object", properties: { count: { type: "integer", default: 0 } } },
+  methods: { add: method({ run: (_, ctx) => (ctx.state.count += STEP) }) },
+});
+"""
 
 
 def hello(options=""):
@@ -260,6 +268,13 @@ class Packages(ProjectCase):
         self.deploy({"agent.ts": SCRIPT.replace("=> text", '=> text + "!"')})
         self.fail_to_deploy({"package.json": json.dumps(package | {"name": "other"})}, "npm error")
         self.assertEqual(self.ask("hello")["output"], "npm!")
+
+    @needs_typescript
+    def test_a_project_with_only_an_actor_in_typescript_keeps_its_state(self):
+        for step, count in ("1", 1), ("10", 11):
+            files = {"counter.ts": COUNTER.replace("STEP", step), "package.json": '{"type": "module"}'}
+            self.deploy(files | ONE_REPLICA)
+            self.assertEqual(self.request("POST", "/v1/call/counters/a?method=add", {}), count)
 
 
 if __name__ == "__main__":
