@@ -183,7 +183,7 @@ class TypedActors(AgentCase):
         class Rung:
             names: list[str] = field(default_factory=list)
 
-        released = asyncio.Event()
+        queued, disarming, released = asyncio.Event(), asyncio.Event(), asyncio.Event()
 
         @mesh.actor("/alarms/{id}")
         class Alarm(Actor[Rung]):
@@ -193,11 +193,12 @@ class TypedActors(AgentCase):
 
             @method
             async def arm(self) -> None:
-                self.ctx.send(self.me.disarm())
-                self.ctx.set_timer("late", self.me.ring("late"), after=0.3)
+                await queued.wait()
+                self.ctx.set_timer("late", self.me.ring("late"), after=0)
 
             @method
             async def disarm(self) -> None:
+                disarming.set()
                 await released.wait()
                 self.ctx.cancel_timer("late")
                 self.ctx.set_timer("last", self.me.ring("last"), after=0)
@@ -219,7 +220,10 @@ class TypedActors(AgentCase):
             await mesh.ask(kept.set("two", "absent", 0.05, replace=False))
             self.assertEqual(await eventually(lambda: mesh.ask(kept.rung())), ["absent"])
 
-            await mesh.ask(canceled.arm())
+            await mesh.tell(canceled.arm())
+            await mesh.tell(canceled.disarm())
+            queued.set()
+            await disarming.wait()
             await eventually(has_tick)
             released.set()
             self.assertEqual(await eventually(lambda: mesh.ask(canceled.rung())), ["last"])

@@ -7,6 +7,7 @@ import subprocess
 import sys
 import threading
 import time
+import types
 import uuid
 from abc import ABC
 from dataclasses import dataclass, field
@@ -24,6 +25,7 @@ from meshnode.__main__ import _combine
 from meshnode._derived_keys import digest
 from meshnode._worker import _activation
 from meshnode._worker._blocked_loop import watching_loop
+from meshnode.testing import FakeNode
 
 T = TypeVar("T")
 Frame = dict[str, Any]
@@ -491,6 +493,15 @@ async def test_a_turn_is_the_parent_of_the_users_spans() -> None:
 
     answer = await Turns(Traced).turn({"$method": "span"}, traceparent=f"00-{'a' * 32}-{7:016x}-01")
     assert answer["reply"] == 7
+
+
+@pytest.mark.fake_only("it stands for an older node")
+async def test_a_node_without_the_feature_is_named_as_too_old(mesh: AgentMesh, monkeypatch: pytest.MonkeyPatch) -> None:
+    mesh.actor("/accounts/{user}")(Account)
+    monkeypatch.setattr("meshnode._worker._worker._calls", types.SimpleNamespace(FEATURE="a_later_feature"))
+    with pytest.raises(MeshError, match=r"too old for the methods.* of the actor 'account' \(upgrade the mesh\)"):
+        async with FakeNode(mesh):
+            pass
 
 
 def test_the_worker_finds_actors_on_an_imported_mesh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
