@@ -1,6 +1,7 @@
 """The worker of test_actor_runs.py. A turn or a step that is held goes on when the file with that name exists."""
 
 import asyncio
+import functools
 import os
 import pathlib
 from typing import Any
@@ -43,8 +44,8 @@ class Account(Actor[Wallet]):
         raise ValueError("broken")
 
     @method
-    async def text(self, length: int) -> str:
-        return "x" * length
+    async def text(self, length: int, part: str = "x") -> str:
+        return part * length
 
     @method
     async def read(self) -> Wallet:
@@ -74,6 +75,11 @@ async def act(steps: list[dict[str, Any]], ctx: Context) -> Any:
             await ctx.step("hold", hold, step["hold"])
         elif "needs" in step:
             await ctx.step("needs", exists, step["needs"])
+        elif "undo" in step:
+            await ctx.with_options(undo=functools.partial(refund, ctx, step["undo"])).step("buy", exists, ".")
+        elif "chat" in step:
+            own = {"tools": [Account.at(step["user"]).debit]} if "user" in step else {"tools_of": step["chat"]}
+            result = await ctx.chat(step["chat"], "Pay.", **own)
         elif "returns" in step:
             result = "y" * step["returns"]
         elif "continues" in step:
@@ -86,6 +92,10 @@ async def act(steps: list[dict[str, Any]], ctx: Context) -> Any:
             call = ActorCall(step["path"], step["method"], step.get("args", {}))
             result = await ctx.call(call, timeout=step.get("timeout"))
     return result
+
+
+async def refund(ctx: Context, path: str, _: None) -> None:
+    await ctx.call(ActorCall(path, "debit", {"amount": -1}))
 
 
 async def exists(name: str) -> None:

@@ -6,17 +6,26 @@ import sys
 from typing import Any
 from urllib.parse import quote
 
-from agent_support import NUMBERS, AgentCase
+from agent_support import API_KEY, NUMBERS, AgentCase
 from eval_support import EvalCase, calling
 from scripted import Call
-from sdk_support import spawn_python, start_worker
-from support import wait_until
+from sdk_support import sockets, spawn_python, start_worker
+from support import PATIENCE, Spawned, wait_until
 
 WORKER = pathlib.Path(__file__).with_name("bank_actors.py")
 ECHO = """
 import json, sys
 for message in map(json.loads, sys.stdin):
     print(json.dumps({"id": message["id"], "reply": message}), flush=True)
+"""
+CHANGING_WORKER = """
+import os
+from meshnode import Context, Mesh
+mesh = Mesh()
+@mesh.agent(version=os.environ["STEP"])
+async def changing(ctx: Context) -> str:
+    await ctx.step(os.environ["STEP"], lambda: 1)
+    return await ctx.receive("go")
 """
 LIMITED_WORKER = """
 from meshnode import ActorCall, Context, Mesh
@@ -63,6 +72,11 @@ class Kills(Bank):
         parked = f"the reply of {self.path} to debit (parked)"
         wait_until("the run parks", lambda: self.get(f"/v1/runs/{run}")["waiting_for"] == parked)
         self.assertIn(parked, self.succeed(self.node.command("runs", "show", run)).stdout)
+        check = spawn_python(
+            self.mesh, "-m", "meshnode", "worker", WORKER, "--check", MESHNODE_NODE=sockets(self.nodes)
+        )
+        self.assertEqual(check.process.wait(PATIENCE), 0, check.text())
+        self.assertIn("none would stall", check.text())
         self.node.kill()
         self.mesh.restart(self.nodes)
         self.open("turn")
@@ -79,10 +93,15 @@ class Links(Bank, EvalCase):
         super().setUpClass()
         start_worker(cls.mesh, cls.nodes, WORKER)
 
-    def attach(self, key: str, target: pathlib.Path, **environment: str) -> None:
+    @classmethod
+    def flags(cls) -> list[str]:
+        return ["--max-backlog", "4"]
+
+    def attach(self, key: str, target: pathlib.Path, **environment: str) -> Spawned:
         environment |= {"MESHNODE_NODE": self.url, "MESHNODE_API_KEY": key}
         worker = spawn_python(self.mesh, "-m", "meshnode", "worker", target, **environment)
         wait_until("the worker is attached", lambda: "serving" in worker.text())
+        return worker
 
     def error(self, *steps: dict[str, Any]) -> dict[str, Any]:
         return self.ask("act", steps, "failed")["error"]
@@ -127,8 +146,32 @@ class Links(Bank, EvalCase):
         self.assertEqual([each["error"]["code"] for each in retries], ["outcome_unknown"] * 2)
         [doubt] = self.get(f"/v1/runs/{retries[0]['id']}/retry")["unsettled"]
         self.assertEqual((doubt["step"], doubt["input"]["args"]["amount"]), (key, 10))
-        self.assertEqual((self.retry(retries[0]["id"], settle={key: {"result": 90}})["output"], self.balance()), (90, 89))
+        self.assertEqual(
+            (self.retry(retries[0]["id"], settle={key: {"result": 90}})["output"], self.balance()), (90, 89)
+        )
         self.assertEqual(self.retry(retries[1]["id"], settle={key: {"execute": True}})["output"], 88)
+
+    def test_a_retry_keeps_a_call_that_has_completed_and_a_fork_from_it_sends_it_again(self) -> None:
+        run = self.ask("act", [self.step("debit", amount=10), {"needs": self.name}], "failed")
+        self.open(self.name)
+        retry, key = self.retry(run["id"]), run["steps"][0]["key"]
+        self.assertEqual((retry["output"], self.balance()), (90, 90))
+        self.assertIn(key, self.get(f"/v1/runs/{retry['id']}/retry?from={quote(key)}")["repeats"])
+        self.assertEqual(self.retry(retry["id"], **{"from": key})["output"], 80)
+
+    def test_an_undo_may_call_an_actor_and_reverses_no_call_by_itself(self) -> None:
+        run = self.start("act", [self.step("debit", amount=10), {"undo": self.path}, {"hold": self.name}])
+        self.reach(self.name)
+        self.cancel(run)
+        self.assertEqual((self.wait_run(run, "canceled")["error"], self.balance()), (None, 91))
+
+    def test_a_secret_reaches_the_actor_and_is_not_recorded(self) -> None:
+        model = self.model(["hi"])
+        self.request("PUT", "/v1/secrets/model", {"value": API_KEY, "hosts": [model.url.removeprefix("http://")]})
+        self.ask(self.agent(model, primary={"api_key": "${secret:model}"}))
+        run = self.ask("act", [self.step("text", length=2, part=API_KEY + " ")])
+        [step] = self.get(f"/v1/runs/{run['id']}/steps")["steps"]
+        self.assertEqual((step["input"]["args"]["part"], run["output"]), ("[redacted] ", "[redacted] " * 2))
 
     def test_a_reply_for_a_deleted_run_does_not_reach_the_next_run_with_its_id(self) -> None:
         def begin(amount: int) -> str:
@@ -172,6 +215,15 @@ class Links(Bank, EvalCase):
         self.assertEqual(self.heard(2)[1], 99)
         self.assertEqual(self.fetch(key, "GET", f"/v1/runs/{run}").json["owner"], self.name_of(key))
 
+    def test_a_started_run_counts_against_the_budget_of_the_workers_key(self) -> None:
+        self.attach(self.key("worker", tokens_per_day=20), WORKER, PREFIX="poor")
+        self.path, agent = f"/pooraccounts/{self.name}", self.agent(self.model(["hi"]))
+        outcomes = []
+        for count in 1, 2, 3:
+            self.invoke("begin", agent=agent, input="hello")
+            outcomes = self.heard(count)
+        self.assertEqual((outcomes[0], outcomes[2]["code"]), ("hi", "budget_exceeded"))
+
     def test_only_a_turn_that_commits_starts_its_run_and_the_last_run_calls_back(self) -> None:
         self.invoke("begin", 422, agent="act", input=[{"returns": 1}], refuses=True)
         run = self.invoke("begin", agent="act", input=[{"continues": True}, {"returns": 2}])
@@ -193,6 +245,31 @@ class Links(Bank, EvalCase):
         self.reach(f"{self.name}-never")
         self.cancel(canceled)
         self.assertEqual(self.heard(2), [{"code": "missing", "run": failed}, {"code": "canceled", "run": canceled}])
+
+    def test_the_retry_of_a_stalled_run_calls_back_in_its_place(self) -> None:
+        key, code = self.key("worker"), self.save(CHANGING_WORKER, ".py")
+        old = self.attach(key, code, STEP="old")
+        run = self.invoke("begin", agent="changing")
+        wait_until(
+            "it waits", lambda: "signal" in (self.node.request("GET", f"/v1/runs/{run}").json.get("waiting_for") or "")
+        )
+        old.process.kill()
+        self.attach(key, code, STEP="new")
+        self.request("POST", f"/v1/runs/{run}/signals/go", {"input": "done"}, status=202)
+        wait_until("it stalls", lambda: self.get(f"/v1/runs/{run}")["stalled"])
+        self.retry(run, accept_changes=True)
+        self.assertEqual(self.heard(1), ["done"])
+
+    def test_starts_wait_for_room_in_a_backlog_and_hold_up_no_other(self) -> None:
+        agent = self.agent(self.model(["hi"]))
+        self.succeed(self.node.command("queue", "pause", agent))
+        runs = [self.invoke("begin", agent=agent, input="hello") for _ in range(12)]
+        self.invoke("begin", agent="act", input=[{"returns": 1}])
+        self.assertEqual(self.heard(1), ["y"])
+        self.assertLess(len(self.get(f"/v1/runs?agent={agent}")["runs"]), 12)
+        self.succeed(self.node.command("queue", "resume", agent))
+        self.assertEqual(self.heard(13), ["y"] + ["hi"] * 12)
+        self.assertCountEqual(self.runs(f"agent={agent}", 12), runs)
 
     def test_a_refused_start_without_on_error_is_a_dead_letter_that_can_be_replayed(self) -> None:
         run = self.invoke("begin", agent=self.name, input="hello", listens=False)
@@ -219,6 +296,15 @@ class Links(Bank, EvalCase):
         self.assertEqual(self.failures(agent, self.cases(run["id"]), status=0), [[]])
         self.path = f"/accounts/{self.name_of(key)}"
         self.assertEqual(self.balance(), 70)
+
+    def test_a_workers_chat_has_methods_as_tools_and_replays_them(self) -> None:
+        model = self.model(calling(Call("debit", {"amount": 30})))
+        agent = self.agent(model, tools=[{"type": "actor", "path": self.path, "methods": ["debit"]}])
+        for balance, chat in (70, {"chat": agent}), (40, {"chat": agent, "user": self.name}):
+            gate = f"{self.name}-{balance}"
+            run = self.ask("act", [chat, {"needs": gate}], "failed")
+            self.open(gate)
+            self.assertEqual((self.retry(run["id"])["output"], self.balance()), (f"re: {balance}", balance))
 
     def test_a_placeholder_that_callers_choose_gets_a_warning_and_fills_one_segment(self) -> None:
         model = self.model(calling(Call("bank_debit", {"amount": 30})))

@@ -60,9 +60,9 @@ function models(fields) {
 
 function tool(fields, path, { type, command }) {
   const at = (key) => [...path, key];
-  const types = [...Object.values(TOOLS).map((each) => each.type), "mcp_sse"];
+  const types = [...Object.values(TOOLS).map((each) => each.type), "mcp_sse", "actor"];
   return [
-    fields.text("Name", at("name"), { isRequired: true }),
+    fields.text("Name", at("name"), { isRequired: type !== "actor" }),
     fields.choice("Type", at("type"), types),
     fields.text("Description", at("description"), { isWide: true, placeholder: "Tells the model when to use it" }),
     ["webhook", "a2a", "mcp_http", "mcp_sse"].includes(type) && [
@@ -71,6 +71,7 @@ function tool(fields, path, { type, command }) {
       : fields.texts("Command", at("command"), "Argument")),
     type === "agent" && fields.text("Agent", at("agent"), { list: "agent-names", isRequired: true }),
     type === "function" && fields.text("Function", at("function"), { list: "agent-names", placeholder: "as the name" }),
+    type === "actor" && [fields.text("Path", at("path"), { isRequired: true }), fields.texts("Methods", at("methods"), "Method")],
     type === "builtin" && fields.choice("Built-in", at("builtin"), BUILTINS, "as the name"),
     type === "rag" && fields.text("Pipeline", at("pipeline")),
     fields.flag("Needs approval", at("requires_approval"), false),
