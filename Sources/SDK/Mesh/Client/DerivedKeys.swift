@@ -41,9 +41,9 @@ final class DerivedKeys: Sendable {
     }
 
     /// The key with the lowest free number among those of this request.
-    func take(path: String, body: [UInt8]) -> Key? {
+    func take(path: String, delay: String = "", body: [UInt8]) -> Key? {
         guard !self.hasEnded.load(ordering: .relaxed), let origin = self.origin() else { return nil }
-        let request = Self.digest([Array(path.utf8), [], body])
+        let request = Self.digest([Array(path.utf8), Array(delay.utf8), body])
         let number: Int? = self.requests.withLock { requests in
             guard requests[request] != nil || requests.count < Self.requestsMax else { return nil }
             if let returned = requests[request]?.returned.popLast() { return returned }

@@ -2,9 +2,14 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshClient
 internal import MeshRuns
+internal import NIOHTTP1
 
 // Requests with an idempotency key: the caller's, a derived one, or a random one.
 extension NodeClient {
+    /// An actor chooses the code of its refusal, so the code must not be taken for one of the node's.
+    private struct Refused: Error { let error: AgentError }
+
+    static let delayHeader = "Meshnode-Delay-Ms"
     private static let consumedKeysMax = 100
     /// Sending such a message again would bring back an actor that an operator has just erased.
     private static let erased = "was deleted before it had processed the message"
@@ -20,10 +25,11 @@ extension NodeClient {
         _ request: NodeAPI.Request, key given: String?, timeout: Duration? = nil, prefix: () async -> String = { "" }
     ) async throws -> NodeAPI.Answer {
         let keys = given == nil ? DerivedKeys.current : nil
+        let delay = request.headers.first { $0.0 == Self.delayHeader }?.1 ?? ""
         let began = ContinuousClock.now
         var (left, consumed) = (timeout, 0)
         while true {
-            let derived = keys?.take(path: request.path, body: request.body ?? [])
+            let derived = keys?.take(path: request.path, delay: delay, body: request.body ?? [])
             var key = given ?? derived?.text
             if key == nil { key = await prefix() + UUID().uuidString }
             var keyed = request
@@ -36,9 +42,12 @@ extension NodeClient {
                     accepted = nil
                     do { return try await node.send(keyed, timeout: limit) } catch NodeFailure.refused(let answer) {
                         accepted = (try? JSON.decode(ExactJSON.self, from: answer.body))?["error"]?["accepted"]?.string
-                        throw NodeFailure.refused(answer)
+                        guard answer.status.code == 422, accepted == "yes" else { throw NodeFailure.refused(answer) }
+                        throw Refused(error: AgentError(status: 422, body: answer.body, at: node.address))
                     }
                 }
+            } catch let refused as Refused {
+                throw refused.error
             } catch var error as AgentError {
                 if error.code == "deadline_exceeded" || error.has(.connectionFailed) {
                     error.exactDetails = ["idempotency_key": .string(key ?? "")]

@@ -127,6 +127,7 @@ public final class NodeClient: Sendable {
     /// Returns the id of the run.
     func start(_ agent: String, body: [String: ExactJSON], key: String?) async throws -> String {
         try AgentTable.check(name: agent)
+        try TypedTurn.forbid("start a run", instead: "context.start")
         let request = NodeAPI.Request(
             post: .object(body), to: "/v1/agents/\(agent)/run", headers: [("Prefer", "respond-async")])
         let answer = try await self.sendOnce(request, key: key) {

@@ -10,6 +10,17 @@ extension NodeClient {
     {
         RemoteActorRef(path: try type.path(for: keys), client: self)
     }
+
+    func send(_ request: NodeAPI.Request, toActor path: String, key: String?, timeout: Duration?) async throws
+        -> ExactJSON
+    {
+        try TypedTurn.forbid("send to \(path)", instead: "context.send")
+        let answer = try await self.sendOnce(request, key: key, timeout: timeout)
+        guard let json = try? JSON.decode(ExactJSON.self, from: answer.body) else {
+            throw AgentError(.invalidResponse, "the response of \(path) is not JSON")
+        }
+        return json
+    }
 }
 
 /// A reference to one path of a virtual actor on a mesh. Each message has its effect once, even if a node fails.
@@ -44,12 +55,8 @@ public struct RemoteActorRef<Actor: VirtualActor>: Sendable {
     private func send(_ verb: String, _ message: Actor.Message, key: String?, timeout: Duration?) async throws
         -> ExactJSON
     {
-        let request = NodeAPI.Request(
-            post: try ExactJSON(message, as: "the message to \(self.path)"), to: "/v1/\(verb)\(self.path)")
-        let answer = try await self.client.sendOnce(request, key: key, timeout: timeout)
-        guard let json = try? JSON.decode(ExactJSON.self, from: answer.body) else {
-            throw AgentError(.invalidResponse, "the response of \(self.path) is not JSON")
-        }
-        return json
+        let body = try ExactJSON(message, as: "the message to \(self.path)")
+        return try await self.client.send(
+            .init(post: body, to: "/v1/\(verb)\(self.path)"), toActor: self.path, key: key, timeout: timeout)
     }
 }

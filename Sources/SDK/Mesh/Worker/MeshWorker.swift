@@ -6,7 +6,7 @@ internal import MeshClient
 internal import MeshRuns
 public import ServiceLifecycle
 
-/// Attaches agents, flows and virtual actors to a mesh, which makes them durable.
+/// Attaches agents, flows and actors to a mesh, which makes them durable.
 ///
 /// ```swift
 /// try await MeshWorker(agents: [Research(), polish]).run()
@@ -27,6 +27,7 @@ public struct MeshWorker: Service {
     private var onNewVersion = OnNewVersion.replay
     private let agents: [any Agent]
     private let actors: [any VirtualActor]
+    private var typedActors: [any TypedActor] = []
     private let nodes: Nodes
     private let slots: Int
     private let drainTimeout: Duration
@@ -51,6 +52,19 @@ public struct MeshWorker: Service {
         self.slots = slots
         self.drainTimeout = drainTimeout
         self.logger = logger
+    }
+
+    /// Creates a worker with typed actors. The other parameters are those of a worker with virtual actors.
+    @_disfavoredOverload
+    public init(
+        agents: [any Agent] = [], actors: [any TypedActor], virtualActors: [any VirtualActor] = [],
+        nodes: Nodes = .environment, slots: Int = 64, drainTimeout: Duration = .seconds(30),
+        logger: Logger = Logger(label: "mesh.worker")
+    ) {
+        self.init(
+            agents: agents, actors: virtualActors, nodes: nodes, slots: slots, drainTimeout: drainTimeout,
+            logger: logger)
+        self.typedActors = actors
     }
 
     /// The same worker with a version for all its agents. Without one, the version is a digest of the executable.
@@ -122,11 +136,12 @@ public struct MeshWorker: Service {
         for agent in self.agents { try requireName(of: agent) }
         let agents = try AgentTable(self.agents).agents
         for agent in agents.values { try agent.asFlow?.validate() }
-        guard self.slots > 0, !agents.isEmpty || !self.actors.isEmpty else {
+        guard self.slots > 0, !agents.isEmpty || !self.actors.isEmpty || !self.typedActors.isEmpty else {
             throw AgentError(.invalidArgument, "a worker needs a slot, and at least one agent or actor")
         }
-        var actors: [String: AnyVirtualActor] = [:]
-        for actor in try self.actors.map({ try AnyVirtualActor($0) }) {
+        var actors: [String: ServedActor] = [:]
+        let virtual = try self.actors.map { try ServedActor(virtual: AnyVirtualActor($0)) }
+        for actor in try virtual + self.typedActors.map({ try ServedActor(typed: $0) }) {
             guard actors.updateValue(actor, forKey: actor.name) != nil else { continue }
             throw AgentError(.duplicateName, "two actors have the name '\(actor.name)'")
         }
@@ -136,12 +151,13 @@ public struct MeshWorker: Service {
         code["version"] = self.version.map(ExactJSON.string)
         let process = ProcessInfo.processInfo
         var hello: Frame = [
-            "type": "hello", "protocol": 1, "features": ["order", "workspace", .string(WorkerFrame.retriesFeature)],
+            "type": "hello", "protocol": 1,
+            "features": ["order", "workspace", .string(WorkerFrame.retriesFeature), .string(ServedActor.feature)],
             "slots": .integer(self.slots),
             "instance": .string(
                 "swift-\(process.processIdentifier)-\(String(UInt32.random(in: 0 ... .max), radix: 16))"),
             "agents": .array(agents.values.map { .object($0.contract.merging(code) { $1 }) }),
-            "actors": .array(actors.values.map(\.contract)),
+            "actors": .array(actors.values.map { .object($0.contract) }),
         ]
         hello["worker"] = process.environment["MESHNODE_WORKER"].map(ExactJSON.string)
         hello["replica"] = process.environment["MESHNODE_REPLICA"].map(ExactJSON.string)
@@ -155,18 +171,12 @@ public struct MeshWorker: Service {
 struct WorkerSetup: Sendable {
     let hello: Frame
     let agents: [String: any Agent]
-    let actors: [String: AnyVirtualActor]
+    let actors: [String: ServedActor]
     let client: NodeClient
     let drainTimeout: Duration
     let logger: Logger
     /// Takes the results if the connection checks the code instead of serving it.
     var checks: Inbox<RunCheck>?
-}
-
-extension AnyVirtualActor {
-    fileprivate var contract: ExactJSON {
-        ["name": .string(self.name), "path": .string(self.path), "mailbox_limit": .integer(self.mailboxLimit)]
-    }
 }
 
 extension Agent {

@@ -124,7 +124,12 @@ final class WorkerConnection: Sendable {
                 case derivesKeys = "derives_keys"
             }
         }
-        let header = try JSON.decode(Header.self, from: line)
+        let header: Header
+        do { header = try JSON.decode(from: line) } catch {
+            // A turn whose body is nested too deeply must reach its activation, which fails only that turn.
+            header = try JSON.decode(from: outline(ofFrame: line))
+            guard header.type == "turn" else { throw error }
+        }
         let id = header.id ?? -1
         let term = header.until.map { StepGrant.Term(until: $0, after: header.after) }
         if let entry = self.state.withLock({ $0.work[id] }) {
@@ -149,6 +154,12 @@ final class WorkerConnection: Sendable {
             let features = frame["features"]?.array?.map(\.text) ?? []
             self.state.withLock { ($0.welcomed, $0.features) = (.now, features) }
             guard self.setup.checks == nil else { break }
+            if !features.contains(ServedActor.feature),
+                let actor = self.setup.actors.values.first(where: \.needsFeature)
+            {
+                self.end(.nodesTooOld(for: "the methods or the turn policy of \(actor.name)"), isFinal: true)
+                return self.connection.close()
+            }
             let names = (self.setup.agents.keys.sorted() + self.setup.actors.keys.sorted()).joined(separator: ", ")
             self.setup.logger.info("serving \(names) through the node \(frame["node"]?.text ?? "")")
         case "checked": self.setup.checks?.add(try JSON.decode(from: line))

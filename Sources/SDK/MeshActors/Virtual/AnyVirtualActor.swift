@@ -8,6 +8,8 @@ public struct AnyVirtualActor: Sendable {
     public let path: String
     /// How many messages may wait for one path.
     public let mailboxLimit: Int
+    /// The time limit of a turn, and its retries.
+    public let turnPolicy: TurnPolicy
 
     private let pattern: PathPattern
     private let actor: any VirtualActor
@@ -17,6 +19,7 @@ public struct AnyVirtualActor: Sendable {
         self.name = Actor.name
         self.path = Actor.path
         self.mailboxLimit = Actor.mailboxLimit
+        self.turnPolicy = Actor.turnPolicy
         self.pattern = try PathPattern(Actor.path)
         self.actor = actor
     }
@@ -32,7 +35,9 @@ public struct AnyVirtualActor: Sendable {
     /// One active path, with the worker's copy of its state. The state is stored under the key `state`.
     public struct Activation: Sendable {
         /// Far above what a node commits, and below what would end the worker's connection.
-        private static let answerBytesMax = 16 << 20
+        package static let answerBytesMax = 16 << 20
+        /// Makes the `error` of an answer from what was thrown, and from the code of the stage that threw it.
+        package typealias Describe = (any Error, _ code: String) -> any Encodable
 
         fileprivate let actor: any VirtualActor
         fileprivate let path: String
@@ -44,10 +49,16 @@ public struct AnyVirtualActor: Sendable {
         ///
         /// - Throws: `DecodingError` if `frame` is not a `turn` frame.
         public mutating func answer(_ frame: [UInt8]) async throws -> [UInt8] {
-            Array(try await self.answer(Data(frame), by: self.actor))
+            try await self.answer(frame) { AnswerFrame.Failure(code: $1, message: String("\($0)".prefix(4000))) }
         }
 
-        private mutating func answer<Actor: VirtualActor>(_ frame: Data, by actor: Actor) async throws -> Data {
+        package mutating func answer(_ frame: [UInt8], describe: Describe) async throws -> [UInt8] {
+            Array(try await self.answer(Data(frame), by: self.actor, describe))
+        }
+
+        private mutating func answer<Actor: VirtualActor>(_ frame: Data, by actor: Actor, _ describe: Describe)
+            async throws -> Data
+        {
             let turn = try JSONDecoder().decode(TurnFrame<Actor>.self, from: frame)
             if let stored = turn.state { self.state = stored.state?.result.map { $0 } }
             let encoder = JSONEncoder()
@@ -80,7 +91,7 @@ public struct AnyVirtualActor: Sendable {
                 }
                 return encoded
             } catch {
-                let failure = AnswerFrame.Failure(code: code, message: String("\(error)".prefix(4000)))
+                let failure = Erased(describe(error, code))
                 return try encoder.encode(
                     AnswerFrame(id: turn.id, answer: .init(id: turn.message.id, error: failure)))
             }

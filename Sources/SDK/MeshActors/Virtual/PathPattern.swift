@@ -1,12 +1,12 @@
 internal import MeshSupport
 
 /// A pattern such as `/carts/{user}`, with the spelling and limits of paths on a mesh.
-struct PathPattern: Sendable {
+package struct PathPattern: Sendable {
     private let text: String
     /// Nil stands for a placeholder.
     private let segments: [Substring?]
 
-    init(_ text: String) throws(ActorError) {
+    package init(_ text: String) throws(ActorError) {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false).dropFirst()
         self.text = text
         self.segments = parts.map { $0.count > 2 && $0.first == "{" && $0.last == "}" ? nil : $0 }
@@ -27,7 +27,7 @@ struct PathPattern: Sendable {
             && zip(self.segments, other.segments).allSatisfy { $0 == nil || $1 == nil || $0 == $1 }
     }
 
-    func path(for keys: [String]) throws(ActorError) -> String {
+    package func path(for keys: [String]) throws(ActorError) -> String {
         let expected = self.segments.count { $0 == nil }
         guard keys.count == expected else {
             throw ActorError(.invalidArgument, path: self.text, "expected \(expected) keys, but got \(keys.count)")
@@ -44,7 +44,7 @@ struct PathPattern: Sendable {
     }
 
     /// Returns the decoded keys of a path, or nil if it does not match.
-    func keys(of path: String) -> [String]? {
+    package func keys(of path: String) -> [String]? {
         let parts = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst()
         guard path.first == "/", parts.count == self.segments.count else { return nil }
         var keys: [String] = []
@@ -56,7 +56,7 @@ struct PathPattern: Sendable {
     }
 
     /// Throws if a mesh would refuse the path.
-    static func check(path: String) throws(ActorError) {
+    package static func check(path: String) throws(ActorError) {
         let keys = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(self.decode)
         guard path.first == "/", keys.count <= 8, !keys.contains(nil), path.utf8.allSatisfy({ $0 >= 0x20 }) else {
             throw ActorError(

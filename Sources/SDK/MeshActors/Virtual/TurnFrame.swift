@@ -100,7 +100,7 @@ struct AnswerFrame: Encodable {
         var reply: Erased?
         var send: [Send]?
         var timers: [Timer]?
-        var error: Failure?
+        var error: Erased?
     }
 
     let type = "answer"
@@ -110,21 +110,19 @@ struct AnswerFrame: Encodable {
     var delete: [String]?
 
     mutating func record(_ effects: Effects, state: any Encodable) {
-        func milliseconds(_ duration: Duration) -> Int { Int((duration / .milliseconds(1)).rounded(.up)) }
-
         if effects.stateChange == .replaced { self.set = ["state": Erased(state)] }
         if effects.stateChange == .deleted { self.delete = ["state"] }
         if !effects.messages.isEmpty {
             self.answer.send = effects.messages.map {
-                Send(to: $0.path, body: Erased($0.body), afterMilliseconds: $0.delay.map(milliseconds))
+                Send(to: $0.path, body: Erased($0.body), afterMilliseconds: $0.delay?.millisecondsRoundedUp)
             }
         }
         if !effects.timers.isEmpty {
             self.answer.timers = effects.timers.sorted { $0.key < $1.key }.map { name, timer in
                 switch timer {
-                case .after(let delay): Timer(name: name, afterMilliseconds: milliseconds(delay))
-                case .every(let interval): Timer(name: name, everyMilliseconds: milliseconds(interval))
-                case .canceled: Timer(name: name, cancel: true)
+                case .after(let delay): Timer(name: name.text, afterMilliseconds: delay.millisecondsRoundedUp)
+                case .every(let interval): Timer(name: name.text, everyMilliseconds: interval.millisecondsRoundedUp)
+                case .canceled: Timer(name: name.text, cancel: true)
                 }
             }
         }

@@ -19,6 +19,7 @@ private struct VirtualActivation<Actor: VirtualActor>: ActorBehavior {
         let path = self.address.path
         let store = self.registry.store
         if case .timer(let name, let serial) = input as? Notice {
+            let name = try TimerName(name, at: path)
             guard self.registry.takeTimer(name, serial: serial, of: self.address) else { return () }
         }
         let state = try await self.load()

@@ -30,6 +30,8 @@ public protocol VirtualActor: Sendable {
     static var name: String { get }
     /// How many messages may wait for one path. The default is 10,000.
     static var mailboxLimit: Int { get }
+    /// The time limit of a turn on a mesh, and its retries. The default is no limit, and no retry after an error.
+    static var turnPolicy: TurnPolicy { get }
 
     /// The state of a path that has none stored.
     var initialState: State { get }
@@ -44,21 +46,18 @@ public protocol VirtualActor: Sendable {
 
 extension VirtualActor {
     /// The type's name in lower case, with hyphens between its words.
-    public static var name: String {
-        var name = ""
-        var isInWord = false
-        for character in "\(Self.self)".prefix(while: { $0 != "<" }) where character.isASCII {
-            if isInWord, character.isUppercase || character == "_" { name.append("-") }
-            if character != "_" { name += character.lowercased() }
-            isInWord = character.isLowercase || character.isNumber
-        }
-        return name
-    }
-
+    public static var name: String { definitionName(of: Self.self) }
     /// 10,000 messages.
     public static var mailboxLimit: Int { 10_000 }
-    /// Does nothing.
-    public func timerFired(_ name: String, context: inout VirtualActorContext<Self>) async throws {}
+    /// No limit, and no retry.
+    public static var turnPolicy: TurnPolicy { TurnPolicy() }
+
+    /// Throws, so that on a mesh the tick becomes a dead letter.
+    public func timerFired(_ name: String, context: inout VirtualActorContext<Self>) async throws {
+        throw ActorError(
+            .notFound, path: context.path, "the timer '\(name)' has fired, but \(Self.self) has no timerFired method")
+    }
+
     /// Does nothing.
     public func sendFailed(_ reason: String, context: inout VirtualActorContext<Self>) async throws {}
 
@@ -66,6 +65,18 @@ extension VirtualActor {
     public static func path(for keys: [String]) throws(ActorError) -> String {
         try PathPattern(self.path).path(for: keys)
     }
+}
+
+/// The type's name in lower case, with hyphens between its words.
+package func definitionName(of type: Any.Type) -> String {
+    var name = ""
+    var isInWord = false
+    for character in "\(type)".prefix(while: { $0 != "<" }) where character.isASCII {
+        if isInWord, character.isUppercase || character == "_" { name.append("-") }
+        if character != "_" { name += character.lowercased() }
+        isInWord = character.isLowercase || character.isNumber
+    }
+    return name
 }
 
 /// The reply of a virtual actor that has nothing to say. Its JSON is `null`.

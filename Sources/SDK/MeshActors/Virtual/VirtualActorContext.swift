@@ -43,19 +43,19 @@ public struct VirtualActorContext<Actor: VirtualActor>: Sendable {
         _ message: some Encodable & Sendable, toPath path: String, after delay: Duration? = nil
     ) throws(ActorError) {
         try PathPattern.check(path: path)
-        if let delay { try self.check(delay, least: .zero, "the delay of a message") }
+        if let delay { try delay.check(least: .zero, at: self.path, "the delay of a message") }
         self.effects.messages.append(Effects.Message(path: path, body: message, delay: delay))
     }
 
     /// Sets or replaces a timer that fires once.
     public mutating func setTimer(_ name: String, after delay: Duration) throws(ActorError) {
-        try self.check(delay, least: .zero, "the delay of the timer '\(name)'")
+        try delay.check(least: .zero, at: self.path, "the delay of the timer '\(name)'")
         try self.set(name, .after(delay))
     }
 
     /// Sets or replaces a timer that fires repeatedly, at most once a second.
     public mutating func setTimer(_ name: String, every interval: Duration) throws(ActorError) {
-        try self.check(interval, least: .seconds(1), "the interval of the timer '\(name)'")
+        try interval.check(least: .seconds(1), at: self.path, "the interval of the timer '\(name)'")
         try self.set(name, .every(interval))
     }
 
@@ -63,19 +63,7 @@ public struct VirtualActorContext<Actor: VirtualActor>: Sendable {
     public mutating func cancelTimer(_ name: String) { try? self.set(name, .canceled) }
 
     private mutating func set(_ name: String, _ timer: Effects.Timer) throws(ActorError) {
-        guard (1...128).contains(name.utf8.count), name.utf8.allSatisfy({ $0 >= 0x20 }) else {
-            throw ActorError(
-                .invalidArgument, path: self.path,
-                "the name of a timer must have 1 to 128 bytes, and no control characters")
-        }
-        self.effects.timers[name] = timer
-    }
-
-    /// Applies the limits of a mesh everywhere, so that code which works in process also works there.
-    private func check(_ duration: Duration, least: Duration, _ what: @autoclosure () -> String) throws(ActorError) {
-        guard (least...Duration.seconds(365 * 86400)).contains(duration) else {
-            throw ActorError(.invalidArgument, path: self.path, "\(what()) must be from \(least) to one year")
-        }
+        self.effects.timers[try TimerName(name, at: self.path)] = timer
     }
 }
 
@@ -97,5 +85,5 @@ struct Effects {
 
     var stateChange: StateChange?
     var messages: [Message] = []
-    var timers: [String: Timer] = [:]
+    var timers: [TimerName: Timer] = [:]
 }

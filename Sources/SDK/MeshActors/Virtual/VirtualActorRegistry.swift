@@ -19,7 +19,7 @@ public final class VirtualActorRegistry: Sendable {
     private struct State {
         /// The latest activation of each path.
         var cells: [String: Cell] = [:]
-        var timers: [String: [String: (schedule: Effects.Timer, serial: Int, alarm: Alarms.ID)]] = [:]
+        var timers: [String: [TimerName: (schedule: Effects.Timer, serial: Int, alarm: Alarms.ID)]] = [:]
         var lastSerial = 0
     }
 
@@ -151,13 +151,13 @@ public final class VirtualActorRegistry: Sendable {
         throw self.parent.bury(message.body, from: Turn.current?.cell, failure)
     }
 
-    func setTimer(_ name: String, _ timer: Effects.Timer, of address: Address) {
+    func setTimer(_ name: TimerName, _ timer: Effects.Timer, of address: Address) {
         self.state.withLock { state in
             Alarms.shared.cancel(state.timers[address.path]?.removeValue(forKey: name)?.alarm)
             switch timer {
             case .after(let delay), .every(let delay):
                 state.lastSerial += 1
-                let notice = Notice.timer(name, serial: state.lastSerial)
+                let notice = Notice.timer(name.text, serial: state.lastSerial)
                 let alarm = Alarms.shared.set(after: delay) {
                     Task.detached { try? await self.tell(notice, to: address, timeout: Alarms.longestDelay) }
                 }
@@ -168,7 +168,7 @@ public final class VirtualActorRegistry: Sendable {
     }
 
     /// Returns false if the timer was canceled or replaced after it fired. Otherwise it is removed or set again.
-    func takeTimer(_ name: String, serial: Int, of address: Address) -> Bool {
+    func takeTimer(_ name: TimerName, serial: Int, of address: Address) -> Bool {
         guard let timer = self.state.withLock({ $0.timers[address.path]?[name] }), timer.serial == serial else {
             return false
         }

@@ -1,0 +1,137 @@
+internal import MeshAPI
+
+/// Derives JSON Schemas by watching what a type's `init(from:)` asks for. What it cannot see stays unconstrained.
+enum DerivedSchema {
+    static func of(_ type: (some Decodable).Type) -> ExactJSON { Probe.describe(type, inside: []).schema }
+
+    static func ofArguments<Value: Decodable>(_ type: Value.Type) -> ExactJSON {
+        let probe = Probe(inside: [type])
+        let isComplete = (try? Value(from: probe)) != nil && !probe.takesAnyKey
+        var schema = probe.objectSchema
+        if isComplete { schema["additionalProperties"] = false }
+        return .object(schema)
+    }
+
+    /// No field is required, since the initial state supplies those that are not stored.
+    static func ofState<Value: Decodable>(_ type: Value.Type) -> ExactJSON {
+        let probe = Probe(inside: [type])
+        _ = try? Value(from: probe)
+        return ["type": "object", "properties": .object(probe.properties)]
+    }
+
+    /// The first of `names` that is none of the type's coding keys.
+    static func firstUnknown<Value: Decodable>(of names: [String], in type: Value.Type) -> String? {
+        let probe = Probe(inside: [type], readsFields: false)
+        // A struct without properties asks for no container.
+        if (try? Value(from: probe)) != nil { return names.first }
+        return probe.keyType.flatMap { keys in names.first { keys.init(stringValue: $0) == nil } }
+    }
+}
+
+/// A decoder that records each field, and answers with a sample so that the type goes on to the next.
+private final class Probe: Decoder {
+    struct Opaque: Error {}
+
+    private static let depthMax = 8
+    private static let samples = ["0", #""""#, "false", "[]", "{}", #""00000000-0000-0000-0000-000000000000""#]
+
+    let codingPath: [any CodingKey] = []
+    let userInfo: [CodingUserInfoKey: Any] = [:]
+    /// The types that are being described, which may refer to themselves.
+    let outer: [Any.Type]
+    private let readsFields: Bool
+    private(set) var keyType: (any CodingKey.Type)?
+    private(set) var properties = JSONObject()
+    private var required: [ExactJSON] = []
+    var optional: Set<String> = []
+    var takesAnyKey = false
+
+    init(inside outer: [Any.Type], readsFields: Bool = true) { (self.outer, self.readsFields) = (outer, readsFields) }
+
+    var objectSchema: Frame {
+        ["type": "object", "properties": .object(self.properties), "required": .array(self.required)]
+    }
+
+    static func describe<Value: Decodable>(_ type: Value.Type, inside outer: [Any.Type])
+        -> (schema: ExactJSON, sample: Value?)
+    {
+        let sample = self.samples.lazy.compactMap { try? JSON.decode(type, from: $0.utf8) }.first
+        guard outer.count < self.depthMax, !outer.contains(where: { $0 == type }) else { return ([:], sample) }
+        if let list = type as? any DecodableList.Type {
+            return (["type": "array", "items": list.items(inside: outer)], sample)
+        }
+        if let cases = (type as? any (CaseIterable & RawRepresentable & Encodable).Type)?.encodedCases,
+            let first = cases.first
+        {
+            return (["enum": .array(cases)], try? JSON.decode(type, from: JSON.encode(first)))
+        }
+        let probe = Probe(inside: outer + [type])
+        let value = try? Value(from: probe)
+        return (probe.keyType == nil ? .schema(of: type) : .object(probe.objectSchema), value ?? sample)
+    }
+
+    func record<Value: Decodable>(_ type: Value.Type, as name: String) -> Value? {
+        let (schema, sample) = Self.describe(type, inside: self.outer)
+        let isOptional = self.optional.contains(name)
+        if !isOptional, self.properties[name] == nil { self.required.append(.string(name)) }
+        self.properties[name] = isOptional && schema != [:] ? ["anyOf": [schema, ["type": "null"]]] : schema
+        return sample
+    }
+
+    func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
+        self.keyType = type
+        guard self.readsFields else { throw Opaque() }
+        return KeyedDecodingContainer(Fields(probe: self))
+    }
+
+    func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw Opaque() }
+    func singleValueContainer() throws -> any SingleValueDecodingContainer { throw Opaque() }
+}
+
+private struct Fields<Key: CodingKey>: KeyedDecodingContainerProtocol {
+    let probe: Probe
+    let codingPath: [any CodingKey] = []
+
+    var allKeys: [Key] {
+        self.probe.takesAnyKey = true
+        return []
+    }
+
+    /// `decodeIfPresent` begins with this question.
+    func contains(_ key: Key) -> Bool {
+        self.probe.optional.insert(key.stringValue)
+        return true
+    }
+
+    func decodeNil(forKey key: Key) -> Bool { !self.contains(key) }
+
+    func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value {
+        guard let sample = self.probe.record(type, as: key.stringValue) else { throw Probe.Opaque() }
+        return sample
+    }
+
+    func decodeIfPresent<Value: Decodable>(_ type: Value.Type, forKey key: Key) -> Value? {
+        self.probe.optional.insert(key.stringValue)
+        return self.probe.record(type, as: key.stringValue)
+    }
+
+    func nestedContainer<Nested>(keyedBy: Nested.Type, forKey: Key) throws -> KeyedDecodingContainer<Nested> {
+        throw Probe.Opaque()
+    }
+
+    func nestedUnkeyedContainer(forKey: Key) throws -> any UnkeyedDecodingContainer { throw Probe.Opaque() }
+    func superDecoder() throws -> any Decoder { throw Probe.Opaque() }
+    func superDecoder(forKey: Key) throws -> any Decoder { throw Probe.Opaque() }
+}
+
+private protocol DecodableList { static func items(inside outer: [Any.Type]) -> ExactJSON }
+
+extension Array: DecodableList where Element: Decodable {
+    fileprivate static func items(inside outer: [Any.Type]) -> ExactJSON {
+        Probe.describe(Element.self, inside: outer).schema
+    }
+}
+
+extension CaseIterable where Self: Encodable {
+    fileprivate static var encodedCases: [ExactJSON]? { try? self.allCases.map { try ExactJSON($0, as: "a case") } }
+}

@@ -1,0 +1,96 @@
+internal import MeshAPI
+internal import MeshActors
+internal import MeshRuns
+
+/// The `turn` frame for a typed actor (docs/reference/worker-protocol.md).
+struct TypedTurn: Decodable {
+    struct Message: Decodable {
+        var id: String
+        var kind: String
+        var sender: String?
+        var body: ExactJSON?
+        var callback: ExactJSON?
+    }
+
+    /// What the turn has done, apart from changing its state's fields.
+    struct Effects {
+        var sends: [ExactJSON] = []
+        var starts: [ExactJSON] = []
+        var timers: [TimerName: ExactJSON] = [:]
+        var deletesState = false
+    }
+
+    @TaskLocal fileprivate static var isExecuting = false
+
+    var id: ExactJSON
+    var message: Message
+    var state: ExactJSON?
+
+    /// A client's request would take effect even if the turn failed, and a wait for an actor could deadlock.
+    static func forbid(_ action: String, instead remedy: String) throws(AgentError) {
+        guard self.isExecuting else { return }
+        throw AgentError(.notPermitted, "an actor's method cannot \(action) through a client", hint: "use \(remedy)")
+    }
+}
+
+/// One active path of a typed actor, with the worker's copy of its stored keys.
+struct TypedActivation<Actor: TypedActor>: Activation {
+    let actor: Actor
+    let table: MethodTable<Actor>
+    let path: String
+    let keys: [String]
+    let newerVersions: [String]
+    var stored = JSONObject()
+
+    mutating func answer(turn frame: [UInt8]) async throws -> [UInt8] {
+        let turn = try JSON.decode(TypedTurn.self, from: frame)
+        if let state = turn.state?.object { self.stored = state }
+        do {
+            let (answer, keys) = try await TypedTurn.$isExecuting.withValue(true) {
+                try await self.execute(turn.message)
+            }
+            var frame: Frame = ["type": "answer", "id": turn.id, "answer": .object(answer)]
+            let changed = keys.filter { !$0.value.hasSameBytes(as: self.stored[$0.key]) }
+            let deleted = self.stored.keys.filter { keys[$0] == nil }
+            frame["set"] = changed.isEmpty ? nil : .object(changed)
+            frame["delete"] = deleted.isEmpty ? nil : .array(deleted.map(ExactJSON.string))
+            let bytes = JSON.encode(frame)
+            guard bytes.count <= AnyVirtualActor.Activation.answerBytesMax else {
+                throw AgentError(
+                    .tooLarge, "the turn's answer has \(bytes.count) bytes",
+                    hint: "reply less, or change less in one turn")
+            }
+            self.stored = keys
+            return bytes
+        } catch { return TurnError(error).frame(activation: turn.id, message: turn.message.id) }
+    }
+
+    /// Returns the answer, and the keys that are stored once it commits.
+    private func execute(_ message: TypedTurn.Message) async throws -> (answer: Frame, keys: JSONObject) {
+        var answer: Frame = ["id": .string(message.id)]
+        let body = message.body ?? .null
+        let call: (any ActorMethod)?
+        switch message.kind {
+        case "timer": call = try self.table.ownCall(body)
+        case "reply", "failure":
+            guard let callback = message.callback else { return (answer, self.stored) }
+            call = try self.table.ownCall(callback)
+        default: call = body["$method"] == nil ? nil : try self.table.listedCall(body)
+        }
+        let state = try StoredState(self.stored, of: self.actor, newerVersions: self.newerVersions)
+        var context = Actor.Context(
+            actor: self.actor, path: self.path, keys: self.keys, state: state.value, table: self.table, message: message
+        )
+        if let call {
+            answer["reply"] = try await call.reply(in: &context)
+        } else {
+            answer["reply"] = try await self.actor.receive(JSONValue(body), context: &context).exact
+        }
+        let effects = context.effects
+        let timers = effects.timers.sorted { $0.key < $1.key }.map(\.value)
+        for (name, list) in ["send": effects.sends, "start": effects.starts, "timers": timers] where !list.isEmpty {
+            answer[name] = .array(list)
+        }
+        return (answer, try state.keys(after: context.state, isDeleted: effects.deletesState))
+    }
+}

@@ -1,0 +1,93 @@
+internal import MeshAPI
+public import MeshActors
+internal import MeshClient
+internal import MeshSupport
+
+extension NodeClient {
+    /// The actor of `type` on the mesh, with one key for each placeholder of its path.
+    public func actor<Actor: ActorInterface>(_ type: Actor.Type, _ keys: String...) throws(ActorError)
+        -> TypedActorRef<Actor>
+    {
+        TypedActorRef(path: try type.path(for: keys), client: self)
+    }
+}
+
+/// A reference to one path of an actor with methods. Each call has its effect once, even if a node fails.
+public struct TypedActorRef<Actor: ActorInterface>: Sendable {
+    /// The path, such as `/accounts/ann`.
+    public let path: String
+    fileprivate let client: NodeClient
+
+    /// Calls a method, and returns its reply. A repeat with the same `key` gets the outcome of the first call.
+    ///
+    /// - Throws: An `AgentError` with the code of the actor's refusal, or with `handler_failed` after its last fault.
+    ///   After a timeout or a lost connection, the error's details have the key as `idempotency_key`.
+    @discardableResult
+    public func ask<Call: ActorCall<Actor>>(_ call: Call, timeout: Duration = .seconds(30), key: String? = nil)
+        async throws -> Call.Reply
+    {
+        let reply = try await self.client.send(
+            self.request("call", call), toActor: self.path, key: key, timeout: timeout)
+        return try convert(reply, code: .invalidOutput, as: "the reply of \(self.path)")
+    }
+
+    /// Sends a call, and returns once it is durable. A repeat with the same `key` sends no second one.
+    public func tell(_ call: some ActorCall<Actor>, after delay: Duration? = nil, key: String? = nil) async throws {
+        var request = try self.request("send", call)
+        if let delay = try delay?.milliseconds(at: self.path, "the delay of a message") {
+            request.headers.append((NodeClient.delayHeader, "\(delay)"))
+        }
+        _ = try await self.client.send(request, toActor: self.path, key: key, timeout: nil)
+    }
+
+    /// The current state and later ones, which may skip some. `initialState` supplies the fields that are not stored.
+    public func watch<State: Codable & Sendable>(initialState: State) -> StateSequence<State> {
+        StateSequence(path: self.path, client: self.client, initialState: initialState)
+    }
+
+    /// The current state and later ones, which may skip some.
+    public func watch() -> StateSequence<Actor.State> where Actor: TypedActor {
+        self.watch(initialState: Actor.initialState)
+    }
+
+    private func request<Call: ActorCall>(_ verb: String, _ call: Call) throws -> NodeAPI.Request {
+        NodeAPI.Request(post: try call.arguments(), to: "/v1/\(verb)\(self.path)?method=\(try Call.checkedName())")
+    }
+}
+
+/// The states of an actor. It continues at another node if one fails, and never ends by itself.
+public struct StateSequence<State: Codable & Sendable>: AsyncSequence, Sendable {
+    /// Reads the states in order.
+    public struct AsyncIterator: AsyncIteratorProtocol {
+        fileprivate var events: ResumableEvents
+        fileprivate let initialState: State
+        fileprivate var version: String?
+
+        /// Waits for a state with another version than the last.
+        public mutating func next() async throws -> State? {
+            while true {
+                try Task.checkCancellation()
+                // Each connection begins with the current state, which the reader may have already.
+                guard let event = try await self.events.next()?.last(where: { $0.kind == "state" }),
+                    exchange(&self.version, with: event.id) != event.id
+                else { continue }
+                guard let keys = (try? JSON.decode(ExactJSON.self, from: event.data))?["state"]?.object else {
+                    throw AgentError(.invalidResponse, "the node sent an event without a state")
+                }
+                return try decodeState(keys, over: self.initialState)
+            }
+        }
+    }
+
+    fileprivate let path: String
+    fileprivate let client: NodeClient
+    fileprivate let initialState: State
+
+    /// Starts reading.
+    public func makeAsyncIterator() -> AsyncIterator {
+        let events = ResumableEvents(
+            "/v1/watch\(self.path)", after: "", from: self.client.failover, retryTime: NodeClient.retryTime,
+            outageMax: NodeClient.retryTime)
+        return AsyncIterator(events: events, initialState: self.initialState)
+    }
+}

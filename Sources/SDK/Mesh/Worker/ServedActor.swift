@@ -1,0 +1,77 @@
+internal import MeshAPI
+internal import MeshActors
+
+/// One active path of an actor.
+protocol Activation: Sendable {
+    /// Executes a `turn` frame, and returns the `answer` frame. It throws only if it cannot read the frame.
+    mutating func answer(turn frame: [UInt8]) async throws -> [UInt8]
+}
+
+/// A virtual or a typed actor as a worker serves it.
+struct ServedActor: Sendable {
+    /// In `hello` and `welcome`: methods, turn policies, callbacks, and the links between actors and runs.
+    static let feature = "actor_methods"
+
+    let name: String
+    /// Its element of `actors` in `hello`.
+    let contract: Frame
+    let activate: @Sendable (_ path: String, _ newerVersions: [String]) throws -> any Activation
+
+    /// An older node would ignore these parts of the contract.
+    var needsFeature: Bool { ["methods", "timeout_ms", "retry"].contains { self.contract[$0] != nil } }
+
+    init(virtual actor: AnyVirtualActor) throws {
+        self.name = actor.name
+        self.contract = try Self.contract(actor.name, actor.path, actor.mailboxLimit, actor.turnPolicy)
+        self.activate = { path, _ in try actor.activate(path: path) }
+    }
+
+    init<Actor: TypedActor>(typed actor: Actor) throws {
+        let (pattern, table) = (try PathPattern(Actor.path), try MethodTable<Actor>())
+        _ = try decodeState([:], over: Actor.initialState)
+        var contract = try Self.contract(Actor.name, Actor.path, Actor.mailboxLimit, Actor.turnPolicy)
+        contract["methods"] = table.contract
+        contract["state_schema"] = DerivedSchema.ofState(Actor.State.self)
+        contract["description"] = Actor.description.isEmpty ? nil : .string(Actor.description)
+        contract["version"] = Actor.version.isEmpty ? nil : .string(Actor.version)
+        contract["watchable"] = .bool(Actor.isWatchable)
+        self.name = Actor.name
+        self.contract = contract
+        self.activate = { path, newerVersions in
+            guard let keys = pattern.keys(of: path) else {
+                throw ActorError(.notFound, path: path, "the path does not match \(Actor.path)")
+            }
+            return TypedActivation(actor: actor, table: table, path: path, keys: keys, newerVersions: newerVersions)
+        }
+    }
+
+    /// The node checks the policy's narrower limits.
+    private static func contract(_ name: String, _ path: String, _ mailboxLimit: Int, _ policy: TurnPolicy) throws
+        -> Frame
+    {
+        var contract: Frame = ["name": .string(name), "path": .string(path), "mailbox_limit": .integer(mailboxLimit)]
+        if let timeout = policy.timeout {
+            contract["timeout_ms"] = .integer(try timeout.milliseconds(at: path, "the timeout of a turn"))
+        }
+        if let retry = policy.retry {
+            contract["retry"] = [
+                "attempts": .integer(retry.attempts),
+                "first_ms": .integer(try retry.delay.milliseconds(at: path, "the delay of a retry")),
+                "max_ms": .integer(try retry.maxDelay.milliseconds(at: path, "the maxDelay of a retry")),
+            ]
+        }
+        return contract
+    }
+}
+
+extension AnyVirtualActor.Activation: Activation {
+    mutating func answer(turn frame: [UInt8]) async throws -> [UInt8] {
+        try await self.answer(frame) { TurnError($0, code: $1) }
+    }
+}
+
+extension AgentError {
+    static func nodesTooOld(for what: String) -> AgentError {
+        AgentError(.unsupported, "the mesh is too old for \(what)", hint: "upgrade all its nodes")
+    }
+}
