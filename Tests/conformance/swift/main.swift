@@ -36,12 +36,19 @@ func define(_ definition: JSONValue) -> any Agent {
     return agent
 }
 
-let file = URL(fileURLWithPath: ProcessInfo.processInfo.environment["AGENTS"] ?? "")
-let definitions = try JSONDecoder().decode([JSONValue].self, from: Data(contentsOf: file))
+let environment = ProcessInfo.processInfo.environment
+let file = try environment["AGENTS"].map { try Data(contentsOf: URL(fileURLWithPath: $0)) }
+let definitions = try file.map { try JSONDecoder().decode([JSONValue].self, from: $0) } ?? []
 // In Swift, a policy belongs to a worker and not to an agent.
-let workers = [MeshWorker.OnNewVersion.replay, .wait].compactMap { policy -> MeshWorker? in
+var workers = [MeshWorker.OnNewVersion.replay, .wait].compactMap { policy -> MeshWorker? in
     let own = definitions.filter { $0["on_new_version"]?.string == policy.rawValue }
     return own.first.map { MeshWorker(agents: own.map(define)).versioned($0["version"]?.string, onNewVersion: policy) }
+}
+if environment["BANK_VERSION"] != nil {
+    workers.append(MeshWorker(actors: [SwiftAccount(markers: environment["BANK_MARKERS"] ?? ".")]))
+}
+if environment["SHOP"] != nil {
+    workers.append(MeshWorker(agents: [Checkout(), browse], actors: [Order()], virtualActors: [Echo()]))
 }
 
 if ProcessInfo.processInfo.arguments.contains("--check") {

@@ -1,0 +1,125 @@
+"""Swift's typed actors on a real node, with a Python actor as their partner. Their code is in Tests/conformance/swift.
+
+`scripts/test rest` builds the Swift worker, and names it in MESHNODE_TEST_SWIFT_WORKER.
+"""
+
+import json
+import os
+import subprocess
+import unittest
+from typing import Any
+
+from agent_support import AgentCase
+from sdk_support import sockets, start_worker
+from support import MARK, Spawned, wait_until
+
+SWIFT_WORKER = os.environ.get("MESHNODE_TEST_SWIFT_WORKER", "")
+STOCK = """
+from dataclasses import dataclass
+
+from meshnode import Actor, AgentMesh, MeshError, method
+
+mesh = AgentMesh()
+
+
+@dataclass
+class Shelf:
+    count: int = 10
+
+
+@mesh.actor("/stock/{item}")
+class Stock(Actor[Shelf]):
+    @method
+    async def take(self, count: int) -> int:
+        if count > self.state.count:
+            # A client must not take this code for the node's, and repeat the call.
+            raise MeshError("unavailable", "too few are left", hint="take fewer")
+        self.state.count -= count
+        return self.state.count
+"""
+
+
+@unittest.skipUnless(SWIFT_WORKER, "the Swift worker has a step of its own: scripts/test conformance")
+class SwiftActors(AgentCase):
+    @classmethod
+    def setUpClass(cls) -> None:
+        super().setUpClass()
+        folder = cls.mesh.folder
+        output = folder / "swift-worker"
+        environment = {"SHOP": "1", "BANK_VERSION": "1", "BANK_MARKERS": str(folder), MARK: str(folder)}
+        with output.open("wb") as file:
+            process = subprocess.Popen(
+                [SWIFT_WORKER],
+                stdin=subprocess.DEVNULL,
+                stdout=file,
+                stderr=subprocess.STDOUT,
+                env={**os.environ, **environment, "MESHNODE_NODE": sockets([cls.node])},
+            )
+        cls.worker = worker = Spawned(process, output)
+        cls.mesh.spawned.append(worker)
+        (folder / "stock.py").write_text(STOCK)
+        start_worker(cls.mesh, [cls.node], "stock.py")
+        wait_until("the Swift worker is attached", lambda: worker.text().count("serving") == 2 or process.poll())
+        assert process.poll() is None, worker.text()
+
+    def call(self, path: str, method: str, status: int = 200, **arguments: Any) -> Any:
+        return self.request("POST", f"/v1/call{path}?method={method}", arguments, status=status)
+
+    def wait_state(self, path: str, **expected: Any) -> None:
+        def has_state() -> bool:
+            response = self.node.request("GET", f"/v1/state{path}")
+            return response.status == 200 and expected.items() <= response.json["state"].items()
+
+        wait_until(f"{path} has {expected}", has_state)
+
+    def test_a_call_gets_the_reply_or_the_refusal(self) -> None:
+        ann = "/swift-accounts/ann"
+        self.assertEqual(self.call(ann, "credit", transfer="a", amount=5), 1005)
+        error = self.call(ann, "debit", 422, transfer="b", amount=2000)["error"]
+        self.assertEqual((error["code"], error["hint"]), ("no_funds", "credit the account first"))
+        self.assertEqual(error["details"], {"balance": 1005})
+        self.assertEqual(self.call(ann, "credit", 400, transfer="c", amount="5")["error"]["code"], "invalid_input")
+        self.assertEqual(self.call(ann, "refund", 404, transfer="d", amount=5)["error"]["code"], "unknown_method")
+        raw = {"$method": "refund", "args": {"transfer": "e", "amount": 5}}
+        self.assertEqual(self.request("POST", f"/v1/call{ann}", raw, status=422)["error"]["code"], "unknown_method")
+        self.wait_state(ann, balance=1005, seen=["c:a"], **{"$version": "1"})
+
+    def test_payments_survive_faults_and_a_refused_one_is_refunded(self) -> None:
+        for transfer, delay in ("1-raise", None), ("2-refuse", 10), ("3-hang", None):
+            self.call(
+                "/swift-accounts/bob", "pay", transfer=transfer, to="/swift-accounts/cy", amount=7, after_ms=delay
+            )
+        self.wait_state("/swift-accounts/cy", balance=1014, seen=["c:1-raise", "c:3-hang"])
+        self.wait_state("/swift-accounts/bob", balance=986)
+
+    def test_an_actor_hears_from_a_python_actor(self) -> None:
+        for count in 3, 99:
+            self.call("/orders/1", "reserve", item="green tea/é", count=count)
+        self.wait_state("/orders/1", heard=["7", "unavailable"])
+        self.assertEqual(self.call("/stock/green%20tea%2F%C3%A9", "take", count=1), 6)
+
+    def test_an_actor_starts_runs_that_call_actors(self) -> None:
+        self.assertEqual(self.wait_run(self.call("/orders/2", "launch", count=4))["output"], 6)
+        self.wait_state("/orders/2", heard=["6"])
+        self.wait_run(self.call("/orders/2", "launch", count=99), "failed")
+        self.wait_state("/orders/2", heard=["6", "unavailable"])
+        self.wait_state("/orders/of%20runs", heard=["sold"])
+        self.wait_state("/echoes/of%20runs", state=1)
+
+    def test_the_client_asks_tells_and_watches(self) -> None:
+        self.assertEqual(self.ask("browse", "a b")["output"], ["9", "unavailable", "take fewer", "later"])
+
+    def test_a_virtual_actor_loses_no_error(self) -> None:
+        error = self.request("POST", "/v1/call/echoes/1", "fail", status=502)["error"]
+        self.assertEqual(error["details"], {"code": "handler_error", "part": 7})
+        self.request("POST", "/v1/call/echoes/1", "timer")
+        letters = wait_until("the tick is kept", lambda: self.get("/v1/deadletters?prefix=/echoes")["dead_letters"])
+        self.assertIn("timerFired", json.dumps(letters))
+
+    def test_a_deep_body_fails_only_its_turn(self) -> None:
+        self.assertEqual(self.request("POST", "/v1/call/echoes/2", 0), 1)
+        response = self.node.request("POST", "/v1/call/echoes/2", "[" * 511 + "]" * 511)
+        self.assertEqual(response.status, 502, response.body)
+        self.assertIn(b"nested", response.body)
+        self.assertEqual(self.request("POST", "/v1/call/echoes/2", 0), 2)
+        self.assertNotIn("trying again", self.worker.text())
