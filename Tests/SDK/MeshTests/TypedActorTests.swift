@@ -37,7 +37,7 @@ private struct Add: ActorMethod {
 
 private struct Act: ActorCommand {
     enum Deed: String, Codable, CaseIterable {
-        case refuse, fail, overflow, disown, delete, send, time, start, stray, ask, hang
+        case refuse, fail, overflow, disown, delete, send, time, start, stray, misaddress, ask, hang
     }
     var deed: Deed
 
@@ -58,6 +58,7 @@ private struct Act: ActorCommand {
             try context.setTimer("e\u{301}", Undo(), every: .seconds(2), replace: false)
         case .start: context.state.owner = try context.start(AgentReference<Int, Int>("review"), 5, onReply: Undo())
         case .stray: try context.setTimer("t", Stray(), after: .zero)
+        case .misaddress: try context.send(Add(amount: 1), to: "")
         case .ask: try await NodeClient(nodes: .data("/nonexistent")).actor(Purse.self, "b").ask(Add(amount: 1))
         case .hang:
             hangs.add(())
@@ -158,7 +159,7 @@ struct TypedActorTests {
             contract["methods"]?.array?[0] == [
                 "name": "add", "input_schema": arguments, "output_schema": ["type": "integer"],
             ])
-        #expect(contract["retry"] == ["attempts": 2, "first_ms": 100, "max_ms": 300_000])
+        #expect(contract["retry"] == ["attempts": 2, "factor": 3, "first_ms": 100, "max_ms": 300_000])
         #expect(contract["timeout_ms"] == 3_000)
         #expect(contract["state_schema"]?["properties"]?["owner"] == optionalText)
         #expect(throws: ActorError.self) { try ServedActor(typed: Mistaken()) }
@@ -193,7 +194,7 @@ struct TypedActorTests {
             (call("add"), "invalid_input", "'amount'"), (call("add", ["amount": "1"]), "invalid_input", "amount"),
             (call("add", ["amount": 1, "amuont": .null]), "invalid_input", "'amuont'"),
             (call("add", [1]), "invalid_input", "not an object"), (call("undo"), "unknown_method", "add, act"),
-            ("text", "unknown_method", "add, act"),
+            ("text", "unknown_method", "add, act"), (act("misaddress"), "invalid_input", "a key must have"),
         ] as [(JSONValue, String, String)])
     func wrongCalls(body: JSONValue, code: String, cause: String) async throws {
         let error = try #require(try await first(frame(body))["answer"]?["error"])

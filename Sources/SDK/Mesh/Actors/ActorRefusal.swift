@@ -7,8 +7,8 @@ internal import MeshRuns
 /// throw ActorRefusal("no_funds", "the balance is too low")
 /// ```
 ///
-/// The caller gets an `AgentError` with the same fields. The library never throws this type to a caller, so an error
-/// that a turn only passes on is not taken for its refusal.
+/// The caller gets an `AgentError` with the same fields. An `AgentError` that a turn throws is a fault, since it may
+/// only be passing that error on.
 public struct ActorRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     /// Stable, for programs.
     public var code: String

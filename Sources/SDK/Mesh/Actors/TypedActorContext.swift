@@ -42,7 +42,7 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
         self.effects.deletesState = true
     }
 
-    /// Sends a call to the actor with these keys, exactly once.
+    /// Sends a call to the actor with these keys, exactly once. An invalid key is the refusal `invalid_input`.
     ///
     /// - Parameters:
     ///   - call: the method and its arguments.
@@ -56,7 +56,8 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
         onReply: (any ActorCall<Actor>)? = nil, onError: (any ActorCall<Actor>)? = nil
     ) throws {
         try self.send(
-            call, toPath: try Call.Actor.path(for: keys), after: delay, expiresAfter: expiry, onReply: onReply,
+            call, toPath: try Self.address { try Call.Actor.path(for: keys) }, after: delay, expiresAfter: expiry,
+            onReply: onReply,
             onError: onError)
     }
 
@@ -66,7 +67,7 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
         expiresAfter expiry: Duration? = nil, onReply: (any ActorCall<Actor>)? = nil,
         onError: (any ActorCall<Actor>)? = nil
     ) throws {
-        try PathPattern.check(path: path)
+        try Self.address { try PathPattern.check(path: path) }
         var send = try self.callbacks(onReply, onError)
         send["to"] = .string(path)
         send["body"] = try (message as? any ActorCall)?.body() ?? ExactJSON(message, as: "the message to \(path)")
@@ -147,6 +148,11 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
             throw self.mistake("add \(type(of: call)).self to the privateMethods or the methods of \(Actor.self)")
         }
         return try call.body()
+    }
+
+    /// An address usually comes from the message, so another try would only block the mailbox.
+    private static func address<Value>(_ check: () throws -> Value) throws -> Value {
+        do { return try check() } catch { throw ActorRefusal(AgentError.Code.invalidInput.rawValue, "\(error)") }
     }
 
     private func mistake(_ message: String) -> ActorError { ActorError(.invalidArgument, path: self.path, message) }

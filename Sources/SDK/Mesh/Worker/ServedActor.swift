@@ -55,7 +55,7 @@ struct ServedActor: Sendable {
         }
         if let retry = policy.retry {
             contract["retry"] = [
-                "attempts": .integer(retry.attempts),
+                "attempts": .integer(retry.attempts), "factor": .number(retry.factor),
                 "first_ms": .integer(try retry.delay.milliseconds(at: path, "the delay of a retry")),
                 "max_ms": .integer(try retry.maxDelay.milliseconds(at: path, "the maxDelay of a retry")),
             ]

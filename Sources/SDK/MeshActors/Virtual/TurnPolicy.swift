@@ -4,19 +4,25 @@
 /// static let turnPolicy = TurnPolicy(timeout: .seconds(5), retry: .init(attempts: 3))
 /// ```
 public struct TurnPolicy: Hashable, Sendable {
-    /// The tries of a turn that ends with a fault. Each pause is three times as long as the one before.
+    /// The tries of a turn that ends with a fault.
     public struct Retry: Hashable, Sendable {
         /// The number of tries, with the first.
         public var attempts: Int
         /// The pause before the second try.
         public var delay: Duration
+        /// How many times longer each further pause is, from 1 to 10.
+        public var factor: Double
         /// Pauses stop growing at this length.
         public var maxDelay: Duration
 
         /// Creates the rule. The defaults give ten tries in about ten minutes.
-        public init(attempts: Int = 10, delay: Duration = .milliseconds(100), maxDelay: Duration = .seconds(300)) {
+        public init(
+            attempts: Int = 10, delay: Duration = .milliseconds(100), factor: Double = 3,
+            maxDelay: Duration = .seconds(300)
+        ) {
             self.attempts = attempts
             self.delay = delay
+            self.factor = factor
             self.maxDelay = maxDelay
         }
     }
