@@ -159,7 +159,7 @@ struct TypedActorTests {
             contract["methods"]?.array?[0] == [
                 "name": "add", "input_schema": arguments, "output_schema": ["type": "integer"],
             ])
-        #expect(contract["retry"] == ["attempts": 2, "factor": 3, "first_ms": 100, "max_ms": 300_000])
+        #expect(contract["retry"] == ["attempts": 2, "factor": 3.0, "first_ms": 100, "max_ms": 300_000])
         #expect(contract["timeout_ms"] == 3_000)
         #expect(contract["state_schema"]?["properties"]?["owner"] == optionalText)
         #expect(throws: ActorError.self) { try ServedActor(typed: Mistaken()) }

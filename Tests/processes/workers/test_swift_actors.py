@@ -68,7 +68,8 @@ class SwiftActors(AgentCase):
     def wait_state(self, path: str, **expected: Any) -> None:
         def has_state() -> bool:
             response = self.node.request("GET", f"/v1/state{path}")
-            return response.status == 200 and expected.items() <= response.json["state"].items()
+            records = response.json["records"] if response.status == 200 else []
+            return expected.items() <= {each["key"]: each["value"] for each in records if "key" in each}.items()
 
         wait_until(f"{path} has {expected}", has_state)
 
