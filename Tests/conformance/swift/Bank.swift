@@ -16,14 +16,18 @@ struct SwiftAccount: TypedActor {
 
     static let path = "/swift-accounts/{id}"
     static let initialState = Ledger()
-    static let methods: [any ActorMethod.Type] = [Credit.self, Debit.self, Pay.self]
-    static let privateMethods: [any ActorMethod.Type] = [Deliver.self, Refund.self]
+    static let methods: [any ActorMethod.Type] = [Credit.self, Debit.self, Pay.self, PayByRun.self]
+    static let privateMethods: [any ActorMethod.Type] = [Deliver.self, Refund.self, Confirm.self]
     static let version = ProcessInfo.processInfo.environment["BANK_VERSION"] ?? ""
     static let turnPolicy = TurnPolicy(
         timeout: .seconds(3), retry: .init(delay: .milliseconds(50), maxDelay: .milliseconds(500)))
 
     /// The directory with a file for each transfer that has failed once.
     let markers: String
+
+    func migrate(_ state: inout [String: JSONValue], from version: String?) {
+        state["seen"] = .array((state["seen"]?.array ?? []) + ["m:\(Self.version)"])
+    }
 }
 
 struct Credit: ActorMethod {
@@ -34,6 +38,7 @@ struct Credit: ActorMethod {
 
     func run(_ context: inout SwiftAccount.Context) async throws -> Int {
         if self.transfer.hasSuffix("-refuse") { throw ActorRefusal("closed", "the account is closed") }
+        if self.transfer.hasSuffix("-poison") { throw Injected() }
         let marker = "\(context.actor.markers)/\(self.transfer)"
         if let failure = ["-raise", "-hang", "-exit"].first(where: self.transfer.hasSuffix),
             !FileManager.default.fileExists(atPath: marker)
@@ -90,10 +95,33 @@ struct Deliver: ActorCommand {
     var amount: Int
 
     func run(_ context: inout SwiftAccount.Context) throws {
+        context.state.seen.append("s:\(self.transfer)")
         try context.send(
             Credit(transfer: self.transfer, amount: self.amount), toPath: self.to,
             onError: Refund(transfer: self.transfer, amount: self.amount))
     }
+}
+
+struct PayByRun: ActorMethod {
+    static let name = "order"
+
+    var transfer: String
+    var to: String
+    var amount: Int
+
+    func run(_ context: inout SwiftAccount.Context) throws -> Int {
+        let balance = try Debit(transfer: self.transfer, amount: self.amount).run(&context)
+        try context.start(
+            AgentReference<Self, JSONValue>("python-deliver"), self, onReply: Confirm(transfer: self.transfer),
+            onError: Refund(transfer: self.transfer, amount: self.amount))
+        return balance
+    }
+}
+
+struct Confirm: ActorCommand {
+    var transfer: String
+
+    func run(_ context: inout SwiftAccount.Context) { context.state.seen.append("k:\(self.transfer)") }
 }
 
 struct Refund: ActorCommand {
