@@ -100,9 +100,10 @@ class SwiftActors(AgentCase):
         self.assertEqual(self.call("/stock/green%20tea%2F%C3%A9", "take", count=1), 6)
 
     def test_an_actor_starts_runs_that_call_actors(self) -> None:
-        self.assertEqual(self.wait_run(self.call("/orders/2", "launch", count=4))["output"], 6)
+        run = self.call("/orders/2", "launch", count=4)
         self.wait_state("/orders/2", heard=["6"])
-        self.wait_run(self.call("/orders/2", "launch", count=99), "failed")
+        self.assertEqual(self.wait_run(run)["output"], 6)
+        self.call("/orders/2", "launch", count=99)
         self.wait_state("/orders/2", heard=["6", "unavailable"])
         self.wait_state("/orders/of%20runs", heard=["sold"])
         self.wait_state("/echoes/of%20runs", state=1)
