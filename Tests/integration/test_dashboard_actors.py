@@ -28,6 +28,7 @@ mesh = AgentMesh()
 class Wallet(BaseModel):
     balance: int = 0
     notes: list[str] = []
+    rates: list[float] = []
 
 
 @mesh.agent
@@ -60,7 +61,7 @@ class Account(Actor[Wallet]):
 
     @method
     async def collect(self, user: str) -> None:
-        self.ctx.send(Account.at(user).debit(5), on_error=self.me.credit(0, "unpaid"))
+        self.ctx.send(Account.at(user).divide(0), on_error=self.me.credit(0, "unpaid"))
 
     @method
     async def divide(self, by: int) -> int:
@@ -184,8 +185,7 @@ class Actors(BrowserCase):
             expect(links).to_have_text(found)
 
     def test_an_actor_that_is_not_active_is_found_by_its_data(self) -> None:
-        self.call("/accounts/idle", "credit", amount=3)
-        self.request("POST", "/v1/definitions/account/restart")
+        self.request("PATCH", "/v1/state/accounts/idle", {"set": {"balance": 3}}, {"If-Match": '"0"'})
         page = self.visit("actors/account?prefix=idle")
         page.get_by_role("link", name="/accounts/idle").click()
         expect(self.shown("balance")).to_have_text("3")
@@ -202,7 +202,7 @@ class Actors(BrowserCase):
 
         expect(self.submit("credit", amount=LARGE, note=MARKUP)).to_have_text(f"Reply{LARGE}")
         expect(self.shown("balance")).to_have_text(str(LARGE))
-        self.assertEqual(self.stored(path), {"$version": "2", "balance": LARGE, "notes": [MARKUP]})
+        self.assertEqual(self.stored(path), {"$version": "2", "balance": LARGE, "notes": [MARKUP], "rates": []})
         refusal = f"Refused: no_fundsthe balance is too low for {MARKUP} credit it first"
         expect(self.submit("debit", amount=LARGE + 1, note=MARKUP)).to_contain_text(refusal)
         expect(self.submit("divide", by=0)).to_contain_text(re.compile("Failed: handler_failed.*ZeroDivision", re.S))
@@ -250,6 +250,10 @@ class Actors(BrowserCase):
         self.assertEqual(self.call(path, "credit", amount=1), LARGE + 1)
         expect(self.shown("balance")).to_have_text(str(LARGE + 1))
 
+        self.button("Delete rates").click()
+        self.confirm("Delete")
+        expect(self.shown("rates")).to_have_count(0)
+        self.assertNotIn("rates", self.stored(path))
         self.button("Add key").click()
         editor.fill("[1.0]")
         for key in ("notes", "rates"):
@@ -257,10 +261,6 @@ class Actors(BrowserCase):
             self.confirm("Save")
         expect(self.shown("rates")).to_have_text("[ 1.0 ]")
         self.assertEqual(json.dumps([self.stored(path)[key] for key in ("notes", "rates")]), '[["first"], [1.0]]')
-        self.button("Delete notes").click()
-        self.confirm("Delete")
-        expect(self.shown("notes")).to_have_count(0)
-        self.assertNotIn("notes", self.stored(path))
 
     def hang(self, user: str) -> Page:
         """Opens an actor whose turn hangs, unless it begins when a file with the user's name exists."""
@@ -316,7 +316,7 @@ class Actors(BrowserCase):
         self.call("/accounts/shop", "collect", user="debtor")
         page = self.visit("deadletters?prefix=/accounts/debtor")
         page.locator(".letter summary").click()
-        expect(page.locator(".letter")).to_contain_text(re.compile("Methoddebit.*cannot be replayed", re.S))
+        expect(page.locator(".letter")).to_contain_text(re.compile("Methoddivide.*cannot be replayed", re.S))
         expect(page.locator(".letter").get_by_role("button")).to_have_text(["Delete"])
 
     def test_a_run_links_to_the_actor_that_it_has_called(self) -> None:
