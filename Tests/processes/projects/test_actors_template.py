@@ -1,0 +1,66 @@
+"""The template `actors` and the README's counter under `meshnode dev`, with the commands that their pages give."""
+
+import json
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import unittest
+
+from scripted import Call, ModelHandler, ScriptedServer, echo
+from support import MARK, PATIENCE, ROOT, MeshCase, Spawned, wait_until
+from template_support import copy_template
+
+
+class ActorsTemplate(MeshCase):
+    def typed(self, line):
+        command = [self.mesh.binary, *shlex.split(line, comments=True)[1:]]
+        options = {"capture_output": True, "text": True, "timeout": 2 * PATIENCE, "stdin": subprocess.DEVNULL}
+        return self.succeed(subprocess.run(command, cwd=self.project, env=self.environment, **options)).stdout
+
+    def start_dev(self, model):
+        kept = {name: value for name, value in os.environ.items() if not name.startswith("MESHNODE_")}
+        self.environment = kept | {"HOME": str(self.mesh.folder), MARK: str(self.mesh.folder), "no_proxy": "*"}
+        self.environment |= {"MESHNODE_PYTHON": sys.executable, "OLLAMA_BASE_URL": f"{model.url}/v1"}
+        with (log := self.mesh.folder / "dev.log").open("wb") as file:
+            command = [self.mesh.binary, "dev", f"--http={self.mesh.address}:0"]
+            process = subprocess.Popen(command, stdout=file, stderr=file, cwd=self.project, env=self.environment)
+        self.mesh.spawned.append(dev := Spawned(process, log))
+        try:
+            wait_until("dev is ready", lambda: "\nReady." in dev.text(), 2 * PATIENCE)
+        finally:
+            self.assertIn("\nReady.", dev.text())
+        return dev
+
+    def test_the_shop_sells_the_counter_survives_its_node_and_a_deploy_keeps_the_state(self):
+        replies = [[Call("add", {"item": "tea"})], self.check_out_when_reserved, echo]
+        self.addCleanup((model := ScriptedServer(ModelHandler, replies)).close)
+        self.project = copy_template("actors", self.mesh.folder / "shop")
+        pattern = r"(?s)`counter.py`.*?```python\n(.*?)```\s*```sh\n(.*?)```"
+        source, commands = re.search(pattern, (ROOT / "README.md").read_text()).groups()
+        (self.project / "counter.py").write_text(source)
+        dev = self.start_dev(model)
+
+        lines = re.search(r"(?s)```sh\n(.*?)```", (self.project / "README.md").read_text())[1].splitlines()
+        outputs = list(map(self.typed, lines))
+        self.assertEqual(outputs[0].strip(), "5")
+        self.assertEqual(json.loads(model.requests[-1].contents("tool")[-1]), {"tea": 3})
+
+        first, explain, _, second = commands.splitlines()
+        self.assertEqual(self.typed(first).strip(), "1")
+        node = re.search(r"runs at\s+(\w+)", self.typed(explain))[1]
+        os.kill(int(re.findall(rf"(?m)^\s*{node}\b.*\bpid (\d+)", dev.text())[-1]), signal.SIGKILL)
+        self.assertEqual(self.typed(second).strip(), "2")
+
+        self.typed("meshnode deploy")
+        self.assertEqual(self.typed(lines[0]).strip(), "7")
+
+    def check_out_when_reserved(self, _):
+        wait_until("the stock has answered", lambda: '"tea":3' in self.typed("meshnode call /carts/ann --method show"))
+        return [Call("check_out", {})]
+
+
+if __name__ == "__main__":
+    unittest.main()
