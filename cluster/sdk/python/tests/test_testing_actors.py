@@ -132,7 +132,7 @@ async def test_a_refusal_reaches_its_caller_commits_nothing_and_is_kept_under_th
     ("query", "body", "code", "named"),
     [
         ("heard", b'{"about": "x"}', "unknown_method", "write"),
-        ("write", b"", "invalid_input", "note"),
+        ("write", b"{}", "invalid_input", "note"),
         ("write", b'{"note": 1}', "invalid_input", "note"),
         ("write", b'{"note": "x", "colour": 1}', "invalid_input", "colour"),
     ],

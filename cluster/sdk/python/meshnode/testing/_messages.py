@@ -11,7 +11,7 @@ from typing import Any
 from .._errors import MeshError
 from .._network._connection import Frame
 
-_RETRY = {"attempts": 10, "first_ms": 100, "max_ms": 300_000}
+_RETRY = {"attempts": 10, "first_ms": 100, "max_ms": 300_000, "factor": 3}
 _TIMEOUT_MS = 30_000
 _RELEASED_DELIVERIES_MAX = 5
 
@@ -67,7 +67,8 @@ class Rules:
             return 0 if faults < _RELEASED_DELIVERIES_MAX else None
         if faults >= self._retry["attempts"]:
             return None
-        return float(min(self._retry["first_ms"] * 3 ** (faults - 1), self._retry["max_ms"]) / 1000)
+        pause_ms = self._retry["first_ms"] * self._retry["factor"] ** min(faults - 1, 100)
+        return float(min(pause_ms, self._retry["max_ms"]) / 1000)
 
 
 def handler_failed(error: Frame) -> Frame:
