@@ -85,7 +85,7 @@ class FakeActor:
         if self.current is not None and self._turn_ends <= now:
             message = self.current
             self.deactivate()
-            self._fault(message, {"code": "timeout", "message": f"a turn of {self.path} exceeded its timeout"})
+            self._fault(message, {"message": f"a turn of {self.path} exceeded its timeout"})
         if self.current is not None:
             return
         if self.peer is not None and self.peer.is_draining:
@@ -110,9 +110,7 @@ class FakeActor:
         if message is None or frame["type"] != "answer":
             self.interrupt()
             if message is not None and "error" in frame:
-                self._fault(
-                    message, {"code": "crashed", "message": f"{self.path} crashed: {frame['error']['message']}"}
-                )
+                self._fault(message, {"message": f"{self.path} crashed: {frame['error']['message']}"})
         elif planned := [method for method in self.crashes if method in (None, message.method)]:
             self.crashes.remove(planned[0])
             self.deactivate()
@@ -208,6 +206,7 @@ class FakeActor:
             self._started.append((FakeRun(self.node, start["agent"], request, id=id), start))
             return
         refusal = failure("not_found", f"there is no agent '{start['agent']}'")
+        refusal["error"]["details"] = {"run": id}
         if "on_error" not in start:
             self.node.dead_letters.append(DeadLetter(self.path, "tell", None, start, from_actor(refusal["error"])))
         self._call_back(start, refusal, "")

@@ -72,8 +72,8 @@ class Rules:
 
 
 def handler_failed(error: Frame) -> Frame:
-    """What the sender learns of an error that is not a refusal."""
-    details = {**(error.get("details") or {}), "code": error["code"]}
+    """What the sender learns of an error that is not a refusal. A crash or a timeout has no code of the handler."""
+    details = {**(error.get("details") or {}), "code": error["code"]} if "code" in error else {}
     return {"code": "handler_failed", "message": error["message"], "details": details}
 
 
