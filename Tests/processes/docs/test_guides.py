@@ -16,7 +16,7 @@ from typescript_support import examples, install, needs_typescript, npm_archive,
 ACCOUNTS = [
     prints("""meshnode call /accounts/ann --method credit --data '{"amount": 30}'""", "30"),
     prints("""meshnode call /accounts/ann --method pay --data '{"to": "bob", "amount": 5}'""", "25"),
-    shows("meshnode state /accounts/bob", "5"),
+    shows("meshnode state /accounts/bob", "balance  5"),
 ]
 
 
@@ -79,7 +79,7 @@ class Guides(AgentCase):
     def test_actors(self):
         # The reader has `meshnode dev` do this.
         self.read("```sh\nmeshnode worker accounts.py &\n```\n" + guide("actors.md"), expected=ACCOUNTS)
-        self.assertEqual(self.get("/v1/state/accounts/ann")["state"], {"balance": 40})
+        self.assertRegex(self.succeed(self.node.command("state", "/accounts/ann")).stdout, r"balance +40\n")
 
     def test_long_task(self):
         """The reports do not fit into the page's context window together."""
