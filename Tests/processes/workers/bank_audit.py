@@ -54,13 +54,19 @@ class Transfer:
         return 202 if self.kind in ("send", "run") else 422 if self.ending == "overdraft" else 200
 
     def expected_output(self) -> str:
-        return {"overdraft": "no_funds", "refuse": "closed", "poison": "handler_failed"}.get(self.ending, "paid")
+        """The Python and TypeScript SDKs raise the node's `handler_failed` as `handler_error`."""
+        return {"overdraft": "no_funds", "refuse": "closed", "poison": "handler_error"}.get(self.ending, "paid")
 
 
 class Finding(NamedTuple):
     kind: str
     subject: str
     text: str
+
+    @property
+    def may_pass(self) -> bool:
+        """A transfer that is still on its way looks the same."""
+        return self.kind in ("lost", "stuck", "dead letter", "money")
 
 
 @dataclass
@@ -103,7 +109,9 @@ class Audit:
             first = transfer.answers[0]
             if first[0] != transfer.expected_status() or any(each != first for each in transfer.answers):
                 yield Finding("answer", transfer.id, f"each answer must be the same {transfer.expected_status()}")
-            elif transfer.kind == "run" and transfer.run.get("output") != transfer.expected_output():
+            elif transfer.kind == "run" and not transfer.run["ended"]:
+                yield Finding("stuck", transfer.id, "its run has not ended")
+            elif transfer.kind == "run" and transfer.run["output"] != transfer.expected_output():
                 yield Finding("answer", transfer.id, f"its run must return '{transfer.expected_output()}'")
 
     def dead_letters(self) -> Iterator[Finding]:

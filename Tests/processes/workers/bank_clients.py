@@ -110,9 +110,9 @@ class Bank:
             found = re.search(r'"transfer": ?"(.*?)"', body)
             letter["transfer"] = found[1] if found else letter["id"]
         for each in self.transfers:
-            if each.kind == "run" and not (each.run and each.run.get("output")):
+            if each.kind == "run" and not (each.run and each.run["ended"]):
                 view = self.request("GET", f"/v1/runs/{each.answers[0][1]}").json
-                each.run = {name: view.get(name) for name in ("status", "output", "error", "steps")}
+                each.run = {name: view.get(name) for name in ("status", "ended", "output", "error", "steps")}
         return Audit(self.transfers, states, waiting, letters, self.migrations)
 
     def is_own(self, path: str) -> bool:
@@ -122,14 +122,16 @@ class Bank:
     def settle(self, expected: Set[tuple[str, str]] = frozenset()) -> Audit:
         """Waits until the findings have these kinds and subjects, and returns the last audit even if they do not.
 
-        Money that is on its way looks lost, and no route shows what the partitions still have to send.
+        No route shows what the partitions still have to send, so a loss is certain only at the deadline.
         """
         audits = []
 
         def is_settled() -> bool:
             with contextlib.suppress(Failure):
                 audits.append(self.audit())
-                return {each[:2] for each in audits[-1].findings()} == expected
+                findings = audits[-1].findings()
+                is_wrong = any(each[:2] not in expected and not each.may_pass for each in findings)
+                return is_wrong or {each[:2] for each in findings} == expected
             return False
 
         with contextlib.suppress(Failure):

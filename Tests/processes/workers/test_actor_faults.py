@@ -121,7 +121,7 @@ class ActorFaults(unittest.TestCase):
     def test_two_languages(self) -> None:
         self.search("python", "typescript")
 
-    @unittest.skipUnless(SWIFT_WORKER, "the Swift worker has a step of its own: scripts/test conformance")
+    @unittest.skipUnless(SWIFT_WORKER, "it needs the Swift worker, which scripts/test test_actor_faults.py builds")
     def test_three_languages(self) -> None:
         self.search("python", "typescript", "swift")
 
