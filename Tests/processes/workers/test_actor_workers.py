@@ -75,7 +75,13 @@ class ActorWorkers(MeshCase):
         wait_until("the actor is back", lambda: self.where("/rooms/a") == old.pid)
         os.kill(old.pid, signal.SIGSTOP)
         self.addCleanup(old.kill)
-        wait_until("the actor has left the frozen worker", lambda: self.where("/rooms/a") == new.pid)
+
+        def is_frozen():
+            return any(worker.get("frozen") for worker in self.node.request("GET", "/v1/workers").json["workers"])
+
+        # A turn that is sent before the first unanswered ping may have begun, so it would move only at its timeout.
+        wait_until("the worker counts as frozen", is_frozen)
+        self.assertEqual(self.where("/rooms/a"), new.pid)
 
     def test_a_message_that_kills_its_worker_buries_no_other(self):
         workers = [self.worker()]

@@ -157,7 +157,8 @@ final class WorkerConnection: Sendable {
         let pulse = self.socket.pulse
         let isFrozen =
             pulse.unanswered >= Self.unansweredMax
-            && (pulse.hasEverAnswered || self.versions.values.contains { $0.source != nil })
+            && (pulse.hasEverAnswered || self.features.contains(Self.actorMethods)
+                || self.versions.values.contains { $0.source != nil })
         defer { if isFrozen, let since = pulse.silentSince { self.evictActors(silentSince: since) } }
         guard self.state.withLock({ exchange(&$0.isFrozen, with: isFrozen) }) != isFrozen else { return }
         self.change { $0.frozen = isFrozen ? true : nil }
