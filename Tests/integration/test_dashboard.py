@@ -354,12 +354,12 @@ class Pages(BrowserCase):
             return {letter["path"]: letter["id"] for letter in self.get("/v1/deadletters")["dead_letters"]}
 
         before = ids()
-        page.get_by_text("/invoices/1017", exact=True).click()
+        page.locator(".letter summary").get_by_text("/invoices/1017", exact=True).click()
         expect(page.locator(".letter[open]")).to_contain_text('"total": 649')
         self.button("Delete").click()
         page.get_by_role("dialog").get_by_role("button", name="Delete").click()
         expect(page.locator(".letter")).to_have_count(1)
-        page.get_by_text("/invoices/1023", exact=True).click()
+        page.locator(".letter summary").get_by_text("/invoices/1023", exact=True).click()
         self.button("Replay").click()
         expect(page.get_by_text(f"Replayed {before['/invoices/1023']}")).to_be_visible()
         wait_until("it fails again", lambda: ids().get("/invoices/1023") not in (None, before["/invoices/1023"]))
