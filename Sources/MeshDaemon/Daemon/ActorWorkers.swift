@@ -23,14 +23,31 @@ struct ActorWorkers: MeshService {
         return JSON.encode(workers)
     }
 
+    /// A better reason for stuck actors than the leader has, which only sees that they find no host.
+    func absence(ofWorkersFor name: String) -> String? {
+        guard let hub = self.hub, let definition = self.mesh.definition(named: name), hub.spec(of: definition) != nil,
+            hub.workers(of: definition).isEmpty
+        else { return nil }
+        return "no attached worker serves it"
+    }
+
     /// Of a long list, the actors with waiting messages come first.
     func adding(to view: ActorsView) async -> ActorsView {
+        var view = view
+        for name in Set(view.actors.filter { $0.stuck != nil }.map(\.definition)) {
+            guard let absence = self.absence(ofWorkersFor: name) else { continue }
+            for index in view.actors.indices
+            where view.actors[index].definition == name && view.actors[index].stuck != nil {
+                view.actors[index].stuck = absence
+            }
+        }
         let active = view.actors.filter { $0.state != "idle" && !$0.path.hasPrefix("/meshnode/") }
         let paths = (active.filter { $0.depth > 0 } + active.filter { $0.depth == 0 }).prefix(Self.pathsMax).map(\.path)
         guard !paths.isEmpty, self.mesh.meshVersion >= MeshVersion.reliableActors else { return view }
         let request = JSON.encode(paths)
+        let members = self.mesh.members.filter { !view.missing.contains(self.mesh.name(of: $0)) }
         let workers = await withTaskGroup(of: [String: String].self) { group in
-            for node in self.mesh.members where !view.missing.contains(self.mesh.name(of: node)) {
+            for node in members {
                 group.addTask {
                     let answer = try? await self.mesh.request(request, of: self.name, on: node, timeout: Self.timeout)
                     return answer.flatMap { try? JSON.decode([String: String].self, from: $0) } ?? [:]
@@ -40,7 +57,6 @@ struct ActorWorkers: MeshService {
             for await found in group { workers.merge(found) { first, _ in first } }
             return workers
         }
-        var view = view
         for index in view.actors.indices { view.actors[index].worker = workers[view.actors[index].path] }
         return view
     }

@@ -160,7 +160,11 @@ struct NodeService: NodeControl {
     }
 
     func warnings(about actors: [StuckActors]) -> [Warning] {
-        actors.map { $0.warning(isDetailed: self.quotesPrograms) }
+        actors.map { group in
+            var group = group
+            group.sentence = self.actorWorkers.absence(ofWorkersFor: group.definition) ?? group.sentence
+            return group.warning(isDetailed: self.quotesPrograms)
+        }
     }
 
     func linkWarnings(of members: [Member]) -> [Warning] {
@@ -178,9 +182,10 @@ struct NodeService: NodeControl {
 
     // MARK: messages and definitions
 
+    private var actorWorkers: ActorWorkers { ActorWorkers(mesh: self.runtime, hub: self.troubles.engine.workers) }
+
     func actors(_ query: ActorQuery) async throws -> ActorsView {
-        let workers = ActorWorkers(mesh: self.runtime, hub: self.troubles.engine.workers)
-        return await workers.adding(to: try await self.runtime.actors(query))
+        await self.actorWorkers.adding(to: try await self.runtime.actors(query))
     }
 
     func send(_ message: OutgoingMessage) async throws -> MessageReceipt {

@@ -11,7 +11,7 @@ extension StuckActors {
             switch self.cause {
             case .undefined:
                 "apply their definition or start their worker, or remove each with 'meshnode state delete \(path)'"
-            case .blocked: "'meshnode actors --stuck' lists them, and 'meshnode actors types' shows their workers"
+            case .blocked: "'meshnode actors --stuck' lists them; start a worker if 'meshnode actors types' shows none"
             case .longTurn: "'meshnode actors retry \(path)' cuts the turn off, and 'skip' gives its message up"
             case .failing:
                 "'meshnode actors --stuck' shows the errors, and 'meshnode actors skip \(path)' gives the message up"

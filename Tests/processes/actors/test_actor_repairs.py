@@ -5,6 +5,7 @@ import sys
 from typing import Any
 
 from access_support import AccessCase
+from agent_support import webhook_tool
 from event_support import next_event
 from repair_support import listed, post, serve_actors, wait_turns
 
@@ -121,6 +122,16 @@ class Repairs(AccessCase):
         self.refuse(self.node.command("deadletters", "replay", letter["id"]), 1, "its sender was told")
         self.assertEqual(self.balance("/accounts/payee"), 0)
 
+    def test_a_message_for_a_method_that_no_worker_has_is_stuck_until_it_is_skipped(self) -> None:
+        newer = serve_actors(self.mesh, self.nodes, NEWER_VAULT="1")
+        newer.process.terminate()
+        self.node.wait_until("it has gone", lambda: len(self.get("/v1/workers")["workers"]) == 1)
+        self.request("POST", "/v1/send/vaults/old", {"$method": "seal", "args": {}}, status=202)
+        self.node.wait_until("status warns", lambda: "has the method 'seal'" in str(self.node.status()["node"]["warnings"]))
+        self.cli("actors", "skip", "/vaults/old")
+        self.assertIsNone(post(self.node, "call", "/vaults/old", "credit", amount=1))
+        self.assertEqual(self.get("/v1/actors?stuck=true&prefix=/vaults/")["actors"], [])
+
     def test_call_prints_a_refusal_as_final_whatever_its_code(self) -> None:
         refused = self.node.command("call", "/accounts/refusing", "--method", "refuse")
         self.refuse(refused, 1, "refused with overloaded: the balance is too low", "pay in first", '{"missing":5}')
@@ -138,7 +149,7 @@ class Repairs(AccessCase):
 
     def test_a_watch_hides_secrets_from_all_but_admins(self) -> None:
         secret = "a-secret-of-some-length-0123"
-        self.succeed(self.node.command("secrets", "set", "watched", input=secret))
+        self.agent(self.model(), tools=[webhook_tool(self.webhook(), headers={"X-Api-Key": secret})])
         self.patch("/accounts/secret", 0, {"set": {"note": secret}})
         for role, is_shown in ("worker", False), ("admin", True):
             with self.opened(self.key(role), "GET", "/v1/watch/accounts/secret") as stream:

@@ -23,7 +23,7 @@ class Stuck(NodeCase):
         self.assertIn("1 actor is stuck with 1 message (/vaults/a: no definition matches its path)", warnings())
         node.wait_until("status warns", lambda: "2 actors of account are stuck with 3 messages" in warnings(), poll=0.5)
         self.assertIn("'meshnode actors --stuck'", warnings())
-        self.assertRegex(listed(node, "/accounts/a")["stuck"], "for a worker|no worker serves")
+        self.assertEqual(listed(node, "/accounts/a")["stuck"], "no attached worker serves it")
         self.assertIn("meshnode_actors_stuck 3", node.request("GET", "/metrics").body.decode())
         self.assertIn("2 actors of account are stuck", node.command("doctor").stdout)
         bundle = json.dumps(node.request("GET", "/v1/doctor/bundle").json)

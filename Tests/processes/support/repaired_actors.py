@@ -68,3 +68,9 @@ class Vault(Actor[Wallet]):
     @method
     async def credit(self, amount: int) -> None:
         self.state.balance += amount
+
+    if os.environ.get("NEWER_VAULT"):
+
+        @method
+        async def seal(self) -> None:
+            self.state.note = "sealed"
