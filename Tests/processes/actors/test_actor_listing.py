@@ -2,6 +2,7 @@
 
 import json
 from concurrent.futures import ThreadPoolExecutor
+from itertools import chain
 from typing import Any
 
 from agent_support import AgentCase
@@ -39,7 +40,7 @@ class Listing(AgentCase):
             list(pool.map(lambda path: self.request("POST", "/v1/call" + path, {"add": 1}), paths))
         for limit, sizes in (100, [100] * 3), (299, [299, 1]), (300, [300]):
             pages = self.pages(f"prefix=/meshnode/counter/p&limit={limit}")
-            self.assertEqual(([len(page) for page in pages], sum(pages, [])), (sizes, sorted(paths)))
+            self.assertEqual(([len(page) for page in pages], [*chain(*pages)]), (sizes, sorted(paths)))
         self.assertEqual(self.pages("prefix=/meshnode/counter/p"), [sorted(paths)])
         self.assertEqual(listed(self.node, paths[1])["path"], paths[1])
         for query in "limit=0", "limit=10001", "stuck=yes", "after=//", "prefix=/a%25z":
@@ -52,7 +53,9 @@ class Listing(AgentCase):
         for prefix in "/accounts/ann@café", "/accounts/%61nn%40caf%c3":
             for command in ["actors"], ["state", "export", "--prefix"], ["deadletters", "list"]:
                 words = [*command, prefix, "-o", "json"]
-                wait_until(f"{words} finds it", lambda words=words: path in self.succeed(self.node.command(*words)).stdout)
+                wait_until(
+                    f"{words} finds it", lambda words=words: path in self.succeed(self.node.command(*words)).stdout
+                )
         self.assertEqual(len(self.request("POST", "/v1/deadletters/purge", {"prefix": "/accounts/ann@"})["done"]), 1)
 
     def test_z_a_watch_goes_on_after_an_erasure_and_a_change_of_leader(self) -> None:

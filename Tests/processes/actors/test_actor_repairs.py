@@ -81,7 +81,9 @@ class Repairs(AccessCase):
         for count in range(1, 5):
             wait_turns(self.mesh, "hung", count)
             actor = listed(self.node, path)
-            self.assertEqual((actor["attempt"], actor["worker"]), (1, self.get("/v1/workers")["workers"][0]["instance"]))
+            self.assertEqual(
+                (actor["attempt"], actor["worker"]), (1, self.get("/v1/workers")["workers"][0]["instance"])
+            )
             self.assertLess(actor["turn_age_ms"], 60_000)
             self.assertEqual(self.request("POST", f"/v1/actors{path}:retry")["message_id"], sent["id"])
         self.assertEqual(self.balance(path), 1)
@@ -92,7 +94,9 @@ class Repairs(AccessCase):
     def test_a_pause_is_shown_with_its_error_and_can_be_ended(self) -> None:
         path = "/accounts/paused"
         post(self.node, "send", path, "fail", name="paused", times=1)
-        actor = self.node.wait_until("it is stuck", lambda: self.get(f"/v1/actors?stuck=true&prefix={path}")["actors"])[0]
+        actor = self.node.wait_until("it is stuck", lambda: self.get(f"/v1/actors?stuck=true&prefix={path}")["actors"])[
+            0
+        ]
         self.assertEqual((actor["attempt"], actor["stuck"]), (2, "its next message has failed 1 time"))
         self.assertIn("the database is down", actor["last_error"])
         self.assertIn("the database is down", self.cli("actors", "--stuck", path))
@@ -127,7 +131,9 @@ class Repairs(AccessCase):
         newer.process.terminate()
         self.node.wait_until("it has gone", lambda: len(self.get("/v1/workers")["workers"]) == 1)
         self.request("POST", "/v1/send/vaults/old", {"$method": "seal", "args": {}}, status=202)
-        self.node.wait_until("status warns", lambda: "has the method 'seal'" in str(self.node.status()["node"]["warnings"]))
+        self.node.wait_until(
+            "status warns", lambda: "has the method 'seal'" in str(self.node.status()["node"]["warnings"])
+        )
         self.cli("actors", "skip", "/vaults/old")
         self.assertIsNone(post(self.node, "call", "/vaults/old", "credit", amount=1))
         self.assertEqual(self.get("/v1/actors?stuck=true&prefix=/vaults/")["actors"], [])
@@ -158,9 +164,7 @@ class Repairs(AccessCase):
     def test_a_teams_admin_reaches_only_the_actors_of_its_namespace(self) -> None:
         post(self.node, "call", "/accounts/outside", "credit", amount=1)
         key, own = self.key("admin", namespace="shop"), "/shop/accounts/a"
-        worker = serve_actors(
-            self.mesh, [], MESHNODE_NODE=self.url, MESHNODE_API_KEY=key, ACTOR_ROOT="/shop"
-        )
+        worker = serve_actors(self.mesh, [], MESHNODE_NODE=self.url, MESHNODE_API_KEY=key, ACTOR_ROOT="/shop")
         self.addCleanup(self.node.wait_until, "it has gone", lambda: len(self.get("/v1/workers")["workers"]) == 1)
         self.addCleanup(worker.process.terminate)
         patch = {"set": {"balance": 2}}

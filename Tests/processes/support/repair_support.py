@@ -30,4 +30,6 @@ def listed(node: Node, path: str) -> dict[str, Any]:
 
 def wait_turns(mesh: Mesh, name: str, count: int) -> None:
     file = mesh.folder / "turns"
-    wait_until(f"{name} has begun {count} times", lambda: file.exists() and file.read_text().split().count(name) >= count)
+    wait_until(
+        f"{name} has begun {count} times", lambda: file.exists() and file.read_text().split().count(name) >= count
+    )

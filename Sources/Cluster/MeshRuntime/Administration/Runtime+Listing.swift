@@ -17,7 +17,12 @@ extension Runtime {
 
     private func actors(_ query: ActorQuery, on members: [NodeID]) async -> ActorsView {
         await withTaskGroup(of: (NodeID, ActorListing?).self) { group in
-            for node in Set(members + [self.localNode]) { group.addTask { (node, await self.page(query, on: node)) } }
+            for node in Set(members + [self.localNode]) {
+                group.addTask {
+                    let listing = await self.page(query, on: node)
+                    return (node, listing)
+                }
+            }
             var view = ActorsView(actors: [], missing: [], leaderless: 0)
             for await (node, listing) in group {
                 view.actors += listing?.actors ?? []
