@@ -23,7 +23,8 @@ class ActorsTemplate(MeshCase):
     def start_dev(self, model):
         kept = {name: value for name, value in os.environ.items() if not name.startswith("MESHNODE_")}
         self.environment = kept | {"HOME": str(self.mesh.folder), MARK: str(self.mesh.folder), "no_proxy": "*"}
-        self.environment |= {"MESHNODE_PYTHON": sys.executable, "OLLAMA_BASE_URL": f"{model.url}/v1"}
+        self.environment |= {"MESHNODE_PYTHON": sys.executable}
+        self.environment |= {"OPENAI_BASE_URL": f"{model.url}/v1", "OPENAI_API_KEY": "unused"}
         with (log := self.mesh.folder / "dev.log").open("wb") as file:
             command = [self.mesh.binary, "dev", f"--http={self.mesh.address}:0"]
             process = subprocess.Popen(command, stdout=file, stderr=file, cwd=self.project, env=self.environment)
@@ -38,6 +39,8 @@ class ActorsTemplate(MeshCase):
         replies = [[Call("add", {"item": "tea"})], self.check_out_when_reserved, echo]
         self.addCleanup((model := ScriptedServer(ModelHandler, replies)).close)
         self.project = copy_template("actors", self.mesh.folder / "shop")
+        store = self.project / "store.py"
+        store.write_text(store.read_text().replace('MODEL = "ollama:', 'MODEL = "openai:'))
         pattern = r"(?s)`counter.py`.*?```python\n(.*?)```\s*```sh\n(.*?)```"
         source, commands = re.search(pattern, (ROOT / "README.md").read_text()).groups()
         (self.project / "counter.py").write_text(source)
@@ -58,7 +61,8 @@ class ActorsTemplate(MeshCase):
         self.assertEqual(self.typed(lines[0]).strip(), "7")
 
     def check_out_when_reserved(self, _):
-        wait_until("the stock has answered", lambda: '"tea":3' in self.typed("meshnode call /carts/ann --method show"))
+        show = "meshnode call /carts/ann --method show"
+        wait_until("the stock has answered", lambda: json.loads(self.typed(show))["waiting"] == 0)
         return [Call("check_out", {})]
 
 
