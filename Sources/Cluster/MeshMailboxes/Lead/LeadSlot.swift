@@ -167,6 +167,8 @@ final class LeadSlot {
     var unreadableUntil: Instant?
     /// Failures in a row, on whatever message.
     var failures = 0
+    /// A message has failed for good, and waits for room among the dead letters.
+    var unburied: (offset: MailboxOffset, error: MeshError, isUnheardError: Bool)?
     /// Why it cannot run, if it cannot.
     var obstacle: String?
     /// The obstacle is that it could not be started.
@@ -194,6 +196,7 @@ final class LeadSlot {
     func endPause() {
         self.pausedUntil = Instant(nanoseconds: 0)
         self.failures = 0
+        self.unburied = nil
     }
 
     func add(_ arrival: Arrival) {

@@ -61,7 +61,9 @@ extension PartitionLead {
             if slot.pausedUntil != until { self.pause(path, until: until) }
             return self.restIfLive(path, at: context.now, into: &effects)
         }
-        if slot.awaitsFailure(self.limits.flaw) || self.isHeldBack(path, over: state) {
+        if slot.awaitsFailure(self.limits.flaw) || self.isHeldBack(path, over: state)
+            || self.buryIfUnburied(next, at: path, over: state, at: context.now)
+        {
             return self.restIfLive(path, at: context.now, into: &effects)
         }
         slot.idleSince = nil
@@ -101,7 +103,7 @@ extension PartitionLead {
     private mutating func restIfLive(_ path: ActorPath, at now: Instant, into effects: inout Effects) {
         guard case .live(let activation) = self.slots[path]?.phase else { return }
         // Except for one that was granted and has not run: another grant would count against the message that it is for.
-        guard activation.turns > 0 || activation.standing == .none else { return }
+        guard activation.orders > 0 || activation.standing == .none else { return }
         self.rest(path, at: now, into: &effects)
     }
 

@@ -38,15 +38,30 @@ extension PartitionLead {
     ) {
         guard self.hasRoomForDeadLetter(of: path, over: state, at: now) else {
             self.slots[path]?.isGivenBack = true
+            self.slots[path]?.unburied = (message.offset, error, isUnheardError)
             return self.giveBack(message, at: path)
         }
         self.fail(
             .waiting(message), at: path, error, .keptDeadLetter, pause: .zero, isUnheardError: isUnheardError, at: now)
     }
 
+    /// A message that has found no room among the dead letters does not run again. Returns whether it is the next one.
+    mutating func buryIfUnburied(_ next: MailboxOffset?, at path: ActorPath, over state: PartitionState, at now: Instant)
+        -> Bool
+    {
+        guard let slot = self.slots[path], let unburied = slot.unburied, unburied.offset == next,
+            let message = slot.tail.body(of: unburied.offset)
+        else { return false }
+        guard self.hasRoomForDeadLetter(of: path, over: state, at: now) else { return true }
+        (slot.unburied, slot.obstacle) = (nil, nil)
+        self.withTail(of: path) { _ = $0.take(message.offset) }
+        self.keep(message, at: path, unburied.error, isUnheardError: unburied.isUnheardError, over: state, at: now)
+        return true
+    }
+
     /// Pauses the actor if there is none.
     mutating func hasRoomForDeadLetter(of path: ActorPath, over state: PartitionState, at now: Instant) -> Bool {
-        guard state.areKeptDeadLettersFull else { return true }
+        if state.deadLetters.hasRoomToKeep(for: path, by: state.rules) { return true }
         self.slots[path]?.obstacle =
             "the dead letters of \(self.partition) are full; replay or purge some with 'meshnode deadletters'"
         if self.slots[path]?.pausedUntil.map({ $0 <= now }) ?? true { self.pause(path, until: now + Self.fullPause) }

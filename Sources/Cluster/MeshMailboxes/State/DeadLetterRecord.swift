@@ -98,8 +98,23 @@ struct DeadLetterTable: Sendable {
         set { self.usage[quota] = newValue }
     }
 
-    func isFull(_ quota: DeadLetterRecord.Quota, by rules: PartitionRules) -> Bool {
-        self[quota].count >= rules.deadLettersMax || self[quota].byteCount >= rules.deadLetterBytesMax
+    /// Whether an actor may add a kept letter.
+    ///
+    /// One broken class must not pause all others. So in a full quota, the paths with another first segment may still
+    /// have a tenth of it, until it is exceeded four times.
+    func hasRoomToKeep(for path: ActorPath, by rules: PartitionRules) -> Bool {
+        func isBelow(_ usage: Usage, tenths: Int) -> Bool {
+            usage.count * 10 < rules.deadLettersMax * tenths
+                && usage.byteCount * 10 < rules.deadLetterBytesMax * UInt64(tenths)
+        }
+        if isBelow(self[.kept], tenths: 10) { return true }
+        guard isBelow(self[.kept], tenths: 40) else { return false }
+        let prefix = path.description.utf8.dropFirst().prefix { $0 != UInt8(ascii: "/") }
+        let alike = self.entries.filter { entry in
+            entry.quota == .kept
+                && entry.path.description.utf8.dropFirst().prefix { $0 != UInt8(ascii: "/") }.elementsEqual(prefix)
+        }
+        return isBelow(Usage(count: alike.count, byteCount: alike.reduce(0) { $0 + $1.byteCount }), tenths: 1)
     }
 
     mutating func append(_ record: DeadLetterRecord, as number: UInt64) {

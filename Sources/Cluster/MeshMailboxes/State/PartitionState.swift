@@ -59,8 +59,6 @@ public struct PartitionState: ReplicatedState {
     public func pathsOfDeadLetters(_ numbers: [UInt64]) -> [UInt64: ActorPath] {
         numbers.reduce(into: [:]) { paths, number in paths[number] = self.deadLetters.find(number)?.path }
     }
-    /// Transactional actors pause instead of making another dead letter.
-    public var areKeptDeadLettersFull: Bool { self.deadLetters.isFull(.kept, by: self.rules) }
     public var deadLetterBytes: UInt64 { self.deadLetters.byteCount }
     /// Returns the outcome of a recently finished message.
     public func outcome(of message: MessageID) -> MeshCore.Outcome? { self.recent[message] }

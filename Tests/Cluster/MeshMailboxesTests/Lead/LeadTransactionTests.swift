@@ -125,7 +125,7 @@ import Testing
         #expect(try self.letters(of: group).count == (hasOnError ? 0 : 1))
     }
 
-    @Test("full dead letters pause the actor, and none is dropped") func full() throws {
+    @Test("full dead letters pause the actor that has filled them, and none is dropped") func full() throws {
         let group = self.group(failingWith: Self.refusal)
         let most = UInt64(PartitionRules().deadLettersMax)
         for number in 1...most + 1 {
@@ -133,8 +133,12 @@ import Testing
             self.run(group)
         }
         #expect(try self.letters(of: group).map(\.id) == (1...most).map(id))
-        #expect(group.record(of: Self.actor)?.count == 1)
-        group.inject([.deadLetters(.purge([1]))])
+        group.handler = { _, _ in Self.refusal }
+        group.send(most + 2, to: "/inline/other")
+        self.run(group, seconds: 12)
+        #expect(group.record(of: Self.actor)?.count == 1 && group.ran.count { $0 == most + 1 } == 1)
+        #expect(try self.letters(of: group).last?.path == path("/inline/other"))
+        group.inject([.deadLetters(.purge([1, 2]))])
         self.run(group, seconds: 6)
         #expect(try self.letters(of: group).last?.id == id(most + 1))
     }
