@@ -41,13 +41,19 @@ struct MessageRoutes: RouteGroup {
 
     private func message(of request: RoutedRequest, to path: String, isCall: Bool) throws -> OutgoingMessage {
         var message = try request.message(to: request.actor(at: path), isCall: isCall)
-        guard let method = request.query["method"].map(String.init) else { return message }
-        guard let methods = self.methods else { throw MeshError(.notFound, "this node has no actors with methods") }
-        guard !message.isBatch else {
-            throw MeshError(
-                .invalidArgument, "a batch cannot have 'method'", hint: #"write each line as {"$method":…,"args":{…}}"#)
-        }
         do {
+            guard let method = request.query["method"].map(String.init) else {
+                let isBatch = message.isBatch
+                try self.methods?.check(
+                    bodies: { isBatch ? try request.lines().map(Array.init) : [request.body] }, at: message.path)
+                return message
+            }
+            guard let methods = self.methods else { throw MeshError(.notFound, "this node has no actors with methods") }
+            guard !message.isBatch else {
+                throw MeshError(
+                    .invalidArgument, "a batch cannot have 'method'",
+                    hint: #"write each line as {"$method":…,"args":{…}}"#)
+            }
             message.body = try methods.body(calling: method, with: message.body, at: message.path)
         } catch let error as AgentError {
             let status: HTTPResponse.Status = error.code == AgentError.Code.invalidInput.rawValue ? .badRequest : .notFound
@@ -109,7 +115,7 @@ extension RoutedRequest {
     }
 
     /// Those that are not empty, without what ends them.
-    private func lines() throws(MeshError) -> [ArraySlice<UInt8>] {
+    fileprivate func lines() throws(MeshError) -> [ArraySlice<UInt8>] {
         let isJSONLines = ["x-ndjson", "ndjson", "jsonl", "jsonlines", "x-jsonlines"].contains {
             self.mediaType == "application/" + $0
         }

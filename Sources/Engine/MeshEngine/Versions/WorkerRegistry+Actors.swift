@@ -72,7 +72,10 @@ extension WorkerRegistry {
             among: attached.compactMap(\.version) + [version].compactMap(\.self))
         // A class without methods does not take the rules away from one that has them.
         let isOutranked = spec.contract?.methods == nil && attached.contains { $0.version == version && $0.methods != nil }
-        let takesOver = version == current && !isOutranked && (isNew || storedSpec.contract?.version != version)
+        let isServed =
+            storedSpec.contract?.version == version && attached.contains { $0.has(storedSpec.contract) }
+            && (storedSpec.contract?.methods != nil || spec.contract?.methods == nil)
+        let takesOver = version == current && !isOutranked && (isNew || !isServed)
         return takesOver ? self.remembering(own, in: own) : kept
     }
 
@@ -97,9 +100,8 @@ extension WorkerRegistry {
             // An actor that was deleted stays deleted, and only a deploy changes a project's.
             guard let stored = self.mesh.definition(named: own.name), let spec = self.hub.spec(of: stored),
                 spec.worker.flatMap({ ReleaseID($0) }) == nil, stored.path.shape == own.path.shape,
-                self.hub.workers(of: stored).contains(where: {
-                    $0.actorCode?[spec.name]?.version == WorkerActorSpec(own)?.contract?.version
-                })
+                case let contract = WorkerActorSpec(own)?.contract,
+                self.hub.workers(of: stored).contains(where: { $0.actorCode?[spec.name]?.has(contract) == true })
             else { return nil }
             let next = self.definitionToStore(forActor: own, isNew: false)
             return next.handler == stored.handler ? nil : next
@@ -130,5 +132,11 @@ extension WorkerRegistry {
         guard versions.pinned != version else { return }
         versions.pinned = version
         try await self.apply([Self.definition(definition, with: versions)])
+    }
+}
+
+extension ActorCode {
+    fileprivate func has(_ contract: ActorContract?) -> Bool {
+        self.version == contract?.version && self.methods == contract?.methods?.map(\.name)
     }
 }

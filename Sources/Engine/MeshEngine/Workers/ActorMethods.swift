@@ -16,7 +16,7 @@ public struct ActorMethods: Sendable {
 
     /// The body of the message. `arguments` is a JSON object, or empty.
     ///
-    /// Throws `unknown_method` or `invalid_input` as an `AgentError`, and `not_found` as a `MeshError`.
+    /// Throws `unknown_method` or `invalid_input` as an `AgentError`, and `not_found` or `unavailable` as a `MeshError`.
     public func body(calling method: String, with arguments: [UInt8], at path: ActorPath) throws -> [UInt8] {
         guard let definition = path.isReserved ? nil : self.mesh.allDefinitions.resolve(path)?.definition else {
             throw MeshError(
@@ -39,6 +39,18 @@ public struct ActorMethods: Sendable {
         return Array(#"{"$method":"#.utf8) + JSON.encode(method) + #","args":"#.utf8 + arguments + [UInt8(ascii: "}")]
     }
 
+    /// Throws if a plain body names a method that no worker has any more. Its message would block the mailbox.
+    public func check(bodies: () throws -> [[UInt8]], at path: ActorPath) throws {
+        guard !path.isReserved, let definition = self.mesh.allDefinitions.resolve(path)?.definition,
+            let spec = self.hub.spec(of: definition), let known = spec.versions?.methods,
+            known.count > spec.contract?.methods?.count ?? 0
+        else { return }
+        for body in try bodies() {
+            let method = jsonMembers(of: body)?["$method"].flatMap { try? JSON.decode(String.self, from: body[$0]) }
+            if let method, known.contains(method) { _ = try self.schema(of: method, in: definition, at: path) }
+        }
+    }
+
     /// Nil for a method that only another attached version has.
     private func schema(of method: String, in definition: ActorDefinition, at path: ActorPath) throws -> JSONValue? {
         let spec = self.hub.spec(of: definition)
@@ -46,6 +58,13 @@ public struct ActorMethods: Sendable {
         if let found = declared.first(where: { $0.name == method }) { return found.inputSchema }
         let code = self.hub.workers(of: definition).compactMap { $0.actorCode?[spec?.name ?? ""] }
         if code.contains(where: { $0.methods?.contains(method) == true }) { return nil }
+        if let versions = spec?.versions, versions.methods.contains(method),
+            !versions.newer(than: spec?.contract?.version).isEmpty
+        {
+            throw MeshError(
+                .unavailable, "no attached worker of \(path) has the method '\(method)'",
+                hint: "start a worker of the version that has it", retryAfter: .seconds(1))
+        }
         throw AgentError(
             .unknownMethod, "\(path) has no method '\(method.prefix(64))'",
             hint: declared.isEmpty

@@ -50,9 +50,11 @@ public struct ActorRoute: Codable, Hashable, Sendable {
             let method = jsonMembers(of: body)?["$method"].flatMap { try? JSON.decode(String.self, from: body[$0]) }
             if let method, known.contains(method), envelope.kind == .ask || envelope.kind == .tell {
                 self = .method(method)
+            } else if envelope.kind == .ask || envelope.kind == .tell {
+                self = method != nil && spec.contract?.methods != nil ? .methods : .nothing
             } else {
-                let isTyped = method != nil || envelope.callback != nil
-                self = isTyped && spec.contract?.methods != nil ? .methods : .nothing
+                // Only a class with methods can have set this timer or this callback.
+                self = method != nil || envelope.callback != nil ? .methods : .nothing
             }
         }
 

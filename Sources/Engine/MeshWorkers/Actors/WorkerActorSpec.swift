@@ -34,7 +34,7 @@ public struct WorkerActorSpec: Codable, Sendable {
 
 /// What the mesh remembers of all the code that an actor has had.
 public struct ActorVersions: Codable, Hashable, Sendable {
-    private static let seenMax = 32
+    private static let seenMax = 128
     private static let methodsMax = 1_024
 
     /// The given versions, in the order in which the mesh first saw them.
@@ -47,7 +47,8 @@ public struct ActorVersions: Codable, Hashable, Sendable {
 
     public mutating func add(_ contract: ActorContract) {
         if let version = contract.version, !self.seen.contains(version) {
-            self.seen = (self.seen + [version]).suffix(Self.seenMax)
+            self.seen.append(version)
+            if self.seen.count > Self.seenMax { self.seen.remove(at: self.seen[0] == self.pinned ? 1 : 0) }
         }
         let new = (contract.methods ?? []).map(\.name).filter { !self.methods.contains($0) }
         self.methods = (self.methods + new).suffix(Self.methodsMax)
@@ -59,10 +60,9 @@ public struct ActorVersions: Codable, Hashable, Sendable {
             ?? attached.max()
     }
 
-    /// Those that came after a version. Code without one is older than all.
-    func newer(than version: String?) -> [String] {
-        guard let version else { return self.seen }
-        return Array(self.seen.drop { $0 != version }.dropFirst())
+    /// Those that came after a version. Code without one, or with one that is forgotten, is older than all.
+    public func newer(than version: String?) -> [String] {
+        Array(self.seen.dropFirst(self.seen.firstIndex { $0 == version }.map { $0 + 1 } ?? 0))
     }
 
     private enum CodingKeys: String, CodingKey { case seen, methods, pinned }
