@@ -99,7 +99,10 @@ final class ActorLink: Sendable {
         guard let channel else { throw .stopped }
         self.state.withLock { $0.turnBegan = .now }
         defer { self.state.withLock { $0.turnBegan = nil } }
-        guard (try? await channel.send(turn)) != nil else { throw .stopped }
+        guard (try? await channel.send(turn)) != nil else {
+            if case .timedOut(let limit) = self.state.withLock({ $0.loss }) { throw .timedOut(limit) }
+            throw .stopped
+        }
         guard let frame = try? await self.answers.receive(countMax: 1).first else {
             throw self.state.withLock { $0.loss }
         }
@@ -140,7 +143,7 @@ final class ActorLink: Sendable {
         while true {
             let deadline = self.state.withLock { $0.turnBegan }.map { $0 + timeout }
             if let deadline, deadline <= .now { return self.state.withLock { $0.loss = .timedOut(timeout) } }
-            guard (try? await Task.sleep(until: deadline ?? .now + max(timeout, .seconds(1)))) != nil else { return }
+            guard (try? await Task.sleep(until: deadline ?? .now + max(timeout, .milliseconds(50)))) != nil else { return }
         }
     }
 

@@ -148,12 +148,21 @@ final class WorkerSlot: Sendable {
         case .reject: self.connection.reject(because: String(decoding: message.dropFirst(), as: UTF8.self))
         case nil:
             if message.starts(with: #"{"type":"turn""#.utf8) { self.state.withLock { $0.turnSent = .now } }
-            try await self.connection.outgoing.send(Array("{\"id\":\(self.id),".utf8) + message.dropFirst())
+            try await self.enqueue(Array("{\"id\":\(self.id),".utf8) + message.dropFirst())
             // The frame may have come through a pipe, so only the frame itself can say what it is. A stop is short.
             let isStop =
                 message.count <= 1_024
                 && jsonMembers(of: message)?["type"].map { message[$0].elementsEqual(#""stop""#.utf8) } == true
             self.state.withLock { ($0.hasStarted, $0.wasStopped) = (true, $0.wasStopped || isStop) }
+        }
+    }
+
+    /// A frozen worker's queue stays full. A turn's deadline closes the slot, which must end the wait too.
+    private func enqueue(_ frame: [UInt8]) async throws {
+        guard self.target.isActor else { return try await self.connection.outgoing.send(frame) }
+        while try !self.connection.outgoing.offer(frame) {
+            try await Task.sleep(for: .milliseconds(10))
+            guard !self.state.withLock({ $0.isClosed }) else { throw CancellationError() }
         }
     }
 
