@@ -33,8 +33,7 @@ public struct HandlerKind: Sendable {
     public var mailboxLimit: Int
     /// An activation without messages ends after this time.
     public var idleTimeout: Duration
-    /// An error that no sender waits for makes a dead letter, as for a user's actor.
-    public var keepsUnheardErrors = false
+    public var retry = RetryPolicy.standard
 
     public init(
         name: String, execution: Execution, mailboxLimit: Int = ActorDefinition.mailboxLimitDefault,

@@ -32,7 +32,8 @@ struct RegisteredKinds: ActorKinds {
         case .builtIn: return ActorKind(isInline: true)
         case .installed(let installed):
             var kind = ActorKind(installed)
-            kind.isSystem = !installed.keepsUnheardErrors
+            kind.isSystem = true
+            kind.retry = installed.retry
             return kind
         case .defined(let applied, let definition):
             var kind =

@@ -66,7 +66,7 @@ extension RunMachine {
         guard body.count <= Self.replyBytesMax else {
             let error = AgentError(
                 .tooLarge, "the actor's reply has \(body.count) bytes; the limit for a run is \(Self.replyBytesMax)")
-            return self.endWait(StepEnd(key: ticket.step, error: error))
+            return self.endWait(StepEnd(key: ticket.step, error: error.withUnknownOutcome().warningOfEffect))
         }
         self.turn.answer.sendings.append(
             TurnAnswer.Sending(callback: JSON.encode(ticket), outcome: outcome, to: SystemPath.relay(self.turn.runID)))
@@ -83,7 +83,8 @@ extension StepEnd {
             let value = (try? JSON.decode(JSONValue.self, from: body)) ?? text
             if value.depth > AgentLimits.valueDepthMax {
                 self.error = AgentError(
-                    .tooLarge, "the actor's reply is nested more than \(AgentLimits.valueDepthMax) levels deep")
+                    .tooLarge, "the actor's reply is nested more than \(AgentLimits.valueDepthMax) levels deep"
+                ).withUnknownOutcome().warningOfEffect
             } else if value != .null {
                 self.result = RawJSON(secrets.redact(value))
             }

@@ -26,7 +26,7 @@ struct ActorStarter: SharedHandler {
         let execution = HandlerKind.Execution.hosted(self, activationsMax: 4_096) { _ in ActorPlacement() }
         var kind = HandlerKind(
             name: SystemPath.starter.rawValue, execution: execution, mailboxLimit: 1_000_000, idleTimeout: .seconds(2))
-        kind.keepsUnheardErrors = true
+        kind.retry = .forActorLinks
         return kind
     }
 
@@ -50,6 +50,8 @@ struct ActorStarter: SharedHandler {
             callbacks.send(.failure(refusal), in: &turn)
             return turn.answer
         }
+        // Full dead letters pause a starter, so a shared one must not make any.
+        guard request.tries > 0 else { return Self.postponing(request) }
         let message = "\(request.actor) could not start a run of \(request.agent): \(refusal)"
         throw .refused(MeshError(.handlerFailed, message, accepted: .yes))
     }
@@ -100,6 +102,13 @@ struct ActorStarter: SharedHandler {
         sending.start = .after(min(Self.pauses.max, Self.pauses.first << UInt64(min(request.tries, 16))))
         return TurnAnswer([], sendings: [sending])
     }
+}
+
+extension RetryPolicy {
+    /// A start or an outcome outlasts a day's outage, and is then kept as a dead letter that no other evicts.
+    static let forActorLinks = RetryPolicy(
+        faultsUpTo: 1_000,
+        backoff: Backoff(.exponential(thousandths: 2_000), first: .milliseconds(200), max: .seconds(90)))
 }
 
 extension Caller {

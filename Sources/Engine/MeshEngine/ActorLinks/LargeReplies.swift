@@ -21,7 +21,9 @@ struct LargeReplies: SharedHandler {
 
     var kind: HandlerKind {
         let execution = HandlerKind.Execution.hosted(self, activationsMax: 256) { _ in ActorPlacement() }
-        return HandlerKind(name: SystemPath.relay.rawValue, execution: execution, idleTimeout: .seconds(1))
+        var kind = HandlerKind(name: SystemPath.relay.rawValue, execution: execution, idleTimeout: .seconds(1))
+        kind.retry = .forActorLinks
+        return kind
     }
 
     func handle(_ envelope: Envelope, path: ActorPath, state: inout ActorState) async throws(TurnFailure) -> TurnAnswer
