@@ -1,5 +1,6 @@
-import MeshActors
 import Testing
+
+@testable import MeshActors
 
 private struct ShoppingCart: VirtualActor {
     static let path = "/carts/{user}"
@@ -62,6 +63,16 @@ private struct Stock: VirtualActor {
             #expect(try await !registry.knownPaths().contains("/carts/tea"))
             await system.shutdown()
             await expect(.stopped) { try await cart.ask("tea") }
+        }
+    }
+
+    @Test("without timerFired, a tick is an error only in a worker") func unheardTick() async throws {
+        var context = Stock.Context(path: "/stock/tea", keys: ["tea"], sender: nil, state: 0, initialState: 0)
+        try await Stock().timerFired("t", context: &context)
+        context.isInWorker = true
+        await #expect(throws: ActorError.self) { [context] in
+            var context = context
+            try await Stock().timerFired("t", context: &context)
         }
     }
 

@@ -1,6 +1,13 @@
 import Mesh
 import Testing
 
+private enum Till: ActorInterface { static let path = "/tills/{user}" }
+
+private struct Ring: ActorCall {
+    typealias Actor = Till
+    typealias Reply = Int
+}
+
 @Suite("Retries that take another path", WithNode(), .serialized, .timeLimit(.minutes(3)))
 struct RetryTests {
     private let isDown = Shared(true)
@@ -40,6 +47,20 @@ struct RetryTests {
             #expect(await code { try await run.output } == "handler_error")
             self.isDown.change { $0 = false }
             try await body(run.id)
+        }
+    }
+
+    @Test("the closure of a step cannot call an actor, since each try would send the message again")
+    func actorInStep() async throws {
+        let agent = FunctionAgent("pays-in-step") { (_: Int, run: RunContext) async throws -> Int in
+            try await run.step("pay", retry: RetryPolicy(attempts: 2, delay: .zero)) { _ -> Int in
+                try await run.actor(Till.self, "ann").ask(Ring())
+            }
+        }
+        let worker = MeshWorker(agents: [agent], nodes: WithNode.nodes, logger: quiet)
+        try await WithNode.with(worker, serving: agent.name) {
+            let run = try await WithNode.client.run(agent, 0)
+            #expect(await code { try await run.output } == "not_permitted")
         }
     }
 

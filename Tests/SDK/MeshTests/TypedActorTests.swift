@@ -37,7 +37,7 @@ private struct Add: ActorMethod {
 
 private struct Act: ActorCommand {
     enum Deed: String, Codable, CaseIterable {
-        case refuse, fail, overflow, disown, delete, send, time, start, stray, misaddress, ask, hang
+        case refuse, fail, overflow, disown, delete, send, time, start, stray, misaddress, ask, hang, plan, passOn
     }
     var deed: Deed
 
@@ -60,6 +60,10 @@ private struct Act: ActorCommand {
         case .stray: try context.setTimer("t", Stray(), after: .zero)
         case .misaddress: try context.send(Add(amount: 1), to: "")
         case .ask: try await NodeClient(nodes: .data("/nonexistent")).actor(Purse.self, "b").ask(Add(amount: 1))
+        case .plan:
+            try context.setTimer("a", Undo(), atMillisecondsSince1970: 5_000)
+            try context.setTimer("b", Undo(), cron: "0 9 * * *")
+        case .passOn: if let error = context.error { throw error }
         case .hang:
             hangs.add(())
             _ = await Task { try await release.take().count }.result
@@ -259,6 +263,10 @@ struct TypedActorTests {
             ["name": "\u{E9}", "after_ms": 1_000, "body": undo, "replace": false],
         ]
         #expect(try await first(frame(act("time")))["answer"]?["timers"] == timers)
+        let planned: JSONValue = [
+            ["name": "a", "at_ms": 5_000, "body": undo], ["name": "b", "cron": "0 9 * * *", "body": undo],
+        ]
+        #expect(try await first(frame(act("plan")))["answer"]?["timers"] == planned)
         let started = try await first(frame(act("start")))
         #expect(started["answer"]?["start"] == [["agent": "review", "input": 5, "on_reply": undo]])
         #expect(started["set"]?["owner"] == "cb6f442805d1e7a89563a61edc8db936")
@@ -273,6 +281,18 @@ struct TypedActorTests {
             try await first(frame(["code": "closed"], kind: "failure", callback: undo))["answer"]?["reply"] == "closed")
         #expect(try await first(frame("late", kind: "failure"))["answer"] == ["id": "m"])
         #expect(try await first(frame(call("gone"), kind: "timer"))["answer"]?["error"]?["final"] == false)
+    }
+
+    @Test("a callback that throws the error it was given refuses, and any other error is a fault")
+    func rethrownError() async throws {
+        let given: JSONValue = ["code": "closed", "message": "it is closed", "details": ["door": 1]]
+        let passed = try await first(frame(given, kind: "failure", callback: act("passOn")))["answer"]?["error"]
+        let refusal: JSONValue = [
+            "code": "closed", "message": "it is closed", "hint": "", "details": ["door": 1], "final": true,
+        ]
+        #expect(passed == refusal)
+        let other = try await first(frame(given, kind: "failure", callback: act("fail")))["answer"]?["error"]
+        #expect(other?["final"] == false)
     }
 
     @Test("a virtual actor reports its errors in full, and loses no tick")

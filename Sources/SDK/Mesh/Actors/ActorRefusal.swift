@@ -8,7 +8,7 @@ internal import MeshRuns
 /// ```
 ///
 /// The caller gets an `AgentError` with the same fields. An `AgentError` that a turn throws is a fault, since it may
-/// only be passing that error on.
+/// only be passing that error on. The exception is the `context.error` of a callback, which is a refusal.
 public struct ActorRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     /// Stable, for programs.
     public var code: String

@@ -53,6 +53,12 @@ public struct RunActorRef<Actor>: Sendable {
     private func send<Reply: Decodable>(
         _ arguments: ExactJSON, method: String?, waits: Bool, timeout: Duration? = nil, delay: Duration? = nil
     ) async throws -> Reply {
+        // Each try of that step would send the message again, and a replay would skip it.
+        guard StateChanges.step == nil else {
+            throw AgentError(
+                .notPermitted, "the closure of a step cannot call \(self.path)",
+                hint: "call the actor outside the step; the call is a step itself")
+        }
         guard let worker = self.run.worker else {
             throw AgentError(.unsupported, "only a run on a mesh can call \(self.path)", hint: "use a MeshWorker")
         }

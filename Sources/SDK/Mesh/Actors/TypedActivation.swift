@@ -82,7 +82,13 @@ struct TypedActivation<Actor: TypedActor>: Activation {
             actor: self.actor, path: self.path, keys: self.keys, state: state.value, table: self.table, message: message
         )
         if let call {
-            answer["reply"] = try await call.reply(in: &context)
+            let failure = context.error
+            do { answer["reply"] = try await call.reply(in: &context) } catch let error as AgentError {
+                guard error == failure else { throw error }
+                // Another try of this callback would get the same error.
+                let details: [String: JSONValue] = error.exactDetails.flatMap { JSONValue($0).object } ?? [:]
+                throw ActorRefusal(error.code, error.message, hint: error.hint, details: details)
+            }
         } else {
             answer["reply"] = try await self.actor.receive(JSONValue(body), context: &context).exact
         }

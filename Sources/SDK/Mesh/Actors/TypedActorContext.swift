@@ -114,6 +114,21 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
         try self.set(name, ["every_ms": .integer(interval), "body": try self.body(ofOwn: call)], replace: replace)
     }
 
+    /// Sets a timer that calls a method of this actor once at this time, or at once if that has passed.
+    public mutating func setTimer(
+        _ name: String, _ call: any ActorCall<Actor>, atMillisecondsSince1970 time: Int, replace: Bool = true
+    ) throws {
+        guard time >= 0 else { throw self.mistake("the time of the timer '\(name)' is before 1970") }
+        try self.set(name, ["at_ms": .integer(time), "body": try self.body(ofOwn: call)], replace: replace)
+    }
+
+    /// Sets a timer that calls a method of this actor by a cron expression, in UTC. An invalid one fails the turn.
+    public mutating func setTimer(
+        _ name: String, _ call: any ActorCall<Actor>, cron expression: String, replace: Bool = true
+    ) throws {
+        try self.set(name, ["cron": .string(expression), "body": try self.body(ofOwn: call)], replace: replace)
+    }
+
     /// Cancels a timer, if there is one of this name.
     public mutating func cancelTimer(_ name: String) { try? self.set(name, ["cancel": true], replace: true) }
 

@@ -70,6 +70,7 @@ public struct AnyVirtualActor: Sendable {
                     path: self.path, keys: self.keys, sender: turn.message.sender,
                     state: try self.state.map { try cast(try $0.get(), at: self.path) } ?? actor.initialState,
                     initialState: actor.initialState)
+                context.isInWorker = true
                 code = "invalid_input"
                 let input = try turn.message.input.get()
                 code = "handler_error"

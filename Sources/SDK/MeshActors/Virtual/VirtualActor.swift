@@ -52,8 +52,9 @@ extension VirtualActor {
     /// No limit, and no retry.
     public static var turnPolicy: TurnPolicy { TurnPolicy() }
 
-    /// Throws, so that on a mesh the tick becomes a dead letter.
+    /// Does nothing in a registry. In a worker it throws, so that the tick becomes a dead letter.
     public func timerFired(_ name: String, context: inout VirtualActorContext<Self>) async throws {
+        guard context.isInWorker else { return }
         throw ActorError(
             .notFound, path: context.path, "the timer '\(name)' has fired, but \(Self.self) has no timerFired method")
     }

@@ -13,6 +13,7 @@ public struct VirtualActorContext<Actor: VirtualActor>: Sendable {
 
     private let initialState: Actor.State
     var effects = Effects()
+    var isInWorker = false
 
     init(path: String, keys: [String], sender: String?, state: Actor.State, initialState: Actor.State) {
         self.path = path
