@@ -5,7 +5,6 @@ import sys
 from typing import Any
 
 from access_support import AccessCase
-from agent_support import webhook_tool
 from event_support import next_event
 from repair_support import listed, post, serve_actors, wait_turns
 
@@ -155,7 +154,8 @@ class Repairs(AccessCase):
 
     def test_a_watch_hides_secrets_from_all_but_admins(self) -> None:
         secret = "a-secret-of-some-length-0123"
-        self.agent(self.model(), tools=[webhook_tool(self.webhook(), headers={"X-Api-Key": secret})])
+        (file := self.mesh.folder / "model.key").write_text(secret)
+        self.agent(self.model(), primary={"api_key_file": str(file)})
         self.patch("/accounts/secret", 0, {"set": {"note": secret}})
         for role, is_shown in ("worker", False), ("admin", True):
             with self.opened(self.key(role), "GET", "/v1/watch/accounts/secret") as stream:
