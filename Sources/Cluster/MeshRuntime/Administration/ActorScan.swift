@@ -21,7 +21,7 @@ struct ActorScan: Sendable {
     /// Passes on at least `count` records if there are as many, or nil at the deadline.
     func read(after cursor: String, found earlier: Found = [], done: @escaping @Sendable (Found?) -> Void) {
         guard MonotonicClock.now < self.deadline else { return done(nil) }
-        let share = 3 * self.count / (2 * max(1, self.partitions.count)) + 4
+        let share = 3 * self.count / (2 * max(1, self.partitions.count)) + 8
         let reads = [PartitionKeys.busyActors, PartitionKeys.actorsAtRest].map { key in
             let start = cursor < self.query.prefix ? key(self.query.prefix) : key(cursor) + [0]
             return StateRead.range(prefix: key(self.query.prefix), start: start, limit: share, bytesMax: .max)
