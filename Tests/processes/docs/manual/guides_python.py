@@ -32,6 +32,7 @@ def ship(reservation, payment, ctx):
 async def check():
     assert printed() == "re: Where is order 7?"
     assert await mesh.call("answer", "Why?") == "re: Why?"
+    assert await mesh.ask("/carts/ann", "tea") == ["tea"]
 
     mesh.agent("summarize")(lambda hit: hit.upper())
     mesh.agent("writer")(lambda notes: ", ".join(notes))
