@@ -94,6 +94,39 @@ async def act(steps: list[dict[str, Any]], ctx: Context) -> Any:
     return result
 
 
+@mesh.agent(name=f"{PREFIX}insist")
+async def insist(user: str, ctx: Context) -> list[str]:
+    """Debits in steps that are retried, and then waits for the file `{user}-end`."""
+    retry, codes = Retry(attempts=2, delay=0.01), []
+
+    async def debit(amount: int, timeout: float | None) -> None:
+        await ctx.call(Account.at(user).debit(amount, gate=user), timeout=timeout)
+
+    async def disguised() -> None:
+        try:
+            await ctx.step("inner", debit, 4, 0.05)
+        except MeshError:
+            raise ValueError("no answer") from None
+
+    async def answered() -> None:
+        await ctx.call(Account.at(f"{user}-known").debit(60))
+        raise ValueError("after the debit")
+
+    for step in (
+        lambda: ctx.with_options(retry=retry).step("a", debit, 1, 0.05),
+        lambda: ctx.with_options(retry=retry, timeout=0.5).step("b", debit, 2, None),
+        lambda: ctx.with_options(retry=retry).step("c", disguised),
+        lambda: ctx.step("d", debit, 8, 0.05, retry=retry),
+        lambda: ctx.with_options(retry=retry).step("e", answered),
+    ):
+        try:
+            await step()
+        except Exception as error:
+            codes.append(getattr(error, "code", type(error).__name__))
+    await ctx.step("hold", hold, f"{user}-end")
+    return codes
+
+
 async def refund(ctx: Context, path: str, _: None) -> None:
     await ctx.call(ActorCall(path, "debit", {"amount": -1}))
 

@@ -87,6 +87,19 @@ class Kills(Bank):
         self.assertEqual((self.wait_run(run)["output"], self.heard(1), self.balance()), (70, [70], 70))
 
 
+class Tries(Bank):
+    def test_a_step_is_not_tried_again_while_its_call_is_unanswered_also_in_a_replay(self) -> None:
+        worker = start_worker(self.mesh, self.nodes, WORKER)
+        run = self.start("insist", self.name)
+        self.reach(f"{self.name}-end")
+        worker.process.kill()
+        self.open(self.name)
+        self.open(f"{self.name}-end")
+        start_worker(self.mesh, self.nodes, WORKER)
+        codes = ["step_timeout", "step_timeout", "ValueError", "step_timeout", "no_funds"]
+        self.assertEqual((self.wait_run(run)["output"], self.balance()), (codes, 100 - 1 - 2 - 4 - 8))
+
+
 class Links(Bank, EvalCase):
     @classmethod
     def setUpClass(cls) -> None:

@@ -150,6 +150,36 @@ const stepper = agent({
     }),
 });
 
+const gate = Promise.withResolvers<void>();
+const till = actor({
+  path: "/tills/{id}",
+  state: { type: "object", properties: { sum: { type: "integer", default: 0 } } },
+  methods: {
+    add: method({ input: money, run: ({ amount }, ctx) => gate.promise.then(() => (ctx.state.sum += amount)) }),
+  },
+});
+
+const insisting = agent({
+  name: "insisting",
+  async run(_, ctx) {
+    const retry = { attempts: 2, delayMs: 5 };
+    const add = (amount: number, timeoutMs?: number) => ctx.actor(till, "a").add({ amount }, { timeoutMs });
+    const disguised = () => ctx.step("inner", () => add(4, 50)).catch(() => Promise.reject(new MeshError("other")));
+    const answered = async () => {
+      throw new MeshError(`has_${await ctx.actor(account, "tries").credit({ amount: 1 })}`);
+    };
+    const code = (error: MeshError) => error.code;
+    const codes = [
+      await ctx.step("a", () => add(1, 50), { retry }).catch(code),
+      await ctx.step("b", () => add(2), { retry, timeoutMs: 500 }).catch(code),
+      await ctx.step("c", disguised, { retry }).catch(code),
+      await ctx.step("d", answered, { retry }).catch(code),
+    ];
+    await ctx.step("wait", () => hang(ctx.attempt).then(gate.resolve));
+    return [...codes, await add(0)];
+  },
+});
+
 const clerk = agent({
   name: "clerk",
   input: { type: "string" },
@@ -169,7 +199,10 @@ async function crashOnce<Output>(result: Promise<Output>): Promise<Output> {
 }
 
 const replies: Reply[] = [];
-const mesh = await startTestMesh({ agents: [account, sleeper, review, teller, stepper, clerk], replies });
+const mesh = await startTestMesh({
+  agents: [account, sleeper, review, teller, stepper, clerk, till, insisting],
+  replies,
+});
 const { url, token } = mesh.node;
 const client: Client = new Client({ url, token });
 after(() => mesh.stop());
@@ -259,7 +292,11 @@ test("a run's calls have their effects once across a crash", async () => {
   assert.deepEqual(await crashOnce(mesh.call(teller, null)), [1, "forbidden", 111]);
 });
 
-test("so do those of a client in a step, by derived keys", async () => {
+test("a step is not tried again while its call is unanswered, also in a replay", async () => {
+  assert.deepEqual(await crashOnce(mesh.call(insisting, null)), ["step_timeout", "step_timeout", "other", "has_2", 7]);
+});
+
+test("the calls of a client in a step have their effects once, by derived keys", async () => {
   faults.set("shaky", 3);
   assert.deepEqual(await crashOnce(mesh.call(stepper, null)), [1, 2, 7, 13]);
 });

@@ -43,7 +43,8 @@ class ActorMethods(CurrentRun):
 
     def _post(self, fields: dict[str, Any], convert: Callable[[Any], Any]) -> Pending[Any]:
         self._execution.require(FEATURE, "a run's call of an actor")
-        return self._wait("actor", self._scope().key(fields["name"]), fields, convert)
+        scope = self._scope()
+        return self._wait("actor", scope.key(fields["name"]), fields, convert, scope.steps())
 
 
 def is_actor(target: object) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import functools
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
 from .._errors import InvalidInput, InvalidOutput, from_actor, from_wire
@@ -16,7 +16,7 @@ from ._cleanups import Cleanups
 from ._execution import Execution
 from ._identity import RunIdentity
 from ._log import RunLog
-from ._scope import Scope, current_scope
+from ._scope import Scope, StepScope, current_scope
 from ._step_method import Pending
 from ._steps import ActiveStep, current_step
 
@@ -139,8 +139,16 @@ class CurrentRun:
             raise asyncio.CancelledError
         return step
 
-    async def _wait(self, kind: str, key: str, fields: dict[str, Any], convert: Callable[[Any], T]) -> T:
+    async def _wait(
+        self, kind: str, key: str, fields: dict[str, Any], convert: Callable[[Any], T], around: Sequence[StepScope] = ()
+    ) -> T:
+        """The steps `around` it get no further try, unless its outcome becomes known."""
+        for step in around:
+            step.unanswered.add(key)
         answer = await self._execution.request(kind, key, fields)
+        for step in around:
+            if not _has_unknown_outcome(answer.get("error") or {}):
+                step.unanswered.discard(key)
         if answer.get("error"):
             error = answer["error"]
             failure = from_actor(error) if kind == "actor" else from_wire(error, fields.get("agent", ""))
@@ -152,6 +160,10 @@ class CurrentRun:
             if not (answer.get("replayed") and self._execution.has_changed):
                 raise
             await self._execution.stall(key, mismatch.message)
+
+
+def _has_unknown_outcome(error: dict[str, Any]) -> bool:
+    return error.get("code") == "outcome_unknown" or (error.get("details") or {}).get("outcome") == "unknown"
 
 
 def timeout_field(timeout: Seconds | None) -> dict[str, int]:

@@ -14,7 +14,7 @@ import traceback
 import weakref
 from collections.abc import Callable
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from types import FrameType
 from typing import Any, Protocol
 
@@ -136,6 +136,8 @@ class StepScope:
     """Its function has done something that depends on the run's `Format`."""
     departures: tuple[str, ...] = ()
     """What `Format.note_departure` has put off until the function takes a step."""
+    unanswered: set[str] = field(default_factory=set)
+    """The keys of the actor steps inside it whose outcome is unknown. Another try would send their messages again."""
 
 
 def _follows_interrupt(error: BaseException | None) -> bool:
@@ -205,6 +207,10 @@ class Scope:
     def canceled_step(self) -> StepScope | None:
         """A step around it whose function a cancel has ended."""
         return next((each.step for each in self.chain() if each.step and each.step.is_canceled), None)
+
+    def steps(self) -> list[StepScope]:
+        """The steps around it. One may occur several times."""
+        return [each.step for each in self.chain() if each.step]
 
     def active_timers(self) -> list[Timer]:
         """The timeouts around it, the innermost first."""

@@ -34,11 +34,13 @@ async def run_tries(
         if execution.undo is None and (record_place := before_undoable.get()) is not None:
             await record_place()
     policy, number, current = options.retry or Retry(1), 1, key
+    unanswered: set[str] = set()
+    rest["unanswered"] = unanswered
 
     def is_retried(error: Exception) -> bool:
         # A result that cannot be recorded comes from a function that has had its effect.
         is_final = isinstance(error, InvalidOutput | TooLarge) or number >= policy.attempts
-        return isinstance(error, (policy.on, RetryAfter)) and not is_final
+        return isinstance(error, (policy.on, RetryAfter)) and not is_final and not unanswered
 
     async def note(value: Any) -> None:
         if options.undo is not None and execution.undo is not None:

@@ -33,6 +33,7 @@ from ._step_changes import StepChanges, watching
 _ARGUMENT_CHARACTERS_MAX = 16 << 10
 _TRIES_MAX = 63
 _TRACEBACKS_MAX = 3
+_UNANSWERED = "unanswered_step"
 
 
 @dataclass
@@ -53,6 +54,8 @@ class ActiveStep:
     """Its function has read the idempotency key."""
     is_in_doubt: bool = False
     """A call of its function has timed out or lost a connection, so a failure may still have had an effect."""
+    unanswered: set[str] = field(default_factory=set)
+    """As in `StepScope`."""
     spare_input: Any = None
     """The input of a `once` step, which is shown only if its outcome is unknown."""
     shown: dict[str, Any] = field(default_factory=dict)
@@ -66,7 +69,10 @@ class ActiveStep:
     def failure_fields(self, error: Exception) -> dict[str, Any]:
         """Those of the `end` frame."""
         recorded = _exceptions.record(error)
-        if not self.is_in_doubt:
+        recorded["details"].pop(_UNANSWERED, None)  # The error may be that of another step.
+        if self.unanswered:
+            recorded["details"][_UNANSWERED] = min(self.unanswered)
+        elif not self.is_in_doubt:
             return {"error": recorded}
         recorded["details"]["outcome"] = "unknown"
         return {"error": recorded, **({} if self.spare_input is None else {"input": self.spare_input})}
@@ -109,6 +115,7 @@ async def run_step(
     on_value: Callable[[Any], Awaitable[None]] | None = None,
     data: Mapping[str, Any] | None = None,
     without_digest: Callable[[], dict[str, Any]] | None = None,
+    unanswered: set[str] | None = None,
 ) -> Any:
     """The step's value as a replay sees it. `fields` are those of the `step` frame.
 
@@ -116,7 +123,9 @@ async def run_step(
     `on_value` gets a recorded value, also if the step was canceled while it ended.
     `data` names the objects whose changes are recorded with the step.
     `without_digest` gives the fields that identify the step if another step is changing its arguments.
+    `unanswered` gets the keys of actor steps inside it whose outcome is unknown; in a replay, one of them.
     """
+    unanswered = set() if unanswered is None else unanswered
     what = f"the result of the step '{key}'"
 
     async def replay(answer: dict[str, Any]) -> Any:
@@ -124,6 +133,9 @@ async def run_step(
         if "files" in answer:
             execution.files.replay(answer["files"], current_view.get(None) or View(execution.files))
         if answer.get("error"):
+            if inner_key := (answer["error"].get("details") or {}).get(_UNANSWERED):
+                for keys in unanswered, *(each.unanswered for each in scope.steps()):
+                    keys.add(inner_key)
             raise execution.failed(key, _exceptions.rebuild(answer["error"]))
         try:
             value = _results.restore(answer["value"], adapter, what, has_changed=execution.has_changed)
@@ -148,7 +160,7 @@ async def run_step(
             raise
         if answer["type"] == "result":
             return await replay(answer)
-        step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"))
+        step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"), unanswered=unanswered)
         step.is_recorded, step.is_once = execution.handler.records_steps, "once" in fields
         step.wants_arguments = execution.handler.records_arguments or answer.get("record_input", False)
         inner = scope.below(key)
@@ -223,7 +235,7 @@ async def _execute(
     outer_scope, outer_step = current_scope.get(), current_step.get()
     order = execution.order
     is_resumed = order is not None and not order.is_live and order.encloses(step.key)
-    scope.step = own = StepScope(step.key, is_resumed=is_resumed)
+    scope.step = own = StepScope(step.key, is_resumed=is_resumed, unanswered=step.unanswered)
     current_scope.set(scope)
     current_step.set(step)
     outer_view = current_view.get(None) or View(execution.files)
@@ -258,6 +270,8 @@ async def _execute(
                     except BaseException as error:
                         failure, ended = error, step.milliseconds()
                         raise
+                if step.unanswered:
+                    raise failure
                 if step.has_chunks:
                     execution.send("reset", step.key, {})
                 await asyncio.sleep(pause_after(failure, next(pauses)))

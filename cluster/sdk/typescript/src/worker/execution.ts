@@ -229,7 +229,11 @@ export class Execution implements Host<Scope> {
 
   /** The value of a request that the node carries out. */
   async wait(scope: Scope, type: string, key: string, fields: Fields, signal?: AbortSignal): Promise<Frame> {
+    const around = type === "actor" && !signal?.aborted ? scope.steps : [];
+    for (const step of around) step.unanswered.add(key);
     const answer = await scope.request(type, key, fields, signal);
+    const isUnknown = answer.error?.code === "outcome_unknown" || answer.error?.details?.outcome === "unknown";
+    if (!isUnknown) for (const step of around) step.unanswered.delete(key);
     if (!answer.error) return answer;
     if (type === "actor") throw this.blame(fromActor(answer.error), key);
     throw this.blame(fromWire(answer.error, { agent: type === "call" ? (fields.agent as string) : undefined }), key);

@@ -34,6 +34,8 @@ export interface StepTry<S> {
     readonly shown?: { input: unknown } | undefined;
   };
   readonly unawaited: Unawaited;
+  /** The keys of the actor steps inside it whose outcome is unknown. Another try would send their messages again. */
+  readonly unanswered: Set<string>;
   readonly hasTimeout: boolean;
   readonly isWaiting: boolean;
   readonly isOver: boolean;

@@ -95,6 +95,11 @@ export class Scope {
     return (this.step ?? this.execution).unawaited;
   }
 
+  /** The steps around its function, the innermost first. */
+  get steps(): ActiveStep[] {
+    return this.step ? [this.step, ...this.step.outer.steps] : [];
+  }
+
   /** Everything recorded was handed out. */
   get isLive(): boolean {
     return this.#position >= this.#lane.recorded;

@@ -165,7 +165,9 @@ export async function takeStep(scope: Scope, first: string, plan: StepPlan): Pro
       return plan.accept ? await plan.accept(outcome, value) : value;
     }
     const error = rebuildError(outcome.error, classes);
-    const ms = plan.pauses?.(error, attempt, outcome.error.details?.again as boolean | undefined);
+    const { again, unanswered_step: unanswered } = outcome.error.details ?? {};
+    if (unanswered) for (const outer of scope.steps) outer.unanswered.add(String(unanswered));
+    const ms = unanswered ? undefined : plan.pauses?.(error, attempt, again as boolean | undefined);
     if (ms === undefined) {
       const name = plan.fields.kind === "step" && lostClassOf(error);
       if (name)
@@ -182,6 +184,7 @@ export class ActiveStep implements StepTry<Scope> {
   readonly key: string;
   readonly plan: StepPlan;
   readonly unawaited = new Unawaited((message) => this.outer.execution.warn(message, this.key));
+  readonly unanswered = new Set<string>();
   usage: Usage | undefined;
   hasChunks = false;
   /** What the `end` frame has said. */
@@ -285,10 +288,15 @@ export class ActiveStep implements StepTry<Scope> {
   #fail(thrown: unknown, permit: Permit, reason?: unknown): void {
     if (this.isOver) return;
     const error = recordError(thrown);
+    const [unanswered] = this.unanswered;
+    // The error may be that of another step.
+    const { unanswered_step: inherited, ...details } = error.details ?? {};
+    if (inherited) error.details = details;
+    if (unanswered) error.details = { ...error.details, outcome: "unknown", unanswered_step: unanswered };
     try {
       if (isOutcomeUnknown(thrown)) error.details = { ...error.details, outcome: "unknown" };
       const { pauses, options } = this.plan;
-      const again = pauses?.(thrown, this.#attempt) !== undefined;
+      const again = !unanswered && pauses?.(thrown, this.#attempt) !== undefined;
       if (again && this.hasChunks) this.outer.execution.tell("reset", this.key);
       if (typeof options.retry === "object" && options.retry.when) error.details = { ...error.details, again };
     } catch {
