@@ -296,7 +296,7 @@ class TypedActors(AgentCase):
         self.assertEqual((migrations, await self.letters("/counters/")), ([({"count": 1}, "1")], []))
 
     @with_mesh
-    async def test_a_class_without_methods_keeps_its_errors_details_and_an_unread_reply(self, mesh):
+    async def test_a_class_without_methods_keeps_its_errors_details_and_an_unread_failure(self, mesh):
         @mesh.actor("/stock/{item}")
         class Stock:
             async def on_receive(self, count: int, ctx) -> None:
@@ -304,13 +304,14 @@ class TypedActors(AgentCase):
                     raise MeshError("out_of_stock", "not enough", details={"left": 2})
                 if count:
                     ctx.send("/stock/other", 0, ask=True)
+                    ctx.send("/stock/other", 3, ask=True)
 
         async with mesh:
             error = await self.failure(mesh.ask("/stock/tea", 5))
             self.assertEqual((type(error), error.details), (HandlerError, {"code": "out_of_stock", "left": 2}))
             await mesh.ask("/stock/tea", 1)
             (letter,) = await eventually(lambda: self.letters("/stock/"))
-            self.assertIn("no method on_reply", letter["reason"])
+            self.assertIn("no method on_failure", letter["reason"])
 
     @with_mesh
     async def test_a_watcher_gets_the_typed_state(self, mesh):

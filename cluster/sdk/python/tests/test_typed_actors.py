@@ -406,6 +406,42 @@ async def test_migrate_runs_once_and_a_rollback_keeps_the_newer_keys() -> None:
     assert (turns.state, len(seen)) == ({**newer, "cents": 3}, 2)
 
 
+async def test_an_unchanged_field_keeps_what_other_code_has_stored_in_it_and_gains_its_defaults() -> None:
+    class Item(BaseModel):
+        name: str
+        serial: uuid.UUID = Field(default_factory=uuid.uuid4)
+
+    class Items(BaseModel):
+        items: list[Item] = []
+
+    class Cart(Actor[Items]):
+        @method
+        async def serial(self) -> str:
+            return str(self.state.items[0].serial)
+
+    stored = {"items": [{"name": "tea", "serial": str(uuid.UUID(int=1)), "gift": True}]}
+    turns = Turns(Cart, stored)
+    assert ((await turns.call("serial"))["reply"], turns.state) == (str(uuid.UUID(int=1)), stored)
+    turns = Turns(Cart, {"items": [{"name": "tea"}]})
+    serial = (await turns.call("serial"))["reply"]
+    assert turns.state == {"items": [{"name": "tea", "serial": serial}]}
+
+
+async def test_an_error_of_migrate_is_a_fault_and_that_of_a_callback_a_refusal() -> None:
+    class Failing(Account):
+        def migrate(self, state: Frame, from_version: str | None) -> Frame:
+            raise MeshError("too_old", "it cannot be converted")
+
+        async def pass_on(self) -> None:
+            raise self.ctx.error
+
+    error = (await Turns(Failing, {"balance": 1}, version="2").call("credit", amount=1))["error"]
+    assert "final" not in error and "it cannot be converted" in error["message"]
+    callback = {"$method": "pass_on", "args": {}}
+    error = (await Turns(Failing, version="2").turn({"code": "closed"}, "failure", callback=callback))["error"]
+    assert (error["code"], error["final"]) == ("closed", True)
+
+
 async def test_on_receive_shares_the_state_with_the_methods() -> None:
     class Moving(Account):
         async def on_receive(self, amount: int, ctx: ActorContext) -> str:
@@ -437,7 +473,8 @@ async def test_a_class_without_methods_loses_nothing_in_silence(caplog: pytest.L
     assert "a key of the type int becomes a string at /*/*" in caplog.text
     assert caplog.text.count("ctx.state.count is an attribute, which is not stored") == 1
     assert "too old for ctx.start" in (await turns.turn("start"))["error"]["message"]
-    for kind in ("reply", "failure", "timer"):
+    assert "error" not in await turns.turn("text", "reply")
+    for kind in ("failure", "timer"):
         assert f"has no method on_{kind}" in (await turns.turn("text", kind))["error"]["message"]
 
 

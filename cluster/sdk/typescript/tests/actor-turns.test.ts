@@ -288,6 +288,34 @@ test("state migrates once, and never backwards", async () => {
   assert.deepEqual(seen, [undefined, undefined, "1"]);
 });
 
+test("an unchanged field keeps what other code has stored in it, and gains its defaults", async () => {
+  type Cart = { items: { name: string; count?: number }[] };
+  // Like Zod, it drops the keys that it does not know.
+  const validate = (cart: unknown) => ({
+    value: { items: (cart as Cart).items.map(({ name, count = 1 }) => ({ name, count })) },
+  });
+  const describe = () => ({ type: "object", properties: { items: {} } });
+  const state: StandardSchema<object, Cart> = {
+    "~standard": { version: 1, vendor: "test", validate, jsonSchema: { input: describe, output: describe } },
+  };
+  const size = method({ run: (_, ctx: ActorContext<Cart>) => ctx.state.items.length });
+  const clear = method({ run: (_, ctx: ActorContext<Cart>) => ctx.state.items.splice(0) });
+  const cart = actor({ path: "/carts/{user}", state, methods: { size, clear } });
+  const { call } = activate(cart, { items: [{ name: "tea", count: 2, gift: true }] });
+  const read = await call("size");
+  assert.deepEqual([read.answer.reply, read.set, read.delete], [1, {}, []]);
+  assert.deepEqual((await call("clear")).set, { items: [] });
+  const filled = await activate(cart, { items: [{ name: "tea" }] }).call("size");
+  assert.deepEqual(filled.set, { items: [{ name: "tea", count: 1 }] });
+});
+
+test("a callback that throws the error it was given refuses", async () => {
+  script = (ctx) => Promise.reject(ctx.error);
+  const body = { code: "closed", message: "it is closed" };
+  const { error } = (await activate().deliver({ kind: "failure", body, callback: { $method: "act" } })).answer;
+  assert.deepEqual([error.code, error.final], ["closed", true]);
+});
+
 test("a stop aborts the turn, and does not wait for a method that ignores that", async () => {
   const { act, activation } = activate();
   const began = Promise.withResolvers<AbortSignal>();

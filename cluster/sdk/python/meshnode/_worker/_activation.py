@@ -183,6 +183,8 @@ class Activation:
         if context.kind in ("ask", "tell"):
             return await self._hook("on_receive", message, context)
         if f"on_{context.kind}" not in self._definition.arities:
+            if context.kind == "reply":  # A sender may want to hear only of failures.
+                return None
             # The error keeps the message as a dead letter.
             cause = "has set a timer" if context.kind == "timer" else f"has got a {context.kind}"
             log.warning("%s", problem := f"{context.path} {cause}, but has no method on_{context.kind}")

@@ -104,8 +104,8 @@ class TypedTurns:
             again = self._load(after | {key: keys.get(key, before[key]) for key in written})
             self._model.warn_of_changes(state, again, changed)
         if changed or is_stored or len(keys) > 0:
-            # Writing an unchanged field would drop what a newer version has stored inside it.
-            kept = written | (raw.keys() - changed if is_from_newer else set())
+            # An unchanged field is written only to add defaults, since other code may have stored more inside it.
+            kept = written | {key for key in raw.keys() - changed - written if not _includes(after.get(key), keys[key])}
             keys.update({key: value for key, value in after.items() if key not in kept})
             if self._version is not None and not is_from_newer:
                 keys[_VERSION] = self._version
@@ -119,12 +119,24 @@ class TypedTurns:
 
     async def _migrate(self, instance: Any, keys: State) -> None:
         old = {key: copy.deepcopy(keys[key]) for key in keys if key != _VERSION}
-        with executing(f"{self._name}.migrate"):
-            new = await _threads.invoke_abandonable(instance.migrate, old, keys.get(_VERSION))
+        try:
+            with executing(f"{self._name}.migrate"):
+                new = await _threads.invoke_abandonable(instance.migrate, old, keys.get(_VERSION))
+        except MeshError as error:  # The message is not to blame, so this must not count as a refusal.
+            raise RuntimeError(f"{self._name}.migrate has failed: {error}") from error
         if not isinstance(new, Mapping):
             raise TypeError(f"{self._name}.migrate must return the new state as a dict, not {new!r:.80}")
         keys.clear()
         keys.update(_json.decode(_json.encode_result(dict(new), None, "the migrated state", all_fields=True)))
+
+
+def _includes(new: Any, old: Any) -> bool:
+    """Whether this JSON data differs from the old only by further keys."""
+    if isinstance(new, dict) and isinstance(old, dict):
+        return all(key in new and _includes(new[key], each) for key, each in old.items())
+    if isinstance(new, list) and isinstance(old, list):
+        return len(new) == len(old) and all(map(_includes, new, old))
+    return bool(new == old)
 
 
 def _check_call(function: Callable[..., Any], arguments: int, problem: str) -> None:

@@ -115,7 +115,9 @@ export class Activation {
       result = await handler(args, context);
     } catch (cause) {
       if (cause instanceof InvalidPath) throw new Refusal("", { cause: new MeshError("invalid_input", cause.message) });
-      throw cause instanceof MeshError && !isFromSdk(cause) ? new Refusal("", { cause }) : cause;
+      // Another try of a callback would get the same `ctx.error`.
+      const isRefusal = cause instanceof MeshError && (!isFromSdk(cause) || cause === context.error);
+      throw isRefusal ? new Refusal("", { cause }) : cause;
     } finally {
       turn.hasReturned = true;
       noteEnd();

@@ -49,14 +49,18 @@ export class StoredState {
     const base = isOlder && this.#stored.size > 0 ? await this.#migrated(stored, from) : stored;
     // A library may give every actor the same object as a default.
     const state = copyOf(await schema.parseStored(base, what), what);
+    const before = new Map(Object.entries(state).map(([key, value]) => [key, JSON.stringify(value)]));
     const initial = this.#stored.size === 0 ? JSON.stringify(state) : undefined;
     const changes = async (left: unknown) => {
       const fields = copyOf(left, what);
       await schema.parse(structuredClone(fields), what, "invalid_state");
       if (JSON.stringify(fields) === initial) return { set: {}, delete: [] };
-      // A newer version may have stored keys that this one does not know.
-      const kept = Object.entries(base).filter(([key]) => !schema.has(key));
-      const next = new Map([...kept, ...Object.entries(fields)]);
+      const next = new Map(Object.entries(fields));
+      // Other code may have stored keys that this does not know. So an unchanged field is written only to add defaults.
+      for (const [key, value] of Object.entries(base)) {
+        const isUnchanged = JSON.stringify(next.get(key)) === before.get(key);
+        if (!schema.has(key) || (isUnchanged && !includes(next.get(key), value))) next.set(key, value);
+      }
       if (isOlder || from !== undefined) next.set(VERSION, isOlder ? version : from);
       return this.#changesTo(next);
     };
@@ -76,6 +80,15 @@ export class StoredState {
     for (const [key] of set) checkSize(key, `a key of ${this.#what}`, 1024);
     return { set: Object.fromEntries(set), delete: [...this.#stored.keys()].filter((key) => !next.has(key)) };
   }
+}
+
+/** Whether this JSON data differs from the old only by further keys. */
+function includes(value: unknown, old: unknown): boolean {
+  if (Array.isArray(value) && Array.isArray(old)) {
+    return value.length === old.length && old.every((each, index) => includes(value[index], each));
+  }
+  if (!isPlainObject(value) || !isPlainObject(old)) return value === old;
+  return Object.entries(old).every(([key, each]) => Object.hasOwn(value, key) && includes(value[key], each));
 }
 
 /** Throws unless the state can be stored. */
