@@ -10,6 +10,8 @@ public struct ActorQuery: Codable, Hashable, Sendable {
     public var isOnlyStuck = false
     /// The names of the definitions whose actors the caller may see; nil for all.
     public var definitions: Set<String>?
+    /// Prefixes below which `definitions` have no actors. A scan jumps over them.
+    public var skipped: [String] = []
 
     public init(prefix: String) { self.prefix = prefix }
 }

@@ -21,10 +21,20 @@ extension RoutedRequest {
         query.isOnlyStuck = try self.flag("stuck")
         if let namespace = self.caller.namespace {
             let all = self.policy.namespaces?.mesh.allDefinitions.actors ?? []
-            query.definitions = Set(all.filter { $0.team == namespace }.map(\.name))
+            let own = all.filter { $0.team == namespace }
+            let starts = own.map(\.path.literalStart)
+            query.definitions = Set(own.map(\.name))
+            query.skipped = (all.map(\.path.literalStart) + ["/meshnode/"]).filter { other in
+                !starts.contains { $0.hasPrefix(other) || other.hasPrefix($0) }
+            }
         }
         return query
     }
+}
+
+extension PathPattern {
+    /// The text with which all its paths begin.
+    fileprivate var literalStart: String { String(self.description.prefix { $0 != "{" }) }
 }
 
 extension ActorPath {

@@ -45,7 +45,8 @@ extension PartitionNode {
             }.filter { self.lists($0.path, for: query, hiding: hidden) }.map(self.view)
         let partitions = self.gather { [FirstGroups.partition(of: $0.group)].compactMap(\.self) }
         let scan = ActorScan(
-            node: self, partitions: partitions, query: query, hidden: hidden, count: limit + 1, deadline: deadline)
+            node: self, partitions: partitions, query: query, hidden: hidden + query.skipped, count: limit + 1,
+            deadline: deadline)
         scan.read(after: query.after) { found in
             guard let found else { return done(nil) }
             // What is in memory is newer than what the disk holds.

@@ -95,7 +95,8 @@ extension PartitionNode {
                     + Human.bytes(LeadLimits().stateBytesMax))
         }
         let changes = state.takeChanges()
-        try await self.repair(path, by: .patch(changes, version: version, hasState: !state.isEmpty))
+        // The record stays without a state too, so that the returned version is the actor's.
+        try await self.repair(path, by: .patch(changes, version: version, hasState: true))
         return version + 1
     }
 
@@ -133,6 +134,12 @@ extension PartitionNode {
     }
 
     private func repair(_ path: ActorPath, by repair: ActorRepair) async throws {
-        try await self.operate(on: path, expecting: .repaired) { .repair(path, repair, $0) }
+        do {
+            try await self.operate(on: path, expecting: .repaired) { .repair(path, repair, $0) }
+        } catch var error as MeshError where error.code == .unavailable {
+            // The next leader may commit the entry.
+            error.accepted = .unknown
+            throw error
+        }
     }
 }

@@ -92,13 +92,20 @@ extension Runtime: ActorAdministration {
         _ request: ActorService.Request, of partition: Partition, timeout: Duration
     ) async throws -> [UInt8] {
         let deadline = MonotonicClock.now + Self.readTimeout
+        var mayHaveActed = false
         while true {
             let leader = self.partitions.surroundings.service(of: partition)?.leader(of: partition)
             if leader != self.localNode { try await self.requireExtensions() }
             for node in [leader].compactMap(\.self) + self.possibleHolders.filter({ $0 != leader }) {
                 do { return try await self.ask(request, on: node, timeout: timeout) } catch let error as MeshError
                     where error.code == .unavailable
-                {}
+                {
+                    mayHaveActed = mayHaveActed || error.accepted != .no
+                } catch var error as MeshError where error.code == .conflict && mayHaveActed {
+                    error.hint = "an attempt at the previous leader may have taken effect; look before you repeat it"
+                    error.accepted = .unknown
+                    throw error
+                }
             }
             guard MonotonicClock.now < deadline else {
                 throw MeshError(
