@@ -46,6 +46,10 @@ package struct StatePatch: Codable, Sendable {
     package var version: UInt64
     package var set: [String: RawJSON]
     package var delete: [String]
+    /// The values have the form of the stored state, which the current code has not migrated yet.
+    package var isUnmigrated = false
+    /// The version whose schema has checked the values, and then the newer ones. Empty for code without a version.
+    package var codeVersions: [String] = []
 
     package init(version: UInt64, set: [String: RawJSON], delete: [String]) {
         self.version = version

@@ -91,7 +91,7 @@ package struct ActorRoutes: RouteGroup {
             throw MeshError(.invalidArgument, "\(path) is built in, so only its messages can change its state")
         }
         let definition = try self.engine.mesh.allDefinitions.definition(ofActor: path)
-        let patch = try request.statePatch()
+        var patch = try request.statePatch()
         try patch.check(against: definition)
         do {
             let version = try await self.actors.patch(path, patch)

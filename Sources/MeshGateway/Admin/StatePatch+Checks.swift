@@ -12,9 +12,10 @@ extension RoutedRequest {
         struct Body: Decodable {
             var set: [String: RawJSON]?
             var delete: [String]?
+            var unmigrated: Bool?
         }
         let example = #"{"set": {"balance": 5}, "delete": ["note"]}"#
-        _ = try self.fields(["set", "delete"], example: example)
+        _ = try self.fields(["set", "delete", "unmigrated"], example: example)
         let body: Body = try self.json(like: example)
         guard let tag = self.headers[.ifMatch] else {
             throw HTTPFailure(
@@ -24,7 +25,8 @@ extension RoutedRequest {
         guard let version = UInt64(tag.replacing("\"", with: "")) else {
             throw MeshError(.invalidArgument, #"If-Match must be the actor's version, such as "7""#)
         }
-        let patch = StatePatch(version: version, set: body.set ?? [:], delete: body.delete ?? [])
+        var patch = StatePatch(version: version, set: body.set ?? [:], delete: body.delete ?? [])
+        patch.isUnmigrated = body.unmigrated == true
         let keys = patch.set.keys + patch.delete
         guard 1...Turn.changesMax ~= keys.count, Set(keys).count == keys.count else {
             throw MeshError(
@@ -39,14 +41,18 @@ extension RoutedRequest {
 
 extension StatePatch {
     /// Only the named keys are checked, so that several broken ones can be repaired one after the other.
-    func check(against definition: ActorDefinition) throws(MeshError) {
+    mutating func check(against definition: ActorDefinition) throws(MeshError) {
         func refusal(_ reason: String, hint: String = "'meshnode actors types -o json' shows the schema") -> MeshError {
             MeshError(.invalidArgument, "the state of \(definition.name) \(printable(reason))", hint: hint)
         }
         if case .exec = definition.handler, let key = self.set.keys.sorted().first(where: { $0 != "state" }) {
             throw refusal("has no key '\(key.prefix(64))'", hint: "a program has its whole state under the key 'state'")
         }
-        guard var schema = WorkerActorSpec(definition)?.contract?.stateSchema?.object else { return }
+        guard !self.isUnmigrated, let spec = WorkerActorSpec(definition) else { return }
+        if let version = spec.contract?.version {
+            self.codeVersions = [version] + (spec.versions?.newer(than: version) ?? [])
+        }
+        guard var schema = spec.contract?.stateSchema?.object else { return }
         // A recursive model is a reference to one of its own definitions.
         if let name = schema["$ref"]?.string?.split(separator: "/").last,
             let model = schema["$defs"]?[String(name)]?.object

@@ -111,6 +111,8 @@ struct StateSetCommand: DataDirectoryCommand {
     @Argument(help: "The actor's path.") var path: String
     @Argument(help: "The key, as 'show' prints it.") var key: String
     @Argument(help: ArgumentHelp("The new value, such as 5 or '\"text\"'.", valueName: "JSON")) var value: String
+    @Flag(help: "The value has the form of an older version, which `migrate` will get. It is not checked.")
+    var unmigrated = false
 
     func run() async throws {
         let path = try ActorPath(argument: self.path).description
@@ -118,7 +120,12 @@ struct StateSetCommand: DataDirectoryCommand {
             throw CommandFailure(
                 "the value is not JSON", hint: #"a text needs its quotes, as in '"text"'"#, status: .usage)
         }
-        let body = JSON.encode(["set": [self.key: try JSON.decode(RawJSON.self, from: self.value.utf8)]])
+        struct Patch: Encodable {
+            var set: [String: RawJSON]
+            var unmigrated: Bool
+        }
+        let value = try JSON.decode(RawJSON.self, from: self.value.utf8)
+        let body = JSON.encode(Patch(set: [self.key: value], unmigrated: self.unmigrated))
         try await self.withNode { node in
             for attempt in 1...Self.attemptsMax {
                 let tag = try await node.request("GET", "/v1/state" + path).headers.first(name: "ETag") ?? "0"

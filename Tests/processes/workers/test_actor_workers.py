@@ -9,13 +9,17 @@ from sdk_support import start_worker
 from support import MeshCase, wait_until
 
 SOURCE = """
-import asyncio, os, pathlib
+import asyncio, dataclasses, os, pathlib
 from meshnode import Actor, AgentMesh, Retry, method
 
 mesh = AgentMesh()
 
+@dataclasses.dataclass
+class Talk:
+    topic: str = ""
+
 @mesh.actor("/{prefix}/{{key}}", name="{name}", version={version!r}, retry=Retry(attempts=2, delay=0.01))
-class Room(Actor):
+class Room(Actor[Talk]):
     @method
     async def where(self) -> int:
         return os.getpid()
@@ -82,6 +86,21 @@ class ActorWorkers(MeshCase):
         # A turn that is sent before the first unanswered ping may have begun, so it would move only at its timeout.
         wait_until("the worker counts as frozen", is_frozen)
         self.assertEqual(self.where("/rooms/a"), new.pid)
+
+    def test_a_repair_does_not_mix_the_forms_of_two_versions(self):
+        def repair(*arguments):
+            return self.node.command("state", "set", "/rooms/a", *arguments)
+
+        def stored():
+            return {record["key"]: record["value"] for record in self.node.request("GET", "/v1/state/rooms/a").json["records"]}
+
+        self.worker(version="1")
+        self.assertEqual(repair("topic", '"tea"').returncode, 0)
+        self.assertEqual(stored(), {"$version": "1", "topic": "tea"})
+        self.worker(version="2")
+        self.assertIn("is not migrated", repair("topic", '"jam"').stderr)
+        self.assertEqual(repair("--unmigrated", "topic", "5").returncode, 0)
+        self.assertEqual(stored(), {"$version": "1", "topic": 5})
 
     def test_a_message_that_kills_its_worker_buries_no_other(self):
         workers = [self.worker()]

@@ -2256,7 +2256,14 @@ paths:
       parameters: [{name: If-Match, in: header, required: true, schema: {type: string}, description: The actor's version. Another one gets 412.}]
       requestBody:
         required: true
-        content: {application/json: {schema: {type: object, properties: {set: {type: object}, delete: {$ref: '#/components/schemas/Names'}}}}}
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                set: {type: object}
+                delete: {$ref: '#/components/schemas/Names'}
+                unmigrated: {type: boolean, description: 'Writes unchecked values to a state that is not migrated yet, which is otherwise refused.'}
       responses:
         '200':
           description: OK

@@ -54,7 +54,7 @@ extension PartitionLead {
     /// The question or its answer was lost; it is asked anew.
     mutating func notPlaced(_ path: ActorPath, _ id: ActivationID, at now: Instant) {
         self.placements[id] = nil
-        self.stop(path, because: "nobody says where it may run", at: now)
+        self.stop(path, because: "its handler has not started; 'meshnode actors --stuck' says why", at: now)
     }
 
     /// Answers the message's callers with the obstacle. The message itself stays in the mailbox.

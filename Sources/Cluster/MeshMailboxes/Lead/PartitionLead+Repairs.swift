@@ -35,7 +35,7 @@ extension PartitionLead {
     private func refusal(of repair: ActorRepair, at path: ActorPath, over state: PartitionState) -> MeshError? {
         let record = state.actor(path)
         switch repair {
-        case .patch(_, let version, _): return record?.version ?? version == version ? nil : Self.changed(path)
+        case .patch(_, let version): return record?.version ?? version == version ? nil : Self.changed(path)
         case .retry(let offset?), .skip(let offset, _, _):
             if record?.contains(offset) == true { return nil }
         case .retry(nil):
@@ -68,7 +68,7 @@ extension PartitionLead {
         }
         switch pending.repair {
         case .retry: self.endRepair(of: path, with: .repaired, into: &effects)
-        case .patch(let changes, let version, _):
+        case .patch(let changes, let version):
             // The turn brings a grant of its own, which fences any earlier activation.
             let expects = state.actor(path).map(\.token) ?? pending.expects
             let grant = Grant(host: self.host.node, boot: self.host.boot, expects: expects)
@@ -77,9 +77,11 @@ extension PartitionLead {
                 .patch(Turn(path: path, fence: .granted(grant), number: 1, basis: .version(version), changes: changes)))
         case .skip(let offset, let envelope, let byteCount):
             let message = MailboxTail.Waiting(offset: offset, envelope: envelope, byteCount: byteCount, isFresh: false)
+            let hasFailed = state.actor(path)?.trial(of: offset)?.failures ?? 0 > 0
+            let cause = (hasFailed ? slot.lastError : nil).map { ", whose last error was: \($0)" } ?? ""
             let error = MeshError(
-                .handlerFailed, "an operator has skipped the message to \(path)", hint: "it is a dead letter now",
-                accepted: .yes)
+                .handlerFailed, "an operator has skipped the message to \(path)\(cause)",
+                hint: "it is a dead letter now", accepted: .yes)
             self.repairs[path]?.isBurying = true
             self.withTail(of: path) { $0.keep(message, countMax: .max, bytesMax: .max) }
             self.bury(message, of: path, error, over: state, at: now)
@@ -104,10 +106,11 @@ extension PartitionLead {
     }
 
     mutating func patched(_ path: ActorPath, _ outcome: TurnOutcome, into effects: inout Effects) {
-        guard case .patch(_, _, let hasState)? = self.repairs[path]?.repair else { return }
+        guard case .patch? = self.repairs[path]?.repair else { return }
         switch outcome {
         case .applied(let applied):
-            self.entries.gather(.release(Release(path: path, token: applied.token, hasState: hasState)))
+            // The record stays without a state too, so that the actor keeps the version that the operator is told.
+            self.entries.gather(.release(Release(path: path, token: applied.token, hasState: true)))
             self.tellWatchers(of: path, into: &effects)
             self.endRepair(of: path, with: .repaired, into: &effects)
         case .refused(.notGranted(.stale(let current))):

@@ -86,6 +86,16 @@ extension PartitionNode {
         }
         let before = ActorState(entries: values)
         var state = before
+        // A value in the new form would be migrated a second time.
+        if let current = patch.codeVersions.first, patch.set[StatePatch.codeVersionKey] == nil {
+            let stored = before[StatePatch.codeVersionKey].flatMap { try? JSON.decode(String.self, from: $0) }
+            guard before.isEmpty || stored.map(patch.codeVersions.contains) == true else {
+                throw MeshError(
+                    .invalidArgument, "\(path) has had no turn in version \(current), so its state is not migrated",
+                    hint: "call one of its methods first, or write the old form with 'meshnode state set --unmigrated'")
+            }
+            if before.isEmpty { state[StatePatch.codeVersionKey] = JSON.encode(current) }
+        }
         for key in patch.delete { state[key] = nil }
         for (key, value) in patch.set { state[key] = value.bytes }
         guard state.count <= ActorState.keysMax, state.excess(after: before, at: path) == nil else {
@@ -95,8 +105,7 @@ extension PartitionNode {
                     + Human.bytes(LeadLimits().stateBytesMax))
         }
         let changes = state.takeChanges()
-        // The record stays without a state too, so that the returned version is the actor's.
-        try await self.repair(path, by: .patch(changes, version: version, hasState: true))
+        try await self.repair(path, by: .patch(changes, version: version))
         return version + 1
     }
 

@@ -81,7 +81,11 @@ extension WorkerRegistry {
 
     /// `definition` with the stored versions, to which those of `own` are added.
     func remembering(_ own: ActorDefinition, in definition: ActorDefinition) -> ActorDefinition {
-        var versions = self.mesh.definition(named: own.name).flatMap(self.hub.spec)?.versions ?? ActorVersions()
+        // A class that is renamed keeps its actors, whose state may be from any of the earlier versions.
+        let stored =
+            self.mesh.definition(named: own.name)
+            ?? self.mesh.definitions(ofKind: WorkerActorSpec.kind).first { $0.path.shape == own.path.shape }
+        var versions = stored.flatMap(self.hub.spec)?.versions ?? ActorVersions()
         if let contract = WorkerActorSpec(own)?.contract { versions.add(contract) }
         return Self.definition(definition, with: versions)
     }
