@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import linecache
+import re
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any
@@ -104,6 +106,27 @@ async def author(notes: list[str], ctx: Context) -> list[Any]:
         except MeshError as error:
             await ctx.tell(A.write(error.code))
     return await ctx.call(A.read())
+
+
+@mesh.agent
+async def hasty(verb: str) -> None:
+    await getattr(mesh, verb)(A.write("outside"))
+
+
+@mesh.agent
+async def forgetful(where: str, ctx: Context) -> int:
+    prepared = A.write("prepared")
+    if where == "first":
+        A.write("lost")
+    count = await ctx.step("write", lambda: mesh.ask(prepared))
+    if where == "step":
+        await ctx.step("forget", lambda: [A.write("lost")].clear())
+    later = A.write("later")
+    await ctx.sleep(0.01)
+    await ctx.tell(later)
+    if where == "last":
+        A.write("lost")
+    return count
 
 
 A, B = Book.at("a"), Book.at("b")
@@ -257,3 +280,30 @@ async def test_a_run_reaches_an_actor_once_wherever_it_crashes() -> None:
     trials = await crash_at_every_step(mesh, "author", ["x", "bad"])
     assert len(trials) > 6
     assert [trial.output for trial in trials] == [["x", "bad_note"]] * len(trials)
+
+
+@pytest.mark.parametrize(("verb", "instead"), [("ask", "ctx.call"), ("tell", "ctx.tell")])
+async def test_a_client_cannot_send_a_call_in_a_run_outside_its_steps(verb: str, instead: str) -> None:
+    async with FakeNode(mesh):
+        with pytest.raises(HandlerError, match=f"mesh.{verb} would call write again in each replay .* use {instead}"):
+            await mesh.call("hasty", verb)
+        assert await mesh.ask(A.read()) == []
+        await mesh.call("hasty", verb, delivery="ephemeral")  # It is never replayed, and has no ctx.call for actors.
+        assert await mesh.ask(A.read()) == ["outside"]
+
+
+@pytest.mark.parametrize("where", ["first", "step", "last"])
+async def test_a_call_that_a_run_never_sends_is_a_warning_of_the_run(where: str) -> None:
+    async with FakeNode(mesh):
+        run = await mesh.start("forgetful", where)
+        assert await run.result() == 1
+        [warning] = (await run.get()).warnings
+        assert (found := re.fullmatch(r"the call of write at .*:(\d+) was never sent; .*ctx.call.*", warning.message))
+        assert 'A.write("lost")' in linecache.getline(__file__, int(found[1]))
+
+
+async def test_a_call_for_a_step_that_a_replay_skips_is_no_warning(caplog: pytest.LogCaptureFixture) -> None:
+    trials = await crash_at_every_step(mesh, "forgetful", "nowhere")
+    assert len(trials) > 2
+    assert [trial.output for trial in trials] == [1] * len(trials)
+    assert "never sent" not in caplog.text

@@ -312,6 +312,8 @@ class Loose:
     ("action", "problem"),
     [
         (lambda self: Account.at("bob").credit(1), "credit on /accounts/bob at .* was never sent"),
+        (lambda self: [self.credit(1)], r"self.credit\(\) at .*test_typed_actors.py:\d+ was not awaited"),
+        (lambda self: [self.refund(1)], r"self.refund\(\) at .*test_typed_actors.py:\d+ was not awaited"),
         (lambda self: self.ctx.send(self.credit(1)), r"write self.me.credit\(...\)"),
         (lambda self: self.ctx.send(self.me.refund(1)), "needs @method on refund"),
         (lambda self: self.ctx.set_timer("t", self.me.refund, after=1), "takes a call with its arguments"),
@@ -332,6 +334,74 @@ async def test_a_mistake_in_a_method_is_a_fault_that_names_the_fix(action: Any, 
     error = await error_of(action)
     assert "final" not in error
     assert re.search(problem, error["message"])
+
+
+async def test_a_missing_await_is_a_fault_that_names_its_line() -> None:
+    class Forgetful(Account):
+        @method
+        async def returned(self) -> Any:
+            return super().credit(5)
+
+        @method
+        def in_thread(self) -> None:
+            self.credit(5)  # type: ignore[unused-coroutine]
+
+        async def on_receive(self, message: Any) -> None:
+            self.credit(5)  # type: ignore[unused-coroutine]
+            await self.credit(1)
+
+        @method
+        async def later(self) -> list[int]:
+            first = self.credit(1)
+            return [await self.credit(2), await first, *await asyncio.gather(self.credit(3), self.credit(4))]
+
+    turns, lines = Turns(Forgetful), Path(__file__).read_text().splitlines()
+    for answer in await turns.call("returned"), await turns.call("in_thread"), await turns.turn("text"):
+        assert (found := re.search(r"credit\(\) at .*:(\d+) was not awaited", answer["error"]["message"]))
+        assert ".credit(5)" in lines[int(found[1]) - 1]
+        assert ("final" in answer["error"], turns.state) == (False, {})
+    assert (await turns.call("later"))["reply"] == [2, 3, 6, 10]
+
+
+async def test_an_await_of_an_effect_gets_a_hint() -> None:
+    async def send(self: Any) -> None:
+        await self.ctx.send(Account.at("bob").credit(1))
+
+    async def start(self: Any) -> None:
+        await self.ctx.start("review")
+
+    async def other(self: Any) -> None:
+        await self.ctx.params.get("none")
+
+    class Plain:
+        async def on_receive(self, message: Any, ctx: Any) -> None:
+            await ctx.set_timer("t", after=1)
+
+    hints = ["take no `await`" in (await error_of(each))["message"] for each in (send, start, other)]
+    assert hints == [True, True, False]
+    assert "take no `await`" in (await Turns(Plain).turn("text"))["error"]["hint"]
+
+
+async def test_stored_data_that_does_not_fit_names_both_fixes() -> None:
+    class Careless(Account):
+        def migrate(self, state: Frame, from_version: str | None) -> Frame:
+            return state
+
+    stored, repair = {"balance": "much"}, ", or repair the data with `meshnode state set /accounts/ann KEY JSON`"
+    message = (await Turns(Account, stored).call("credit", amount=1))["error"]["message"]
+    assert re.search(f"the stored data does not fit .*/balance: .*new `version` with a `migrate`.*{repair}", message)
+    message = (await Turns(Careless, stored, version="2").call("credit", amount=1))["error"]["message"]
+    assert re.search(f"what Careless.migrate made of the stored data does not fit .*correct `migrate`{repair}", message)
+    assert "stored" not in (await error_of(lambda self: setattr(self.state, "balance", 1.5)))["message"]
+
+
+async def test_changing_the_state_of_a_newer_version_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
+    await Turns(Account, {"balance": 1, "$version": "1"}, ["2"], version="1").call("credit", amount=1)
+    turns = Turns(Account, {"balance": 1, "$version": "2"}, ["2"], version="1")
+    await turns.call("credit", amount=0)
+    assert caplog.text == ""
+    assert [(await turns.call("credit", amount=1))["reply"] for _ in range(2)] == [2, 3]
+    assert caplog.text.count("Account has changed a state that its newer version 2 has stored") == 1
 
 
 async def test_a_dataclass_loses_nothing_in_silence(caplog: pytest.LogCaptureFixture) -> None:

@@ -288,6 +288,28 @@ test("state migrates once, and never backwards", async () => {
   assert.deepEqual(seen, [undefined, undefined, "1"]);
 });
 
+test("stored data that does not fit names both fixes", async () => {
+  const messageOf = async (definition: object) =>
+    (await activate(definition, { balance: "3" }).call("credit", { amount: 1 })).answer.error.message;
+  const message = await messageOf(account);
+  assert.match(message, /^the stored data does not fit .*\/balance: .*new `version` with a `migrate`/);
+  assert.match(message, /`meshnode state set \/accounts\/a%2F%C3%A9 KEY JSON`$/);
+  const careless = accountWith({ version: "2", migrate: (stored) => stored });
+  assert.match(await messageOf(careless), /^what `migrate` made of the stored data does not fit .*correct `migrate`/);
+});
+
+test("changing the state of a newer version is logged once for each type", async () => {
+  const first = accountWith({ version: "1" });
+  const logOf = async ($version: string, amount: number) => {
+    const { call, logged } = activate(first, { balance: 1, tags: [], $version }, ["2"]);
+    await call("credit", { amount });
+    return logged.join();
+  };
+  assert.deepEqual([await logOf("1", 1), await logOf("2", 0)], ["", ""]);
+  assert.match(await logOf("2", 1), /has changed a state that its newer version 2 has stored/);
+  assert.equal(await logOf("2", 1), "");
+});
+
 test("an unchanged field keeps what other code has stored in it, and gains its defaults", async () => {
   type Cart = { items: { name: string; count?: number }[] };
   // Like Zod, it drops the keys that it does not know.

@@ -150,6 +150,23 @@ const stepper = agent({
     }),
 });
 
+const hasty = agent({
+  name: "hasty",
+  async run(verb): Promise<void> {
+    await client[verb as "ask"](account.at("hasty").credit({ amount: 1 }));
+  },
+});
+
+const forgetful = agent({
+  name: "forgetful",
+  async run(_, ctx): Promise<void> {
+    const prepared = account.at("forgetful").credit({ amount: 1 });
+    account.at("forgetful").credit({ amount: 10 });
+    await ctx.step("credit", () => client.ask(prepared));
+    await ctx.actor(account, "forgetful").get();
+  },
+});
+
 const gate = Promise.withResolvers<void>();
 const till = actor({
   path: "/tills/{id}",
@@ -200,7 +217,7 @@ async function crashOnce<Output>(result: Promise<Output>): Promise<Output> {
 
 const replies: Reply[] = [];
 const mesh = await startTestMesh({
-  agents: [account, sleeper, review, teller, stepper, clerk, till, insisting],
+  agents: [account, sleeper, review, teller, stepper, clerk, till, insisting, hasty, forgetful],
   replies,
 });
 const { url, token } = mesh.node;
@@ -299,6 +316,24 @@ test("a step is not tried again while its call is unanswered, also in a replay",
 test("the calls of a client in a step have their effects once, by derived keys", async () => {
   faults.set("shaky", 3);
   assert.deepEqual(await crashOnce(mesh.call(stepper, null)), [1, 2, 7, 13]);
+});
+
+test("a client cannot send a call in a run outside its steps", async () => {
+  await assert.rejects(mesh.call(hasty, "ask"), /credit of .* again in each replay of this run; use ctx.call/);
+  await assert.rejects(mesh.call(hasty, "tell"), /use ctx.tell/);
+  assert.equal((await mesh.actor(account, "hasty").get()).balance, 0);
+});
+
+test("a call that a run never sends is a warning of the run", async () => {
+  const run = await mesh.start(forgetful, null);
+  await run.result();
+  const { warnings = [] } = await run.get();
+  assert.equal(warnings.length, 1);
+  assert.match(
+    warnings[0]?.message ?? "",
+    /^the call of credit at .*actors.test.ts:\d+ was never sent; give it to ctx/,
+  );
+  assert.equal((await mesh.actor(account, "forgetful").get()).balance, 1);
 });
 
 test("a model chooses a method's arguments, and not its actor", async () => {

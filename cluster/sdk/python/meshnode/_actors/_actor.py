@@ -6,6 +6,7 @@ import sys
 import typing
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, cast
 
+from ._awaited import watched
 from ._calls import naming_actor
 from ._class import ActorClass, ActorRef
 from ._context import ActorContext
@@ -38,7 +39,7 @@ class Actor(Generic[S]):
     A `MeshError` that a method raises is a refusal, which is final. Any other exception is a fault, which is retried.
 
     A class with a `version` may define `migrate(self, state: dict, from_version: str | None) -> dict`. It converts the
-    stored keys of an earlier version in the first turn on the new code.
+    stored keys of an earlier version in the first turn on the new code. It does not run again after a rollback.
 
     A caller of an actor that another program serves declares the class without registering it, as
     `class Account(Actor[Wallet], path="/accounts/{user}")`, with methods that only raise `NotImplementedError`.
@@ -100,6 +101,9 @@ class Actor(Generic[S]):
         return self._actor_context
 
     if not TYPE_CHECKING:  # Type checkers would accept every attribute.
+
+        def __getattribute__(self, name: str) -> Any:
+            return watched(super().__getattribute__(name))
 
         def __setattr__(self, name: str, value: Any) -> None:
             if name != "state" and name in self._actor_class.model.keys:

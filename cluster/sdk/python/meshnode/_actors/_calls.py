@@ -10,7 +10,7 @@ import warnings
 from collections.abc import Iterator, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
 
 from .._errors import InvalidOutput
 from .._values import _json
@@ -60,6 +60,8 @@ class ActorCall(Generic[Reply]):
         self._place, self._is_used = _caller(), False
         if (turn := _current_turn.get()) is not None and turn.is_open:
             turn.calls.append(self)
+        elif (run := current_run.get()) is not None:
+            _made_in[id(self)] = None if run.is_replaying else run
 
     def __repr__(self) -> str:
         return f"<call of {self.method} on {self.path}>"
@@ -73,7 +75,10 @@ class ActorCall(Generic[Reply]):
             raise self._misused("cannot be awaited")
 
     def __del__(self) -> None:
-        if not self._is_used:
+        if id(self) in _made_in:
+            if (run := _made_in.pop(id(self))) is not None and not self._is_used:
+                run.note_unsent(f"the call of {self.method} at {self._place[0]}:{self._place[1]}")
+        elif not self._is_used:
             warnings.warn_explicit(str(self._misused("was never sent")), RuntimeWarning, *self._place)
 
     def _misused(self, problem: str) -> TypeError:
@@ -108,6 +113,27 @@ def take_message(to: object, message: Any, what: str) -> ActorCall[Any]:
     if message is not None:
         raise TypeError(f"{what} takes no message beside a call; give the arguments to {call.method}(...)")
     return call
+
+
+class _Run(Protocol):
+    @property
+    def is_replayable(self) -> bool: ...
+    @property
+    def is_replaying(self) -> bool: ...
+    def note_unsent(self, call: str) -> None: ...
+
+
+current_run: ContextVar[_Run | None] = ContextVar("meshnode_run_calls", default=None)
+_made_in: dict[int, _Run | None] = {}
+"""The run of each call by the call's id, or None in a replay. As an attribute, it would be copied with the call."""
+
+
+def refuse_outside_steps(call: ActorCall[Any], what: str, instead: str) -> None:
+    """A client's request is not recorded, so each replay of the run would send it again."""
+    if (run := current_run.get()) is not None and run.is_replayable:
+        raise RuntimeError(
+            f"{what} would call {call.method} again in each replay of this run; use {instead}, which calls it once"
+        )
 
 
 @dataclass

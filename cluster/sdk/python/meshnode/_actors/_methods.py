@@ -11,6 +11,7 @@ from pydantic import ConfigDict, Field, PydanticUserError, TypeAdapter, create_m
 
 from .._errors import InvalidInput
 from .._values import _json
+from ._awaited import watched
 from ._calls import METHOD_NAME, ActorCall
 
 P = ParamSpec("P")
@@ -33,7 +34,7 @@ class Method(Generic[P, R, Returned]):
     @overload
     def __get__(self, instance: object, owner: type | None = None, /) -> Callable[P, Returned]: ...
     def __get__(self, instance: object, owner: type | None = None, /) -> Any:
-        return self if instance is None else self.function.__get__(instance, owner)
+        return self if instance is None else watched(self.function.__get__(instance, owner))
 
     def __call__(self, *_: object, **__: object) -> None:
         owner, _dot, name = self.function.__qualname__.rpartition("<locals>.")[2].rpartition(".")

@@ -12,7 +12,7 @@ from typing import Any, Literal, TypeVar, overload
 from urllib.parse import quote
 
 from .. import _tracing
-from .._actors._calls import ActorCall, refuse_in_method, take_message
+from .._actors._calls import ActorCall, refuse_in_method, refuse_outside_steps, take_message
 from .._derived_keys import key_for
 from .._errors import Conflict, InvalidOutput, InvocationMismatch, MeshError, MeshTimeout
 from .._network._address import find_nodes
@@ -368,7 +368,9 @@ class Client(Schedules, Sessions, Documents):
     ) -> Any:
         query = ""
         if not isinstance(path, str):
-            call = take_message(path, message, "mesh.ask" if verb == "call" else "mesh.tell")
+            what, instead = ("mesh.ask", "ctx.call") if verb == "call" else ("mesh.tell", "ctx.tell")
+            call = take_message(path, message, what)
+            refuse_outside_steps(call, what, instead)
             path, message, query = call.path, call.args, f"?method={call.method}"
         refuse_in_method()
         _headers(delivery, given)  # Reports a mistake also without a node.

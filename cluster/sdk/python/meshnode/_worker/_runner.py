@@ -9,10 +9,12 @@ import logging
 from collections.abc import Callable
 
 from .. import _tracing
+from .._actors._calls import current_run
 from .._changes._tracker import Tracker
 from .._errors import MeshError, from_wire
 from .._network._connection import Connection, Frame, clock
 from .._run import _stalls
+from .._run._actor_calls import RunCalls
 from .._run._context import Context, current_context
 from .._run._execution import Execution
 from .._run._format import warn_of_other_python
@@ -104,6 +106,7 @@ class Runner(Execution):
 
     async def _run(self) -> None:
         output, failure = None, None
+        current_run.set(calls := RunCalls(self))
         current_scope.set(None)
         if self.order is None and "order" in self.frame:
             self._has_notes = asyncio.Event()
@@ -124,6 +127,8 @@ class Runner(Execution):
             raise
         except BaseException as error:
             failure = error
+        calls.warn()
+        current_run.set(None)
         if isinstance(failure, Exception) and not self.failure_fields(failure):
             await hand_over_if_signaled(self, failure)
         if self.is_stalled:

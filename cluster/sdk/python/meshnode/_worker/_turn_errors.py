@@ -5,6 +5,7 @@ from __future__ import annotations
 import traceback
 from typing import Any
 
+from .._actors._awaited import await_hint
 from .._errors import MeshError
 from .._values import _exceptions, _json
 
@@ -30,6 +31,8 @@ def turn_error(error: Exception) -> dict[str, Any]:
     """The `error` of an answer. Callers get its details, so the traceback stays in the worker's log."""
     if not isinstance(error, MeshError):
         described = _exceptions.describe(error)
+        if hint := await_hint(error):
+            described["hint"] = hint
         return described | {"details": {"type": described["details"]["type"]}}
     # The constructor of a subclass may have set only some attributes.
     bare = MeshError(error.code, getattr(error, "message", "") or "", hint=_text(getattr(error, "hint", None)))

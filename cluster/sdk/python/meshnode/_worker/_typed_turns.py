@@ -8,11 +8,13 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
 from .. import _threads
+from .._actors._awaited import checking_awaits
 from .._actors._calls import InvalidPath, executing
 from .._actors._class import ActorClass
 from .._actors._context import given
 from .._actors._state import State
 from .._errors import InvalidInput, MeshError
+from .._notices import log
 from .._values import _json
 from ._turn_errors import Refusal
 
@@ -26,6 +28,7 @@ class TypedTurns:
     def __init__(self, declared: ActorClass, path: str, version: str | None) -> None:
         self._declared, self._model, self._version = declared, declared.model, version
         cls, self._name = declared.cls, declared.cls.__name__
+        self._has_warned_of_rollback = False
         if not declared.marked:
             other = "a class with only on_receive does not derive from Actor"
             raise TypeError(f"{self._name} has no @method; put it above each method that callers use ({other})")
@@ -69,7 +72,7 @@ class TypedTurns:
 
         async def execute() -> Any:
             try:
-                with executing(signature.title):
+                with executing(signature.title), checking_awaits():
                     reply = await _threads.invoke_abandonable(function)
             except InvalidPath as error:
                 raise Refusal("invalid_input", str(error)) from None
@@ -85,11 +88,19 @@ class TypedTurns:
         is_stored, is_from_newer = len(keys) > 0, keys.get(_VERSION) in newer_versions
         if is_stored and keys.get(_VERSION) != self._version and not is_from_newer and hasattr(instance, "migrate"):
             await self._migrate(instance, keys)
-        state = instance._actor_state = self._load(keys)
+            source, fix = f"what {self._name}.migrate made of the stored data", "correct `migrate`"
+        else:
+            source, fix = "the stored data", "give the class a new `version` with a `migrate` that converts it"
+        try:
+            state = instance._actor_state = self._load(keys)
+        except ValueError as error:
+            repair = f"repair the data with `meshnode state set {instance.ctx.path} KEY JSON`"
+            raise ValueError(f"{source} does not fit the class: {error}; {fix}, or {repair}") from None
         before, attributes = self._model.dump(state), set(getattr(state, "__dict__", ()))
         # A hook may also write to `ctx.state`.
         raw = {key: _json.encode(keys[key]) for key in self._model.keys if key in keys}
-        result = await action()
+        with checking_awaits():
+            result = await action()
 
         state = instance._actor_state
         after = self._model.dump(state)
@@ -103,6 +114,8 @@ class TypedTurns:
         if changed or written:
             again = self._load(after | {key: keys.get(key, before[key]) for key in written})
             self._model.warn_of_changes(state, again, changed)
+            if is_from_newer:
+                self._warn_of_rollback(keys[_VERSION])
         if changed or is_stored or len(keys) > 0:
             # An unchanged field is written only to add defaults, since other code may have stored more inside it.
             kept = written | {key for key in raw.keys() - changed - written if not _includes(after.get(key), keys[key])}
@@ -110,6 +123,16 @@ class TypedTurns:
             if self._version is not None and not is_from_newer:
                 keys[_VERSION] = self._version
         return result
+
+    def _warn_of_rollback(self, newer: str) -> None:
+        if not self._has_warned_of_rollback:
+            self._has_warned_of_rollback = True
+            log.warning(
+                "%s has changed a state that its newer version %s has stored; `migrate` will not run again, "
+                "so that version sees the change only if it reads the same fields",
+                self._name,
+                newer,
+            )
 
     def _load(self, keys: Mapping[str, Any]) -> Any:
         try:

@@ -55,7 +55,7 @@ export class Activation {
 
   constructor(link: Link, frame: ActivateFrame, definition: ActorDefinition, onEnd: () => void) {
     [this.#link, this.#frame, this.#definition, this.#onEnd] = [link, frame, definition, onEnd];
-    this.#state = new StoredState(definition, frame.path, frame.newer_versions ?? []);
+    this.#state = new StoredState(definition, frame.path, frame.newer_versions ?? [], (line) => link.log(line));
   }
 
   receive(frame: { type: string }): void {

@@ -1,6 +1,6 @@
 // A call of an actor's method, as a value.
 
-import { currentTurn } from "../client/keys.ts";
+import { currentRun, currentTurn } from "../client/keys.ts";
 import { encode, isPlainObject } from "../values.ts";
 import type { Schema } from "../worker/schema.ts";
 import { canonicalPath } from "./paths.ts";
@@ -29,6 +29,7 @@ export class Call<Reply = unknown> {
     if (method && !isPlainObject(args)) throw new TypeError(`${this} takes its arguments by name, in one object`);
     this.json = encode(args, `the input of ${this}`);
     currentTurn.find?.()?.unsent.add(this);
+    currentRun.find?.()?.unsent.add(this);
   }
 
   /** The message's body. */
@@ -46,6 +47,7 @@ export class Call<Reply = unknown> {
 // biome-ignore lint/suspicious/noThenProperty: see above
 Object.defineProperty(Call.prototype, "then", {
   value(this: Call) {
+    currentRun.find?.()?.unsent.delete(this);
     throw new TypeError(`awaiting ${this} sends nothing; use client.actor, ctx.actor, or in a method ctx.send`);
   },
 });
@@ -63,5 +65,6 @@ export function rawCall<Reply = unknown>(path: string, body?: unknown): Call<Rep
 /** Throws unless the value is a call that may be sent. `what` names the function that has got it. */
 export function checkCall(call: Call, what: string): void {
   if (!(call instanceof Call)) throw new TypeError(`${what} takes a call, such as account.at("ann").credit({ ... })`);
+  currentRun.find?.()?.unsent.delete(call);
   if (call.method?.isPrivate) throw new TypeError(`${call} is private, so only a timer or a callback can call it`);
 }

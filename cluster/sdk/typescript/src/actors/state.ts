@@ -1,6 +1,6 @@
 // An actor's stored keys, and the typed state that a turn makes of them.
 
-import { sdkError } from "../errors.ts";
+import { MeshError, sdkError } from "../errors.ts";
 import { checkJson, exact, isPlainObject } from "../values.ts";
 import type { ActorDefinition } from "./definition.ts";
 import { checkSize } from "./limits.ts";
@@ -21,14 +21,24 @@ export interface Draft {
 }
 
 const VERSION = "$version";
+/** The types of actors that have warned of a change after a rollback. */
+const warned = new WeakSet<ActorDefinition>();
 
 export class StoredState {
   readonly #definition: ActorDefinition;
+  readonly #path: string;
   readonly #what: string;
+  readonly #log: (line: string) => void;
   readonly #newerVersions: readonly unknown[];
   #stored = new Map<string, unknown>();
 
-  constructor(definition: ActorDefinition, path: string, newerVersions: readonly string[]) {
+  constructor(
+    definition: ActorDefinition,
+    path: string,
+    newerVersions: readonly string[],
+    log: (line: string) => void,
+  ) {
+    [this.#path, this.#log] = [path, log];
     [this.#definition, this.#what, this.#newerVersions] = [definition, `the state of ${path}`, newerVersions];
   }
 
@@ -37,6 +47,15 @@ export class StoredState {
   }
 
   commit(changes: StateChanges): void {
+    const from = this.#stored.get(VERSION);
+    const hasChanged = Object.keys(changes.set).length + changes.delete.length > 0;
+    if (hasChanged && this.#newerVersions.includes(from) && !warned.has(this.#definition)) {
+      warned.add(this.#definition);
+      this.#log(
+        `${this.#definition.path} has changed a state that its newer version ${from} has stored; \`migrate\` will not ` +
+          "run again, so that version sees the change only if it reads the same fields",
+      );
+    }
     for (const [key, value] of Object.entries(changes.set)) this.#stored.set(key, value);
     for (const key of changes.delete) this.#stored.delete(key);
   }
@@ -48,7 +67,7 @@ export class StoredState {
     const stored = Object.fromEntries([...this.#stored].filter(([key]) => key !== VERSION));
     const base = isOlder && this.#stored.size > 0 ? await this.#migrated(stored, from) : stored;
     // A library may give every actor the same object as a default.
-    const state = copyOf(await schema.parseStored(base, what), what);
+    const state = copyOf(await this.#parse(base, base !== stored), what);
     const before = new Map(Object.entries(state).map(([key, value]) => [key, JSON.stringify(value)]));
     const initial = this.#stored.size === 0 ? JSON.stringify(state) : undefined;
     const changes = async (left: unknown) => {
@@ -65,6 +84,20 @@ export class StoredState {
       return this.#changesTo(next);
     };
     return { state, changes };
+  }
+
+  async #parse(values: Values, isMigrated: boolean): Promise<Values> {
+    try {
+      return await this.#definition.state.parseStored(values, this.#what);
+    } catch (cause) {
+      if (!(cause instanceof MeshError) || this.#stored.size === 0) throw cause;
+      const [source, fix] = isMigrated
+        ? ["what `migrate` made of the stored data", "correct `migrate`"]
+        : ["the stored data", "give the actor a new `version` with a `migrate` that converts it"];
+      const repair = `repair the data with \`meshnode state set ${this.#path} KEY JSON\``;
+      const message = `${source} does not fit the schema: ${cause.message}; ${fix}, or ${repair}`;
+      throw sdkError("invalid_state", message, { details: cause.details });
+    }
   }
 
   async #migrated(stored: Values, from: unknown): Promise<Values> {

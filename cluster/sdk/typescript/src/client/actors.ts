@@ -7,7 +7,7 @@ import { exact } from "../values.ts";
 import { checkOptions, duration } from "../worker/options.ts";
 import { parse } from "../worker/schema.ts";
 import { Deadline, type WaitOptions } from "./deadline.ts";
-import { derivedKey, idempotencyKey, refuseInTurn } from "./keys.ts";
+import { currentRun, derivedKey, idempotencyKey, refuseInTurn } from "./keys.ts";
 import { type Transport, withQuery } from "./transport.ts";
 
 export interface MessageOptions extends WaitOptions {
@@ -55,6 +55,12 @@ export async function* watch<State>(transport: Transport, actor: Address<State>,
 async function post(transport: Transport, verb: "call" | "send", call: Call, options: TellOptions): Promise<unknown> {
   checkCall(call, verb === "call" ? "ask" : "tell");
   refuseInTurn(`a client cannot send ${call}`);
+  if (currentRun.find?.()?.isReplayable) {
+    const instead = verb === "call" ? "ctx.call or ctx.actor" : "ctx.tell";
+    throw new TypeError(
+      `a client would send ${call} again in each replay of this run; use ${instead}, which sends it once`,
+    );
+  }
   const path = withQuery(routeOf(verb, call.path), { method: call.method?.name });
   const deadline = new Deadline(`the ${verb} of ${call}`, options);
   const delay = `${duration(options.delayMs, "delayMs", 0) || ""}`;

@@ -33,9 +33,17 @@ interface CurrentTurn {
   readonly unsent: Set<object>;
 }
 
+/** The run whose function or step is executing. */
+interface CurrentRun {
+  /** A replay would execute the current code again. */
+  readonly isReplayable: boolean;
+  readonly unsent: { add(call: object): void; delete(call: object): void };
+}
+
 /** The worker sets these. The client also runs in browsers, so it cannot find the current step or turn itself. */
 export const currentStep: Partial<KeySource> = {};
 export const currentTurn: { find?: () => CurrentTurn | undefined } = {};
+export const currentRun: { find?: () => CurrentRun | undefined } = {};
 
 /** The key for a request without one, in a step or in an actor's turn. */
 export function derivedKey(path: string, body: string, delay?: string): DerivedKey | undefined {

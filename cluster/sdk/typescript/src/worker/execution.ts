@@ -1,6 +1,7 @@
 // One execution of a run: calls the agent's function, and matches the node's answers to its requests.
 
 import { setImmediate } from "node:timers";
+import { currentRun } from "../client/keys.ts";
 import { fromActor, fromWire, MeshError } from "../errors.ts";
 import { checkJson, exact } from "../values.ts";
 import "./combinators.ts";
@@ -16,14 +17,22 @@ import { memoOf } from "./parsed.ts";
 import { Unawaited } from "./pending.ts";
 import { describeError } from "./records.ts";
 import { parse } from "./schema.ts";
-import { type Request, Scope } from "./scope.ts";
+import { place, type Request, Scope } from "./scope.ts";
 import { locationIn } from "./source.ts";
 import { Undo } from "./undo.ts";
+import { UnsentCalls } from "./unsent-calls.ts";
 import { CLEANUP_MS, Unwinding } from "./unwinding.ts";
 
 const UNSURE =
   "the retry cannot tell whether this concurrent step has the same item as before. If it has, retry with " +
   "--accept-changes. For new runs, give the step its item as the option `input`";
+
+currentRun.find = () => {
+  const scope = place.getStore()?.scope;
+  if (!scope || scope.execution.isOver) return undefined;
+  const { frame, unsent } = scope.execution;
+  return { isReplayable: !scope.step && !frame.ephemeral, unsent };
+};
 
 export class Execution implements Host<Scope> {
   readonly link: Link;
@@ -35,6 +44,7 @@ export class Execution implements Host<Scope> {
   readonly undo: Undo | undefined;
   readonly onceGuard: OnceGuard<Scope> = new OnceGuard(this);
   readonly unawaited = new Unawaited((message) => this.warn(message));
+  readonly unsent = new UnsentCalls();
   /** The usage that belongs to no step. */
   usage: Usage | undefined;
   /** The function gets no more outcomes, and the node hears no more of it. */
@@ -205,6 +215,7 @@ export class Execution implements Host<Scope> {
   #send(request: Request): void {
     const { type, key, fields, step } = request;
     const isRecorded = this.journal.ended.has(key);
+    if (isRecorded && step) this.unsent.hasSkippedStep = true;
     if (this.undo && !isRecorded && !key.startsWith(UNDO)) return;
     this.#requests.set(key, request);
     if (!isRecorded) this.notes.flush();
@@ -315,6 +326,7 @@ export class Execution implements Host<Scope> {
 
   finish(fields: Fields): void {
     if (this.isOver || this.root.isStalled) return;
+    if (!fields.error && !this.undo) for (const warning of this.unsent.warnings()) this.warn(warning);
     this.root.close();
     this.#write({ type: "finish", ...fields, usage: this.usage, clock: clock() });
     this.#hasEnded = true;

@@ -7,6 +7,7 @@ import type { Permit } from "./grant.ts";
 import type { Journal } from "./journal.ts";
 import type { Notes } from "./notes.ts";
 import type { Unawaited } from "./pending.ts";
+import type { UnsentCalls } from "./unsent-calls.ts";
 import type { Site } from "./site.ts";
 
 /** A frame that waits for its outcome. */
@@ -72,6 +73,7 @@ export interface Host<S> {
   requireConversation(what: string): void;
   stall(scope: S, key: string, reason: string, at?: Error): void;
   warn(message: string, key?: string): void;
+  readonly unsent: UnsentCalls;
   halt(): Promise<never>;
   fail(error: unknown): void;
   finish(fields: Fields): void;

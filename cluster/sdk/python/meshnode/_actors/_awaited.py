@@ -1,0 +1,76 @@
+"""Names a missing `await` in a turn, and one too many."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import linecache
+import re
+import sys
+import traceback
+from collections.abc import Coroutine, Iterator
+from contextvars import ContextVar
+from types import MethodType
+from typing import Any
+
+_AWAITS_NO_AWAITABLE = re.compile(r"can't be (used in 'await' expression|awaited)$")
+_AWAITED_EFFECT = re.compile(r"\bawait\s+[\w.]*\b(ctx|context)\.(send|start|set_timer|cancel_timer|stop)\(")
+_NO_AWAIT = "ctx.send, start, set_timer, cancel_timer and stop take no `await`, since they take effect with the turn"
+
+_made: ContextVar[list[tuple[Coroutine[Any, Any, Any], str]] | None] = ContextVar("meshnode_awaited", default=None)
+"""The coroutines of the actor's own methods that may not have begun, and where each was made."""
+
+
+class _Noting(functools.partial[Any]):
+    """As a partial, it passes `inspect.iscoroutinefunction`."""
+
+    def __call__(self, /, *args: Any, **options: Any) -> Any:
+        coroutine = self.func(*args, **options)
+        if (made := _made.get()) is not None and inspect.iscoroutine(coroutine):
+            while made and not _is_waiting(made[-1][0]):
+                made.pop()
+            caller = sys._getframe(1)
+            made.append((coroutine, f"self.{coroutine.__name__}() at {caller.f_code.co_filename}:{caller.f_lineno}"))
+        return coroutine
+
+
+def watched(member: Any) -> Any:
+    """An attribute of an actor. If it is an `async def` method, the turn must await each of its calls."""
+    if type(member) is not MethodType or _made.get() is None:
+        return member
+    if not inspect.isfunction(function := member.__func__) or not inspect.iscoroutinefunction(function):
+        return member
+    return MethodType(functools.update_wrapper(_Noting(function), function), member.__self__)
+
+
+@contextlib.contextmanager
+def checking_awaits() -> Iterator[None]:
+    """Surrounds a method or a hook of an `Actor`."""
+    made: list[tuple[Coroutine[Any, Any, Any], str]] = []
+    token = _made.set(made)
+    try:
+        yield
+        for place in (place for coroutine, place in made if _is_waiting(coroutine)):
+            raise TypeError(f"{place} was not awaited, so it did nothing; put `await` before it, in an `async def`")
+    except TypeError as error:
+        if hint := await_hint(error):
+            raise TypeError(f"{error}; {hint}") from error
+        raise
+    finally:
+        _made.reset(token)
+        for coroutine in (coroutine for coroutine, _ in made if _is_waiting(coroutine)):
+            coroutine.close()
+
+
+def await_hint(error: Exception) -> str | None:
+    """The fix, if the error comes from `await ctx.send(...)` or the like."""
+    if type(error) is not TypeError or not _AWAITS_NO_AWAITABLE.search(str(error)):
+        return None
+    *_, (frame, line) = traceback.walk_tb(error.__traceback__)
+    source = linecache.getline(frame.f_code.co_filename, line, frame.f_globals)
+    return _NO_AWAIT if not source or _AWAITED_EFFECT.search(source) else None
+
+
+def _is_waiting(coroutine: Coroutine[Any, Any, Any]) -> bool:
+    return inspect.getcoroutinestate(coroutine) == inspect.CORO_CREATED
