@@ -3,10 +3,11 @@
 import collections
 import json
 import os
+import re
 import signal
 
 from sdk_support import start_worker
-from support import MeshCase, wait_until
+from support import PATIENCE, ROOT, MeshCase, wait_until
 
 SOURCE = """
 import asyncio, dataclasses, os, pathlib
@@ -33,6 +34,27 @@ class Room(Actor[Talk]):
         while not pathlib.Path("released").exists():
             await asyncio.sleep(0.02)
         pathlib.Path("converted-" + self.ctx.params["key"]).touch()
+"""
+
+PROFILES = """
+from pydantic import BaseModel
+from meshnode import Actor, Mesh, method
+
+mesh = Mesh()
+"""
+FIRST_PROFILE = """
+class Person(BaseModel):
+    name: str = ""
+
+@mesh.actor("/profiles/{user}")
+class Profile(Actor[Person]):
+    @method
+    async def rename(self, name: str) -> None:
+        self.state.name = name
+
+    @method
+    async def read(self) -> Person:
+        return self.state
 """
 
 
@@ -101,6 +123,36 @@ class ActorWorkers(MeshCase):
         self.assertIn("is not migrated", repair("topic", '"jam"').stderr)
         self.assertEqual(repair("--unmigrated", "topic", "5").returncode, 0)
         self.assertEqual(stored(), {"$version": "1", "topic": 5})
+
+    def test_the_guides_migration_keeps_every_write_across_a_rollback(self):
+        blocks = re.findall(r"(?ms)^```python\n(.*?)^```$", (ROOT / "docs/guides/actors.md").read_text())
+        [second] = [block for block in blocks if "def migrate" in block]
+        workers = []
+
+        def call(method, **arguments):
+            answer = self.node.request("POST", f"/v1/call/profiles/ann?method={method}", json.dumps(arguments))
+            self.assertEqual(answer.status, 200, answer)
+            return answer.json
+
+        def deploy(source):
+            if workers:
+                workers[-1].process.terminate()
+                workers[-1].process.wait(PATIENCE)
+            (path := self.mesh.folder / f"profiles_{len(workers)}.py").write_text(PROFILES + source)
+            workers.append(start_worker(self.mesh, [self.node], path))
+
+        deploy(FIRST_PROFILE)
+        call("rename", name="Ann Lee")
+        deploy(second)
+        self.assertEqual(call("read"), {"name": "Ann Lee", "nickname": "Ann"})
+        call("rename", name="Ann Kim")
+        deploy(FIRST_PROFILE)
+        self.assertEqual(call("read"), {"name": "Ann Kim"})
+        call("rename", name="Anna Kim")
+        call("rename", name="Anna Ray")
+        deploy(second)
+        self.assertEqual(call("read"), {"name": "Anna Ray", "nickname": "Ann"})
+        self.assertEqual([each.text().count("its newer version 2 has stored") for each in workers], [0, 0, 1, 0])
 
     def test_a_message_that_kills_its_worker_buries_no_other(self):
         workers = [self.worker()]

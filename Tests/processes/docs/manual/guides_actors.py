@@ -10,4 +10,4 @@ async def check():
     await mesh.close()
     async with FakeNode(mesh) as node:
         node.actor("/profiles/ann").state = {"name": "Ann Lee"}
-        assert await mesh.ask(Profile.at("ann").names()) == ["Ann", "Lee"]
+        assert await mesh.ask(Profile.at("ann").read()) == Person(name="Ann Lee", nickname="Ann")
