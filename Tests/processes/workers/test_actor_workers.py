@@ -114,7 +114,10 @@ class ActorWorkers(MeshCase):
             return self.node.command("state", "set", "/rooms/a", *arguments)
 
         def stored():
-            return {record["key"]: record["value"] for record in self.node.request("GET", "/v1/state/rooms/a").json["records"]}
+            return {
+                record["key"]: record["value"]
+                for record in self.node.request("GET", "/v1/state/rooms/a").json["records"]
+            }
 
         self.worker(version="1")
         self.assertEqual(repair("topic", '"tea"').returncode, 0)
