@@ -70,10 +70,10 @@ private struct Stock: VirtualActor {
         var context = Stock.Context(path: "/stock/tea", keys: ["tea"], sender: nil, state: 0, initialState: 0)
         try await Stock().timerFired("t", context: &context)
         context.isInWorker = true
-        await #expect(throws: ActorError.self) { [context] in
-            var context = context
+        do {
             try await Stock().timerFired("t", context: &context)
-        }
+            Issue.record("the tick was dropped")
+        } catch is ActorError {}
     }
 
     @Test("no message is lost or handled twice while activations come and go") func races() async throws {

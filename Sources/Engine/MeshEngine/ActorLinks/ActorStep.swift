@@ -43,10 +43,29 @@ struct ActorStep {
             guard !hasBegun || start.facts?.isSettled == true else {
                 throw attempt.outcomeUnknown(start, wasRetried: true)
             }
+            try self.checkEarlierTries(of: start)
             return .actor(try self.message())
         }
         if end.error == nil { attempt.state.withLock { $0.hasEffect = true } }
         return try Attempt.recorded(end).value
+    }
+
+    /// A step that is tried again must not repeat a call that an earlier try has sent without learning its outcome.
+    private func checkEarlierTries(of start: StepStart) throws {
+        let history = self.attempt.history
+        for outer in StepKey.outerKeys(of: self.key) {
+            guard let first = history.steps[String(outer)]?.start.of else { continue }
+            let earlier = history.steps.values.first { step in
+                let key = step.start.key
+                return step.start.kind == .actor && step.start.digest == start.digest && step.end?.isInterrupted != false
+                    && (key.hasPrefix(first + "/") || key.hasPrefix(first + "~")) && !key.hasPrefix(outer + "/")
+            }
+            guard let earlier else { continue }
+            throw AgentError(
+                .outcomeUnknown, "an earlier try has sent this call as \(earlier.start.key), and it may take effect",
+                hint: "read the actor's state to learn whether it has"
+            ).withUnknownOutcome()
+        }
     }
 
     private var shownInput: RawJSON {
