@@ -56,7 +56,8 @@ struct MessageRoutes: RouteGroup {
             }
             message.body = try methods.body(calling: method, with: message.body, at: message.path)
         } catch let error as AgentError {
-            let status: HTTPResponse.Status = error.code == AgentError.Code.invalidInput.rawValue ? .badRequest : .notFound
+            let status: HTTPResponse.Status =
+                error.code == AgentError.Code.invalidInput.rawValue ? .badRequest : .notFound
             throw HTTPFailure(status, error.code, error.message, hint: error.hint)
         }
         return message

@@ -46,7 +46,9 @@ extension PartitionLead {
     }
 
     /// A message that has found no room among the dead letters does not run again. Returns whether it is the next one.
-    mutating func buryIfUnburied(_ next: MailboxOffset?, at path: ActorPath, over state: PartitionState, at now: Instant)
+    mutating func buryIfUnburied(
+        _ next: MailboxOffset?, at path: ActorPath, over state: PartitionState, at now: Instant
+    )
         -> Bool
     {
         guard let slot = self.slots[path], let unburied = slot.unburied, unburied.offset == next,

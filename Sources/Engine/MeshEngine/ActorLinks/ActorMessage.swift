@@ -82,9 +82,10 @@ extension StepEnd {
             let text = JSONValue.string(String(decoding: body, as: UTF8.self))
             let value = (try? JSON.decode(JSONValue.self, from: body)) ?? text
             if value.depth > AgentLimits.valueDepthMax {
-                self.error = AgentError(
-                    .tooLarge, "the actor's reply is nested more than \(AgentLimits.valueDepthMax) levels deep"
-                ).withUnknownOutcome().warningOfEffect
+                self.error =
+                    AgentError(
+                        .tooLarge, "the actor's reply is nested more than \(AgentLimits.valueDepthMax) levels deep"
+                    ).withUnknownOutcome().warningOfEffect
             } else if value != .null {
                 self.result = RawJSON(secrets.redact(value))
             }

@@ -57,7 +57,8 @@ struct ActorStep {
             guard let first = history.steps[String(outer)]?.start.of else { continue }
             let earlier = history.steps.values.first { step in
                 let key = step.start.key
-                return step.start.kind == .actor && step.start.digest == start.digest && step.end?.isInterrupted != false
+                return step.start.kind == .actor && step.start.digest == start.digest
+                    && step.end?.isInterrupted != false
                     && (key.hasPrefix(first + "/") || key.hasPrefix(first + "~")) && !key.hasPrefix(outer + "/")
             }
             guard let earlier else { continue }

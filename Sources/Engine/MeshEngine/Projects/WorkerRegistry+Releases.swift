@@ -14,7 +14,9 @@ extension WorkerRegistry {
 
     /// What a switch stores in place of a definition. A pinned agent stays unless the new code has its version.
     package func keepingPin(_ definition: ActorDefinition) throws -> ActorDefinition {
-        if case .named(WorkerActorSpec.kind, _) = definition.handler { return self.remembering(definition, in: definition) }
+        if case .named(WorkerActorSpec.kind, _) = definition.handler {
+            return self.remembering(definition, in: definition)
+        }
         guard case .named(Self.kind, let bytes) = definition.handler,
             let stored = self.storedSpec(of: ActorDefinition.name(inKey: definition.name)), let pinned = stored.pinned
         else { return definition }

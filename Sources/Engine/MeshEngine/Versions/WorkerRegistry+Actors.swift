@@ -71,7 +71,8 @@ extension WorkerRegistry {
         let current = (WorkerActorSpec(kept)?.versions ?? ActorVersions()).current(
             among: attached.compactMap(\.version) + [version].compactMap(\.self))
         // A class without methods does not take the rules away from one that has them.
-        let isOutranked = spec.contract?.methods == nil && attached.contains { $0.version == version && $0.methods != nil }
+        let isOutranked =
+            spec.contract?.methods == nil && attached.contains { $0.version == version && $0.methods != nil }
         let isServed =
             storedSpec.contract?.version == version && attached.contains { $0.has(storedSpec.contract) }
             && (storedSpec.contract?.methods != nil || spec.contract?.methods == nil)

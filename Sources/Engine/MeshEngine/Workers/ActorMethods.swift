@@ -33,7 +33,8 @@ public struct ActorMethods: Sendable {
         // A schema that this node cannot check is left to the worker.
         if let problems = schema.flatMap({ try? JSONSchema($0) })?.violations(in: value), !problems.isEmpty {
             throw AgentError(
-                .invalidInput, "the arguments of '\(method)' are invalid: \(problems.prefix(8).joined(separator: "; "))",
+                .invalidInput,
+                "the arguments of '\(method)' are invalid: \(problems.prefix(8).joined(separator: "; "))",
                 hint: "'meshnode actors types' shows the methods")
         }
         return Array(#"{"$method":"#.utf8) + JSON.encode(method) + #","args":"#.utf8 + arguments + [UInt8(ascii: "}")]

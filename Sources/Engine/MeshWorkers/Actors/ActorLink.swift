@@ -68,7 +68,9 @@ final class ActorLink: Sendable {
                 try await channel.send(JSON.encode(JSONValue.object(frame)))
                 hub.state.withLock { $0.actorLinks[path] = (ObjectIdentifier(self), channel.instance) }
                 defer {
-                    hub.state.withLock { if $0.actorLinks[path]?.id == ObjectIdentifier(self) { $0.actorLinks[path] = nil } }
+                    hub.state.withLock {
+                        if $0.actorLinks[path]?.id == ObjectIdentifier(self) { $0.actorLinks[path] = nil }
+                    }
                 }
                 _ = try opened.offer([])
                 await self.serve(channel)
@@ -143,7 +145,9 @@ final class ActorLink: Sendable {
         while true {
             let deadline = self.state.withLock { $0.turnBegan }.map { $0 + timeout }
             if let deadline, deadline <= .now { return self.state.withLock { $0.loss = .timedOut(timeout) } }
-            guard (try? await Task.sleep(until: deadline ?? .now + max(timeout, .milliseconds(50)))) != nil else { return }
+            guard (try? await Task.sleep(until: deadline ?? .now + max(timeout, .milliseconds(50)))) != nil else {
+                return
+            }
         }
     }
 

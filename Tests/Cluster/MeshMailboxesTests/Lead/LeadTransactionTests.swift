@@ -16,7 +16,8 @@ import Testing
         let backoff = Backoff(.constant, first: .seconds(1), max: .seconds(1))
         let group = LeadGroup.ready(kinds: TestKinds(retry: RetryPolicy(faultsUpTo: 3, backoff: backoff)))
         group.handler = { order, _ in
-            order.path == path(Self.actor) && order.envelope.message.body == [1] ? end : .finished(TurnResult(reply: [7]))
+            order.path == path(Self.actor) && order.envelope.message.body == [1]
+                ? end : .finished(TurnResult(reply: [7]))
         }
         return group
     }

@@ -353,6 +353,7 @@ struct ModelPartition {
                 return max(most, (head..<next).count { !numbers.contains($0) && numbers.contains($0 - 1) })
             }
         }
-        return gaps(among: left) > max(self.rules.gapsMax, gaps(among: actor.waiting.map(\.offset))) ? .tooManyGaps : nil
+        return gaps(among: left) > max(self.rules.gapsMax, gaps(among: actor.waiting.map(\.offset)))
+            ? .tooManyGaps : nil
     }
 }
