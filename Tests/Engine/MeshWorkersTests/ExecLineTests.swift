@@ -128,7 +128,9 @@ struct ExecLineTests {
         #expect(answer.turn.reply == Array("null".utf8) && answer.state == Array("null".utf8))
         #expect(answer.turn.sendings == [TurnAnswer.Sending(to: try ActorPath("/a"), Array("null".utf8))])
         let failed = #"{"id":"\#(self.id)","reply":null,"state":null,"error":{"code":"a","message":"b"}}"#
-        #expect(throws: TurnFailure.refused(MeshError(.handlerFailed, "a: b", accepted: .yes), as: FailureType("a"))) {
+        var error = MeshError(.handlerFailed, "a: b", accepted: .yes)
+        error.cause = HandlerCause(code: "a", details: "", isRefusal: false)
+        #expect(throws: TurnFailure.refused(error, as: FailureType("a"))) {
             try ExecLine.answer(in: Array(failed.utf8), to: self.id.description)
         }
     }

@@ -33,7 +33,7 @@ import Testing
             "in a partition",
             arguments: [
                 (PartitionFlaw.tokenReused, 1 as UInt64, "is not greater than the last"),
-                (.staleTurnApplied, 3, "commits with the stale fencing token"),
+                (.staleTurnApplied, 5, "commits with the stale fencing token"),
                 (.failureOvertaken, 1, "is not at the head of the mailbox"),
                 (.failedBytesCounted, 1, "but its mailboxes by"),
             ])

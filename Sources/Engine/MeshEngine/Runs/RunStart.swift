@@ -31,14 +31,14 @@ public struct RunStart: Sendable {
     /// A compiled `kind: Agent` for this run alone, in place of the applied definition.
     package var spec: String?
     /// Takes the place of the applied definition, and makes the run a `Trial`.
-    package var draft: Draft?
+    @Boxed package var draft: Draft? = nil
     /// Already checked. It replaces what the other fields would give, except the files.
     @Boxed package var prepared: RunRequest?
     /// For the models of this run, but not of its children. Only this node's memory has it.
     public var providerKey: ProviderKey?
     public var budget: Budget?
     /// See `RunRecord.actor`.
-    var actor: String?
+    @Boxed var actor: String? = nil
     @Boxed var callbacks: RunCallbacks? = nil
     /// See `RunTags.payer`.
     package var payer: Payer?

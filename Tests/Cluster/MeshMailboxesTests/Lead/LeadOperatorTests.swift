@@ -20,8 +20,8 @@ struct LeadOperatorTests {
 
     /// An actor with a state and a timer that fires every second.
     private func ticking(at text: String, replicas: Int = 1, usesExtensions: Bool = true) throws -> LeadGroup {
-        let group = LeadGroup.ready(
-            replicas: replicas, kinds: TestKinds(mailboxLimit: 1_000, usesExtensions: usesExtensions))
+        let kinds = TestKinds(mailboxLimit: 1_000, usesExtensions: usesExtensions, usesReliableActors: usesExtensions)
+        let group = LeadGroup.ready(replicas: replicas, kinds: kinds)
         group.call(1, to: text)
         group.settle()
         let timer = TimerChange.set(name: "tick", due: group.wall + 1_000, schedule: "1000", body: [9])

@@ -121,7 +121,7 @@ import Testing
     @Test("an expired send ends like a refused one", arguments: [true, false]) func expired(hasOnError: Bool) throws {
         let group = self.group(failingWith: Self.fault)
         self.send(Callbacks(onReply: [3], onError: hasOnError ? [4] : nil), deadline: group.wall - 1, in: group)
-        self.run(group)
+        self.run(group, seconds: 1)
         #expect(self.callbacks(of: group).map(\.call) == (hasOnError ? [[4]] : []))
         #expect(try self.letters(of: group).count == (hasOnError ? 0 : 1))
     }
