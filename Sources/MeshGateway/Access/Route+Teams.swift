@@ -55,7 +55,8 @@ extension Route {
         case .ownSchedule:
             try require(namespaces?.namespace(of: "schedule/" + request["name"]), "schedule '\(request["name"])'")
         case .ownActor:
-            let path = try ActorPath(self.path == "/v1/actors/**" ? request.actorAndVerb.path : request["**"])
+            let hasVerb = self.path == "/v1/actors/**" && self.method == .post
+            let path = try ActorPath(hasVerb ? request.actorAndVerb.path : request["**"])
             try require(namespaces?.namespace(ofActor: path), "actor at \(path)")
         }
     }

@@ -10,8 +10,11 @@ struct PartitionRoutes: RouteGroup {
     var servesWhileJoining: Bool { true }
 
     func register(in routes: inout Routes) {
-        routes.add(.get, "/v1/actors", label: "actors", teams: .scoped, query: ["prefix", "after", "limit", "stuck"]) {
-            .json(try await self.control.actors($0.actorQuery()))
+        // A released route keeps its access, so teams have one of their own.
+        for (path, teams) in [("/v1/actors", Route.Teams.closed), ("/v1/actor-list", .scoped)] {
+            routes.add(.get, path, label: "actors", teams: teams, query: ["prefix", "after", "limit", "stuck"]) {
+                .json(try await self.control.actors($0.actorQuery()))
+            }
         }
         routes.add(.get, "/v1/explain/**", label: "explain") {
             .json(try await self.control.explain(ActorPath($0["**"])))

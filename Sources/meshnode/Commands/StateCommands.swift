@@ -128,7 +128,7 @@ struct StateSetCommand: DataDirectoryCommand {
         let body = JSON.encode(Patch(set: [self.key: value], unmigrated: self.unmigrated))
         try await self.withNode { node in
             for attempt in 1...Self.attemptsMax {
-                let tag = try await node.request("GET", "/v1/state" + path).headers.first(name: "ETag") ?? "0"
+                let tag = try await node.request("GET", "/v1/actors" + path).headers.first(name: "ETag") ?? "0"
                 do {
                     let (patched, bytes) = try await node.decoded(
                         JSONValue.self, "/v1/state" + path, method: "PATCH",

@@ -222,7 +222,8 @@ TABLE = {
         GET /v1/explain/**
         GET /v1/state
         GET,PATCH,DELETE /v1/state/**
-        POST /v1/actors/**
+        GET /v1/actor-list
+        GET,POST /v1/actors/**
         POST /v1/actor-types/{name}/pin
         GET /v1/deadletters
         GET /v1/deadletters/{id}
@@ -277,9 +278,10 @@ WHOLE_MESH = """
     POST /v1/workflows/register
     POST /v1/tools/execute
     POST /v1/agents/{name}/check
+    GET /v1/actors
     GET /v1/explain/**
     GET /v1/state
-    DELETE /v1/state/**
+    GET,DELETE /v1/state/**
     GET /v1/deadletters
     GET /v1/deadletters/{id}
     POST /v1/deadletters/replay

@@ -169,13 +169,13 @@ class Repairs(AccessCase):
         self.addCleanup(worker.process.terminate)
         patch = {"set": {"balance": 2}}
         self.fetch(key, "PATCH", "/v1/state" + own, patch, headers={"If-Match": "0"})
-        self.assertEqual(self.fetch(key, "GET", "/v1/state" + own).json["version"], 1)
-        page = self.fetch(key, "GET", "/v1/actors?limit=1").json
+        self.assertEqual(self.fetch(key, "GET", "/v1/actors" + own).json["version"], 1)
+        page = self.fetch(key, "GET", "/v1/actor-list?limit=1").json
         self.assertEqual(([actor["path"] for actor in page["actors"]], page.get("next")), ([own], None))
         types = self.fetch(key, "GET", "/v1/actor-types").json["types"]
         self.assertEqual(sorted(each["path"] for each in types), ["/shop/accounts/{user}", "/shop/vaults/{user}"])
         self.fetch(key, "POST", f"/v1/actors{own}:skip", status=409)
-        for method, route in ("GET", "state"), ("PATCH", "state"), ("GET", "watch"):
+        for method, route in ("GET", "actors"), ("PATCH", "state"), ("GET", "watch"):
             self.fetch(key, method, f"/v1/{route}/accounts/outside", status=404)
         self.fetch(key, "POST", "/v1/actors/accounts/outside:skip", status=404)
         self.fetch(key, "POST", "/v1/actor-types/account/pin", {"version": "1"}, status=404)

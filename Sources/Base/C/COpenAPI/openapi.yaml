@@ -2080,12 +2080,12 @@ paths:
       operationId: listActors
       tags: [Actors]
       summary: List actors in the order of their paths.
-      parameters:
+      parameters: &actorQuery
         - {name: prefix, in: query, schema: {type: string}, description: Spelled like a path.}
         - {name: after, in: query, schema: {type: string}, description: The `next` of the previous page.}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000}, description: 'By default 10,000 for each member.'}
         - {name: stuck, in: query, schema: {type: boolean}, description: Only actors whose messages do not advance.}
-      responses:
+      responses: &actorPage
         '200':
           description: OK
           content:
@@ -2107,9 +2107,37 @@ paths:
                   missing: {$ref: '#/components/schemas/Names'}
                   leaderless: {type: integer}
         default: *error
+  /v1/actor-list:
+    get:
+      operationId: listOwnActors
+      tags: [Actors]
+      summary: List the actors that the caller's namespace has, or all for the mesh's admin.
+      parameters: *actorQuery
+      responses: *actorPage
   /v1/actors/{path}:
     parameters:
-      - {name: path, in: path, required: true, schema: {type: string, pattern: ':(retry|skip)$'}, description: "The actor's path, and `:retry` or `:skip`."}
+      - {name: path, in: path, required: true, schema: {type: string}, description: "The actor's path. For POST, `:retry` or `:skip` follows it."}
+    get:
+      operationId: getOwnActorData
+      tags: [Actors]
+      summary: 'Read an actor as GET /v1/state/{path} does, also as the admin of its namespace.'
+      parameters: [{name: after, in: query, schema: {type: string}}]
+      responses: &actorRecords
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [path, records]
+                properties:
+                  path: {type: string}
+                  version: {type: integer, description: Also the ETag.}
+                  records:
+                    type: array
+                    items: {type: object, required: [path, type], properties: {path: {type: string}, type: {enum: [state, timer, message]}}}
+                  next: {type: [string, 'null']}
+        default: *error
     post:
       operationId: unblockActor
       tags: [Actors]
@@ -2233,22 +2261,7 @@ paths:
       tags: [Actors]
       summary: 'Read an actor''s state, timers and mailbox.'
       parameters: [{name: after, in: query, schema: {type: string}}]
-      responses:
-        '200':
-          description: OK
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [path, records]
-                properties:
-                  path: {type: string}
-                  version: {type: integer, description: Also the ETag.}
-                  records:
-                    type: array
-                    items: {type: object, required: [path, type], properties: {path: {type: string}, type: {enum: [state, timer, message]}}}
-                  next: {type: [string, 'null']}
-        default: *error
+      responses: *actorRecords
     patch:
       operationId: patchActorState
       tags: [Actors]

@@ -58,7 +58,7 @@ async function storedData(path, signal) {
   const [keys, timers, mailbox] = [new Set(), [], []];
   let after;
   for (let page = 0; page < RECORD_PAGES_MAX && mailbox.length < ROWS_MAX; page++) {
-    const { records, next } = await api(withQuery(`/v1/state${path}`, { after }), { signal });
+    const { records, next } = await api(withQuery(`/v1/actors${path}`, { after }), { signal });
     for (const record of records) {
       if (record.type === "state") keys.add(record.key);
       else ("due_ms" in record ? timers : mailbox).push(record);
@@ -71,7 +71,7 @@ async function storedData(path, signal) {
 
 /** Undefined for an actor that is not active and has no data. A path sorts before all others that begin with it. */
 async function listed(path, signal) {
-  const { actors } = await api(withQuery("/v1/actors", { prefix: path, limit: 1 }), { signal });
+  const { actors } = await api(withQuery("/v1/actor-list", { prefix: path, limit: 1 }), { signal });
   return actors.find((actor) => actor.path === path);
 }
 

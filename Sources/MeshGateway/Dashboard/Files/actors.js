@@ -65,7 +65,7 @@ function pathList(type, query, signal) {
     };
     const parameters = { prefix: prefix.startsWith("/") ? prefix : start + prefix, stuck, after, limit: PAGE_SIZE };
     area.show(async (current) => {
-      const view = await api(withQuery("/v1/actors", parameters), { signal: current });
+      const view = await api(withQuery("/v1/actor-list", parameters), { signal: current });
       // The paths of several types can begin alike.
       const actors = view.actors.filter(({ definition }) => definition === type.name);
       const none = view.next || after ? empty("search", "This page has none", "Try another page.")
