@@ -14,11 +14,14 @@ from agent_client import start_run
 NAMES = (f"session-{number}" for number in itertools.count())
 
 
-def new_sessions(node, leader=None, count=16):
-    """Unused names. A run lives in its session's partition, so only that partition's leader can hold it up."""
+def leader_of(node, session):
+    """A run lives in its session's partition."""
+    return node.request("GET", f"/v1/explain/meshnode/session/echo/{session}").json.get("leader")
 
+
+def new_sessions(node, leader=None, count=16):
     def fits(name):
-        return not leader or node.request("GET", f"/v1/explain/meshnode/session/echo/{name}").json["leader"] == leader
+        return not leader or leader_of(node, name) == leader
 
     names = list(itertools.islice(filter(fits, itertools.islice(NAMES, 1_000)), count))
     assert len(names) == count, f"{leader} leads no partition"
@@ -49,16 +52,18 @@ class HungDisks(MeshCase):
         self.mesh.wait_settled()
         apply_flows([alpha, beta, gamma], echo={"map": "input"}, nap={"sleep": "15s"})
         naps = [start_run(gamma, "nap", {"input": 1}) for _ in range(6)]
-        held, taken_over = new_sessions(alpha, leader="gamma"), new_sessions(alpha, leader="gamma")
+        early, taken_over = new_sessions(alpha, leader="gamma"), new_sessions(alpha, leader="gamma")
 
         disk.freeze()
         frozen = time.monotonic()
-        self.assertLess(completed(alpha, held), 16)
+        # These give gamma writes that hang. They may still complete, since its two followers are a quorum.
+        completed(alpha, early)
         alpha.wait_until("status names the disk", lambda: warns(alpha, "the disk of gamma hangs"), poll=0.5)
         self.assertEqual(alpha.status()["mesh"]["health"], "degraded")
         beta.wait_until("it has left", lambda: warns(beta, "gamma hangs, so the other members have taken"), poll=0.5)
         counts = [completed(alpha, taken_over), completed(beta)]
         self.assertEqual(counts, [16, 16], f"after {time.monotonic() - frozen:.0f} s")
+        self.assertLessEqual({leader_of(alpha, session) for session in taken_over}, {"alpha", "beta"})
         self.assertEqual({ended(alpha, run)["status"] for run in naps}, {"completed"})
 
         disk.thaw()
