@@ -190,7 +190,7 @@ class AgentMesh(Host):
 
         `timeout` limits a turn, and `retry` says how often a fault is tried. For an `Actor` they are by default 30 s,
         and 10 attempts in about 10 minutes. Other classes have neither by default.
-        Actors move to the workers of the newest `version`. With `watchable`, whoever may call an actor may `watch` it.
+        Actors move to the workers of the newest `version`. With `watchable`, every caller may also `watch` an actor.
         """
         if not isinstance(path, str):
             raise TypeError('an actor needs a path: @mesh.actor("/carts/{user}")')
