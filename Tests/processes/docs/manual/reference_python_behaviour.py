@@ -1,4 +1,4 @@
-from meshnode import Context, Run
+from meshnode import Context
 
 
 def pay(order):
