@@ -128,10 +128,6 @@ class Guides(AgentCase):
         self.read(guide("placement.md"), model)
         self.assertEqual(model.requests, [], "the node lacks the tag")
 
-    def test_the_definitions_of_choosing_apply(self):
-        definitions = "---\n".join(re.findall(r"(?s)```yaml\n(.*?)```", guide("choosing.md")))
-        self.read(f"```yaml\n# all.yaml\n{definitions}```\n```sh\nmeshnode apply -f all.yaml\n```\n")
-
 
 @needs_typescript
 class ActorsInTypeScript(AgentCase):

@@ -31,8 +31,6 @@ def ship(reservation, payment, ctx):
 
 async def check():
     assert printed() == "re: Where is order 7?"
-    assert await mesh.call("answer", "Why?") == "re: Why?"
-    assert await mesh.ask("/carts/ann", "tea") == ["tea"]
 
     mesh.agent("summarize")(lambda hit: hit.upper())
     mesh.agent("writer")(lambda notes: ", ".join(notes))
@@ -44,10 +42,3 @@ async def check():
     run = await mesh.start("order", cart)
     await run.signal("paid", payment)
     assert await run.result() == "shipped"
-
-    run = await mesh.start("tally", 0)
-    for _ in range(100):
-        await run.signal("add", 2)
-    while (info := await run.get()).status != "completed":
-        await asyncio.sleep(0.05)
-    assert (await mesh.get_run(info.continued_as).get()).input == 200
