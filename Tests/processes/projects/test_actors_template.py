@@ -1,4 +1,4 @@
-"""The template `actors` and the README's counter under `meshnode dev`, with the commands that their pages give."""
+"""The template `actors` and the README's examples under `meshnode dev`, with the commands that their pages give."""
 
 import json
 import os
@@ -19,6 +19,13 @@ class ActorsTemplate(MeshCase):
         command = [self.mesh.binary, *shlex.split(line, comments=True)[1:]]
         options = {"capture_output": True, "text": True, "timeout": 2 * PATIENCE, "stdin": subprocess.DEVNULL}
         return self.succeed(subprocess.run(command, cwd=self.project, env=self.environment, **options)).stdout
+
+    def save_from_readme(self, name: str) -> str:
+        """Returns the commands that follow the file."""
+        pattern = rf"(?s)`{name}`.*?```python\n(.*?)```\s*```sh\n(.*?)```"
+        source, commands = re.search(pattern, (ROOT / "README.md").read_text()).groups()
+        (self.project / name).write_text(source)
+        return commands
 
     def start_dev(self, model):
         kept = {name: value for name, value in os.environ.items() if not name.startswith("MESHNODE_")}
@@ -41,15 +48,18 @@ class ActorsTemplate(MeshCase):
         self.project = copy_template("actors", self.mesh.folder / "shop")
         store = self.project / "store.py"
         store.write_text(store.read_text().replace('MODEL = "ollama:', 'MODEL = "openai:'))
-        pattern = r"(?s)`counter.py`.*?```python\n(.*?)```\s*```sh\n(.*?)```"
-        source, commands = re.search(pattern, (ROOT / "README.md").read_text()).groups()
-        (self.project / "counter.py").write_text(source)
+        commands, agent_commands = map(self.save_from_readme, ["counter.py", "shout.py"])
         dev = self.start_dev(model)
 
         lines = re.search(r"(?s)```sh\n(.*?)```", (self.project / "README.md").read_text())[1].splitlines()
         outputs = list(map(self.typed, lines))
         self.assertEqual(outputs[0].strip(), "5")
         self.assertEqual(json.loads(model.requests[-1].contents("tool")[-1]), {"tea": 3})
+
+        start, watch, explain_run = agent_commands.splitlines()
+        run = self.typed(start.removeprefix("run=$(").removesuffix(")")).strip()
+        self.assertEqual(self.typed(watch.replace("$run", run)).strip(), "HELLO MESH")
+        self.assertRegex(self.typed(explain_run.replace("$run", run)), r"runs at\s+(alpha|beta|gamma)")
 
         first, explain, _, second = commands.splitlines()
         self.assertEqual(self.typed(first).strip(), "1")
