@@ -5,6 +5,7 @@ import unittest
 
 from agent_support import NUMBERS, webhook_tool
 from forges import Person
+from github_stand_in import FINE_GRAINED
 from scripted import Call, Status
 from sdk_support import with_mesh
 from support import wait_until
@@ -12,7 +13,6 @@ from ticket_stories import FurtherStories, MainStories
 from ticket_support import PUBLIC_URL, GitHubCase, branch_of, code_of, last_message, run_of
 
 GAP = "\u200b"
-FINE_GRAINED = {"contents": "write", "issues": "write", "pull_requests": "write", "statuses": "read", "actions": "read"}
 HIDDEN = """\
 Seen<!-- secret --> <span title="secret">text</span>, a [link](https://example.com "secret") and ![secret](cart.png).
 
@@ -125,10 +125,11 @@ class GitHubTickets(MainStories, FurtherStories, GitHubCase):
         self.bot.api("POST", "/check-runs", check)
         self.store(self.github.token("bot", permissions=FINE_GRAINED))
         self.assert_quiet(pull, 1)
-        for index in 1, 2:
-            self.bot.api("POST", "/check-runs", {**check, "conclusion": "timed_out"})
-            self.shown(pull, index=index)
-        self.assertIn("> build\n", last_message(model.wait_requests(4)))
+        run = self.github.run_workflow(self.repository, commit, {"build": "failure"})
+        self.shown(pull, index=1)
+        run.attempt = 2
+        self.shown(pull, index=2)
+        self.assertIn("> CI\n> The job 'build' ended", last_message(model.wait_requests(4)))
         self.assertLessEqual(sum(each.status == 403 for each in self.proxy.requests), 2)
         self.assertEqual(self.troubles(), "")
         self.store(self.github.token("bot", permissions={**FINE_GRAINED, "actions": "none"}))

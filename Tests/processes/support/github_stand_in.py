@@ -21,10 +21,16 @@ from urllib.parse import parse_qsl, urlencode, urlsplit
 
 import git_server
 from git_support import git
+from github_actions import WORKFLOW_HOOK, Job, WorkflowRun
+from github_storage import Storage
 
 API = "/api/v3"
 QUOTA = 5_000
 Json = dict[str, Any]
+# The permissions that the manual asks for.
+FINE_GRAINED = {"contents": "write", "issues": "write", "pull_requests": "write", "statuses": "read", "actions": "read"}
+# The logins that differ between a review and its remarks.
+REMARK_LOGINS = {"copilot-pull-request-reviewer[bot]": "Copilot"}
 
 
 class Refusal(Exception):
@@ -47,15 +53,30 @@ class Token:
     login: str
     scopes: list[str] | None
     permissions: dict[str, str] | None
+    # These two limit only a fine-grained token.
+    owner: str = "team"
+    is_approved: bool = True
+
+    def reaches(self, repository: "Repository") -> bool:
+        """Whether it has its account's access there. Any token reads a public repository."""
+        if self.scopes is not None:
+            return "repo" in self.scopes or ("public_repo" in self.scopes and not repository.private)
+        is_member = self.login not in repository.collaborators
+        return is_member and self.is_approved and repository.name.startswith(f"{self.owner}/")
+
+    def may_write(self, permission: str) -> bool:
+        return self.permissions is None or self.permissions.get(permission) == "write"
 
 
 @dataclass
 class Issue:
     fields: Json
     timeline: list[Json] = field(default_factory=list)
-    # These two are only for a pull request.
+    # The rest is only for a pull request.
     pull: Json | None = None
     reviews: list[tuple[Json, list[Json]]] = field(default_factory=list)
+    # None while GitHub has not tried the merge. A change of it moves no time.
+    mergeable: bool | None = None
 
     @property
     def comments(self) -> list[Json]:
@@ -70,6 +91,9 @@ class Repository:
     writers: set[str]
     labels: list[str]
     archived: bool = False
+    # The writers who are not members of its organization.
+    collaborators: set[str] = field(default_factory=set)
+    workflow_runs: list[WorkflowRun] = field(default_factory=list)
     issues: dict[int, Issue] = field(default_factory=dict)
     reactions: defaultdict[int, dict[tuple[str, str], Json]] = field(default_factory=lambda: defaultdict(dict))
     # The latest result of each check, by commit and name.
@@ -296,7 +320,8 @@ class Call:
     def get_pull(self, number: str) -> Json:
         if not (issue := self.issue(number)).pull:
             raise not_found()
-        return issue.fields | issue.pull
+        head = issue.pull["head"] | {"sha": self.repository.head(issue.pull["head"]["ref"])}
+        return issue.fields | issue.pull | {"head": head, "mergeable": issue.mergeable}
 
     @route("GET", r"/pulls/(\d+)/reviews", "pull_requests=read")
     def list_reviews(self, number: str) -> list[Json]:
@@ -311,20 +336,32 @@ class Call:
         states = {"APPROVE": "APPROVED", "REQUEST_CHANGES": "CHANGES_REQUESTED", "COMMENT": "COMMENTED"}
         review = self.stamped(body=self.body.get("body", ""), state=states.get(self.body.get("event", ""), "PENDING"))
         created = review.pop("created_at")
-        # `position` counts the lines of the diff, and `line` those of the file.
-        remarks = [
-            self.stamped(**each, position=each["line"] + 7, diff_hunk="@@ -0,0 +1 @@\n+one")
-            for each in self.body.get("comments", [])
-        ]
-        (issue := self.issue(number)).reviews.append((review, remarks))
+        remarks = [self.remark(each, review) for each in self.body.get("comments", [])]
+        self.issue(number).reviews.append((review, remarks))
         if review["state"] != "PENDING":
             review["submitted_at"] = created
-            self.touch(issue)
+            self.touch(self.issue(number))
         return review
 
+    def remark(self, fields: Json, review: Json) -> Json:
+        """`position` counts the lines of the diff, and `line` those of the file."""
+        line, start = fields.get("line", 1), fields.get("start_line")
+        lines = {"line": line, "original_line": line, "start_line": start, "original_start_line": start}
+        hunk = "\n".join([f"@@ -0,0 +1,{line} @@", "+one", *(f"+line {each}" for each in range(2, line + 1))])
+        user = {"login": REMARK_LOGINS.get(self.login, self.login), "type": "Bot" if "[" in self.login else "User"}
+        place = {"position": line + 7, "diff_hunk": hunk, "subject_type": "line", **lines}
+        return self.stamped(**place | fields, user=user, pull_request_review_id=review["id"])
+
     @route("GET", r"/pulls/(\d+)/reviews/(\d+)/comments", "pull_requests=read")
-    def list_remarks(self, number: str, id: str) -> list[Json]:
-        return self.page(next(remarks for review, remarks in self.issue(number).reviews if review["id"] == int(id)))
+    def list_remarks_of_review(self, number: str, id: str) -> list[Json]:
+        """This list has only the positions in the diff."""
+        remarks = next(remarks for review, remarks in self.issue(number).reviews if review["id"] == int(id))
+        return self.page([{name: each[name] for name in each if not name.endswith("line")} for each in remarks])
+
+    @route("GET", r"/pulls/(\d+)/comments", "pull_requests=read")
+    def list_remarks(self, number: str) -> list[Json]:
+        reviews = self.issue(number).reviews
+        return self.page([each for review, remarks in reviews if review["state"] != "PENDING" for each in remarks])
 
     @route("GET", "/branches/(.+)", "contents=read")
     def get_branch(self, branch: str) -> Json:
@@ -355,15 +392,28 @@ class Call:
 
     @route("GET", r"/commits/(\w+)/check-runs", "checks=read")
     def list_check_runs(self, commit: str) -> Json:
-        return self.counted("check_runs", list(self.repository.check_runs[commit].values()))
+        jobs = [job for run in self.repository.workflow_runs if run.commit == commit for job in run.check_runs]
+        return self.counted("check_runs", [*self.repository.check_runs[commit].values(), *jobs])
 
     @route("GET", "/actions/runs", "actions=read")
     def list_workflow_runs(self) -> Json:
-        """Each check run stands for a workflow with one job. A workflow keeps its id when it runs again."""
-        names = "name", "status", "conclusion", "html_url"
-        runs = enumerate(self.repository.check_runs[self.query["head_sha"]].values())
-        workflows = [{"id": id, "run_attempt": run["id"], **{name: run[name] for name in names}} for id, run in runs]
-        return self.counted("workflow_runs", workflows)
+        runs = [run.view for run in reversed(self.repository.workflow_runs) if run.commit == self.query["head_sha"]]
+        return self.counted("workflow_runs", runs)
+
+    @route("GET", r"/actions/runs/(\d+)/jobs", "actions=read")
+    def list_jobs(self, id: str) -> Json:
+        runs = [run for run in self.repository.workflow_runs if run.id == int(id)]
+        return self.counted("jobs", [job.view for run in runs for job in run.jobs])
+
+    @route("GET", r"/actions/jobs/(\d+)", "actions=read")
+    def get_job(self, id: str) -> Json:
+        for job in (job for run in self.repository.workflow_runs for job in run.jobs if job.id == int(id)):
+            return job.view
+        raise not_found()
+
+    @route("GET", r"/actions/jobs/(\d+)/logs", "actions=read")
+    def download_log(self, id: str) -> None:
+        raise Refusal(302, "Found", {"Location": self.server.storage.url(f"/logs/{self.get_job(id)['id']}")})
 
 
 class Handler(git_server.Handler):
@@ -395,10 +445,30 @@ class Handler(git_server.Handler):
     def serve_git(self, password: str) -> None:
         token = self.server.tokens.get(password)
         repository = self.server.repositories.get(self.path[1:].partition(".git/")[0])
-        if token and repository and token.login in repository.writers:
-            return super().serve()
+        is_known = token and repository and token.login in repository.writers
+        if not token or not repository or not is_known or (repository.private and not token.reaches(repository)):
+            return self.refuse_git(404 if token else 401)
+        if "git-receive-pack" in self.path and not (token.reaches(repository) and token.may_write("contents")):
+            return self.refuse_git(403)
+        if self.path.endswith("/info/lfs/objects/batch"):
+            return self.serve_batch(json.loads(self.read_body()))
+        self.may_change_workflows = "workflow" in token.scopes if token.scopes else token.may_write("workflows")
+        super().serve()
+
+    def refuse_git(self, status: int) -> None:
         self.read_body()
-        self.send_head(404 if token else 401, {"WWW-Authenticate": 'Basic realm="GitHub"'}, 0)
+        self.send_head(status, {"WWW-Authenticate": 'Basic realm="GitHub"'}, 0)
+
+    def variables(self, request: git_server.GitRequest) -> dict[str, str]:
+        hooks = {} if self.may_change_workflows else {"GIT_CONFIG_GLOBAL": str(self.server.folder / "workflows.ini")}
+        return super().variables(request) | hooks
+
+    def serve_batch(self, batch: Json) -> None:
+        for each in batch["objects"]:
+            each["actions"] = {batch["operation"]: {"href": self.server.storage.url(f"/lfs/{each['oid']}")}}
+        content = json.dumps({"objects": batch["objects"]}).encode()
+        self.send_head(200, {"Content-Type": "application/vnd.git-lfs+json"}, len(content))
+        self.wfile.write(content)
 
     def answer(self, token: Token, body: bytes, headers: dict[str, str]) -> tuple[int, bytes]:
         if not self.headers["User-Agent"]:
@@ -421,13 +491,15 @@ class Handler(git_server.Handler):
         raise not_found()
 
     def check_access(self, token: Token, repository: Repository, permission: str) -> None:
-        has_scope = token.scopes is None or "repo" in token.scopes
-        if repository.private and not (token.login in repository.writers and has_scope):
+        if repository.private and not (token.login in repository.writers and token.reaches(repository)):
             raise not_found()
         name, level = permission.split("=")
-        if level == "write" and not has_scope and "public_repo" not in (token.scopes or []):
-            raise not_found()
-        if token.permissions is not None and name != "metadata" and token.permissions.get(name) not in (level, "write"):
+        if token.permissions is None:
+            if level == "write" and not token.reaches(repository):
+                raise not_found()
+            return
+        is_granted = token.reaches(repository) and token.permissions.get(name) in (level, "write")
+        if not is_granted and name != "metadata" and (repository.private or level == "write"):
             accepted = {"X-Accepted-GitHub-Permissions": permission}
             raise Refusal(403, "Resource not accessible by personal access token", accepted)
 
@@ -452,6 +524,10 @@ class GitHub(git_server.GitServer):
         super().__init__(folder)
         self.RequestHandlerClass = Handler
         self.lock, self.ids = threading.Lock(), itertools.count(5_000_000_000)
+        self.storage = Storage()
+        (folder / "update").write_text(WORKFLOW_HOOK)
+        (folder / "update").chmod(0o755)
+        (folder / "workflows.ini").write_text(f"[core]\nhooksPath = {folder}\n")
         self.tokens: dict[str, Token] = {}
         self.repositories: dict[str, Repository] = {}
         # The seconds by which its clock is ahead.
@@ -464,6 +540,10 @@ class GitHub(git_server.GitServer):
         # When a login's primary limit, and its secondary limit, end.
         self.exhausted: dict[str, int] = {}
         self.throttled: dict[str, int] = {}
+
+    def __exit__(self, *_: object) -> None:
+        self.storage.close()
+        super().__exit__()
 
     def now(self) -> float:
         return time.time() + self.ahead
@@ -489,6 +569,15 @@ class GitHub(git_server.GitServer):
         stream += f"M 644 inline {path}\ndata {len(text.encode())}\n{text}\n"
         git(repository.directory, "fast-import", "--quiet", stdin=stream.encode())
         return str(repository.head(branch))
+
+    def run_workflow(self, name: str, commit: str, jobs: dict[str, str | None], output: str = "") -> WorkflowRun:
+        """`jobs` has the conclusion of each job, or None while it runs."""
+        with self.lock:
+            run = WorkflowRun(next(self.ids), "CI", commit)
+            run.jobs = [Job(next(self.ids), job, end, self.stamp(), output) for job, end in jobs.items()]
+            self.storage.blobs |= {f"/logs/{job.id}": job.log for job in run.jobs}
+            self.repositories[name].workflow_runs.append(run)
+            return run
 
     def check_limits(self, login: str) -> None:
         now = self.now()
