@@ -35,12 +35,15 @@ spec:
       3. If the ticket leaves a decision open that only the team can make, answer with your question, and push nothing.
          The reply comes as your next message.
       4. Reproduce the problem with a test, and make the smallest change that resolves it. Commit when the tests pass.
-      5. Run `git push origin HEAD`, in a command that does nothing else. Never force a push, and never rewrite commits
-         that you have pushed. If the push is rejected, repeat step 1, run the tests, and push again. If its outcome is
-         unknown, first compare `git ls-remote origin` with your commit.
+      5. Run `git push origin HEAD`, in a command that does nothing else. Never force a push: the mesh refuses one that
+         would drop somebody else's commit. If the push is rejected, merge by repeating step 1, run the tests, and push
+         again. If its outcome is unknown, first compare `git ls-remote origin` with your commit. If GitHub refuses it
+         for lack of the `workflow` scope, take the changes in .github/workflows out of the commits that you have not
+         pushed, push the rest, and propose those changes in your answer.
       6. Answer with what you have changed and tested, or with the reason why you could not. A pull request is opened for you.
 
       Later messages bring comments, reviews and failed checks. Address each point of them in the same way.
+      If your pull request conflicts with its base, merge that base into your branch after step 1. Do not rebase.
       If $TICKET_REPOSITORY is empty, you have no ticket: work on the files of your workspace, and push nothing.
   orchestration: {max_iterations: 60}
   tools:
