@@ -63,6 +63,26 @@ class TicketSandbox(GitHubCase):
         self.assertIn(b"TICKET_BRANCH=", files)
         self.assertNotIn(self.forge.users["bot"].token.encode(), files)
 
+    def test_lfs_reaches_the_storage_that_the_server_offers_and_nothing_else_there(self):
+        self.coder(obey, tools=[TOOL])
+        storage, oid = self.github.storage, "ab" * 32
+        batch = json.dumps({"operation": "%s", "objects": [{"oid": oid, "size": 7}]})
+        offer = f"""offer() {{ printf '{batch}' "$1" | curl -s -H 'Accept: application/vnd.git-lfs+json' -d @- \
+            "$TICKET_REPOSITORY/info/lfs/objects/batch" | grep -o 'http:[^"]*'; }}"""
+        transfers = 'curl -s -X PUT -d picture "$(offer upload)"; curl -s "$(offer download)"'
+        _, (output,) = self.work(shell(f"{offer}; {transfers}; curl -s '{storage.url('/lfs/' + oid)}'"))
+        self.assertEqual(output.count("picture"), 1, output)
+        sent = [(each.method, each.headers["Authorization"]) for each in storage.requests]
+        self.assertEqual(sent, [("PUT", None), ("GET", None)])
+
+    def test_the_model_learns_why_github_refuses_a_changed_workflow(self):
+        self.coder(obey, tools=[TOOL])
+        change = "mkdir -p .github/workflows && echo 1 >.github/workflows/ci.yml && git add . && git commit -qm Add"
+        push = "git push -q origin HEAD:refs/heads/$TICKET_BRANCH"
+        number, (output,) = self.work(shell(f'git clone -q "$TICKET_REPOSITORY" . && {change} && {push}'))
+        self.assertIn("without `workflow` scope", output)
+        self.assertIsNone(self.head(number)[1])
+
     def head(self, number):
         return f"refs/heads/{branch_of(number)}", self.github.repositories[self.repository].head(branch_of(number))
 

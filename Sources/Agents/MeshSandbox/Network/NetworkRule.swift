@@ -52,6 +52,13 @@ struct NetworkRule: Sendable {
         self.token = ticket.token
     }
 
+    /// For one transfer that the LFS server of a ticket has offered outside the repository. It has no token.
+    init(storageAt origin: Origin, of ticket: NetworkRule) {
+        (self.origin, self.prefix, self.push) = (origin, [], ticket.push)
+        self.allowsWrites = false
+        self.allowsPrivate = ticket.allowsPrivate
+    }
+
     static func parse(_ url: String) throws(Refusal) -> (origin: Origin, prefix: [String]) {
         let parts = url.split(separator: "://", maxSplits: 1)
         guard parts.count == 2, case let scheme = parts[0].lowercased(), ["http", "https"].contains(scheme) else {

@@ -68,7 +68,8 @@ struct AdmittedRequest: Sendable {
     /// A server that leaves a body unread would take it for further requests, which nobody has checked.
     var endsUpstream: Bool { self.isWrite || self.request.bodyBytes != 0 }
 
-    /// The rule of a batch allows the transfers below its own URL. Elsewhere a transfer is a request like any other.
+    /// The rule of a batch allows the transfers below its own URL. Elsewhere a transfer is a request like any other,
+    /// but a ticket's server may choose where it stores its objects.
     private static func transfer(_ request: ProxyRequest, as offer: LFSTransfers.Offer, by network: SandboxNetwork)
         throws(Refusal) -> (ProxyRequest, NetworkRule)
     {
@@ -77,7 +78,11 @@ struct AdmittedRequest: Sendable {
         var real = try ProxyRequest(head, to: offer.origin, isOffered: true)
         guard [.read, .write].contains(real.kind) else { throw Refusal("the server has offered one of git's URLs") }
         if real.kind == .write { real.kind = .lfsTransfer }
-        let rule = offer.rule.covers(real) ? offer.rule : try network.rule(for: real)
+        let rule: NetworkRule
+        do throws(Refusal) { rule = offer.rule.covers(real) ? offer.rule : try network.rule(for: real) } catch {
+            guard offer.rule.token != nil else { throw error }
+            rule = NetworkRule(storageAt: offer.origin, of: offer.rule)
+        }
         real.kind = .lfsTransfer
         return (real, rule)
     }
