@@ -26,8 +26,8 @@ package struct ForgeSettings: Sendable {
     package let users: Set<String>
     package let label: String
     package let poll: Duration
-    /// Whether a sandbox may reach the forge at an address that is not public.
-    let allowsPrivate: Bool
+    /// Whether a sandbox may reach the forge, and a download its storage, at an address that is not public.
+    package let allowsPrivate: Bool
 
     init(_ kind: Kind, channel: FieldReader) throws {
         if let rule = Self.rules.first(where: channel.lists) {

@@ -52,6 +52,7 @@ final class ForgeClient {
     }
 
     var isGitHub: Bool { self.source.forge.kind == .github }
+    var advice: TokenAdvice { TokenAdvice(source: self.source, scopes: self.scopes ?? []) }
 
     /// A path is relative to the repository, unless it begins with `/orgs/`.
     func get(_ path: String) async throws -> JSONValue {
@@ -75,6 +76,20 @@ final class ForgeClient {
         // A token that has lost its access gets 404 too.
         _ = try await self.get("")
         return nil
+    }
+
+    /// The URL to which GitHub redirects a download.
+    func location(of path: String) async throws -> String {
+        try await self.exchange(.GET, path, body: nil, isDownload: true).headers.first(name: "location") ?? ""
+    }
+
+    /// Asks git's server, as a push would begin. The API shows only what the token's account may do.
+    func refusesPushes() async throws -> Bool {
+        let token = try await self.source.forge.token.resolve()
+        let basic = Base64.encode(Array("x-access-token:\(token.revealSecret())".utf8))
+        var request = HTTPClientRequest(url: self.source.cloneURL + "/info/refs?service=git-receive-pack")
+        request.headers = ["Authorization": "Basic \(basic)", "User-Agent": "meshnode"]
+        return try await self.execute(request, hiding: token).0 == 403
     }
 
     @discardableResult
@@ -136,7 +151,9 @@ final class ForgeClient {
         return .object(fields)
     }
 
-    private func exchange(_ method: HTTPMethod, _ path: String, body: JSONValue?) async throws -> Answer {
+    private func exchange(_ method: HTTPMethod, _ path: String, body: JSONValue?, isDownload: Bool = false) async throws
+        -> Answer
+    {
         let token: APIKey
         do { token = try await self.source.forge.token.resolve() } catch {
             throw ForgeFailure(.notSent, error.message, fix: error.hint)
@@ -155,6 +172,7 @@ final class ForgeClient {
         self.now = headers.serverTime ?? Int(wallClock() / 1_000)
         self.scopes = headers.first(name: "x-oauth-scopes")?.split { ", ".contains($0) }.map(String.init)
         if status == 304, let cached { return cached }
+        if status == 302, isDownload { return Answer(json: .null, headers: headers, bytes: 0) }
         let name = "\(method.rawValue) \(url.prefix { $0 != "?" })"
         guard bytes.count < Self.answerBytesMax else {
             throw ForgeFailure(
@@ -174,7 +192,7 @@ final class ForgeClient {
                 permission: headers.first(name: "x-accepted-github-permissions").map {
                     excerpt(of: $0.utf8, hiding: token)
                 },
-                to: name, of: self.source)
+                to: name, advice: self.advice)
         }
         guard let json else {
             throw ForgeFailure(.noAnswer, "\(name) got an answer that is not JSON", fix: "check config.url")

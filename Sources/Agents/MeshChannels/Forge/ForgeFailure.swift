@@ -21,18 +21,13 @@ struct ForgeFailure: Error {
     }
 
     /// `permission` is what GitHub names as needed.
-    init(status: Int, message: String, permission: String?, to request: String, of source: TicketSource) {
-        let forge = source.forge
-        let replace = forge.token.reference.map { "store it with 'meshnode secrets set \($0.name)'" }
-        let needs = forge.kind == .gitea ? "the scopes write:issue and write:repository" : Self.gitHubPermissions
+    init(status: Int, message: String, permission: String?, to request: String, advice: TokenAdvice) {
+        let forge = advice.source.forge
         let fix =
             switch status {
-            case 401: "make a token with \(needs), and \(replace ?? "put it into \(forge.token)")"
-            case 403:
-                "give the token \(permission.map { "the permission \($0)" } ?? needs), "
-                    + "and let its account write to \(source.repository)"
-            case 404:
-                "check config.url and config.repositories, and let the token's account write to \(source.repository)"
+            case 401: advice.forWrongToken
+            case 403: advice.forRefusal(needing: permission)
+            case 404: advice.forHiddenRepository
             case 300..<400: "redirects are not followed; give config.url and config.repositories their current values"
             default: "check the server at \(forge.site); the channel tries again at each poll"
             }
@@ -40,9 +35,6 @@ struct ForgeFailure: Error {
         let detail = message.isEmpty ? "" : " (\(message))"
         self.init(.status(status), "\(subject)\(request) got HTTP \(status)\(detail)", fix: fix)
     }
-
-    private static let gitHubPermissions =
-        "write access to contents, issues and pull requests, and read access to actions and commit statuses"
 
     /// What the request has named was deleted, or has moved to another repository.
     var isGone: Bool { [.status(301), .status(404), .status(410)].contains(self.cause) }
@@ -54,6 +46,9 @@ struct ForgeFailure: Error {
         case .status(let status): status >= 500
         }
     }
+
+    /// The token is missing, wrong or at its rate limit, whatever the request has named.
+    var isOfToken: Bool { [.notSent, .status(401), .status(429)].contains(self.cause) }
 
     /// Other requests would fail in the same way.
     var stopsPoll: Bool { [.notSent, .noAnswer, .status(401), .status(429)].contains(self.cause) }

@@ -26,9 +26,13 @@ struct SetupCheck {
             troubles.append(
                 ChannelTrouble(
                     text: "the token's account cannot write to the repository",
-                    fix: "add that account as a collaborator with write access"))
+                    fix: self.client.advice.forReader))
         } else if !self.client.isGitHub {
             troubles += try await self.lackingScopes()
+        } else if self.client.scopes?.isEmpty != false, (try? await self.client.refusesPushes()) == true {
+            troubles.append(
+                ChannelTrouble(
+                    text: "the token cannot push to the repository", fix: self.client.advice.forRefusal(needing: nil)))
         }
         if try await !self.hasLabel() {
             troubles.append(

@@ -9,8 +9,8 @@ struct TicketEvent {
         case closed, reopened
         case comment
         case review(Verdict)
-        /// A review's comment on a line, with the end of the diff that leads to it.
-        case remark(path: String, line: Int?, diff: String)
+        /// A review's comment on some lines, with the diff that ends in them.
+        case remark(path: String, lines: ClosedRange<Int>?, diff: String)
     }
 
     enum Verdict { case approves, requestsChanges, comments }

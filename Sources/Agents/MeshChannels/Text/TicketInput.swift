@@ -5,7 +5,8 @@ internal import MeshRuns
 struct TicketInput {
     private static let textLengthMax = 65_536
     private static let messagesBytesMax = 256 << 10
-    private static let diffLinesMax = 4
+    /// A remark's diff shows its own lines, and some context if they are few.
+    private static let diffLines = 4...40
     private static let checksMax = 10
 
     /// As `OWNER/NAME#NUMBER`.
@@ -54,11 +55,13 @@ struct TicketInput {
         case .review(.approves): action = "approved \(pull)"
         case .review(.requestsChanges): action = "requested changes to \(pull)"
         case .review(.comments): action = "reviewed \(pull)"
-        case .remark(let path, let line, let diff):
-            let lines = diff.split(whereSeparator: \.isNewline).suffix(Self.diffLinesMax).map {
-                String($0).clipped(to: 300)
+        case .remark(let path, let range, let diff):
+            let count = min(max(range?.count ?? 0, Self.diffLines.lowerBound), Self.diffLines.upperBound)
+            let lines = diff.split(whereSeparator: \.isNewline).suffix(count).map { String($0).clipped(to: 300) }
+            let numbers = range.map {
+                $0.count == 1 ? ", line \($0.upperBound)" : ", lines \($0.lowerBound) to \($0.upperBound)"
             }
-            let place = printable(path) + (line.map { ", line \($0)" } ?? "")
+            let place = printable(path) + (numbers ?? "")
             let context = lines.isEmpty ? "" : Self.quoted(lines.joined(separator: "\n")) + "\n"
             return "\(message.author) remarked on \(place):\n\(context)\(Self.visible(message.text))"
         default: action = "commented on \(message.place == self.number ? "the ticket" : pull)"
@@ -70,11 +73,17 @@ struct TicketInput {
     static func text(of checks: ForgeClient.Checks, on branch: String) -> String {
         let shown = checks.failures.prefix(Self.checksMax).map { failure in
             let lines = [failure.name, Self.visible(failure.summary).clipped(to: 2_000), failure.url]
-            return Self.quoted(lines.filter { !$0.isEmpty }.joined(separator: "\n"))
+            let parts = lines + failure.jobs.map { Self.text(of: $0) }
+            return Self.quoted(parts.filter { !$0.isEmpty }.joined(separator: "\n"))
         }
         let count = counted(checks.failures.count, "check")
         return (["\(count) failed for commit \(checks.commit.prefix(12)) of \(branch):"] + shown).joined(
             separator: "\n\n")
+    }
+
+    private static func text(of job: FailedJobs.Job) -> String {
+        let step = job.step.map { " in the step '\(printable($0.clipped(to: 200)))'" } ?? ""
+        return "The job '\(printable(job.name.clipped(to: 200)))' ended\(step). The end of its log:\n\(job.log)"
     }
 
     private static func visible(_ markdown: String) -> String {

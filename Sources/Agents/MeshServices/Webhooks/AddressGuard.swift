@@ -15,6 +15,8 @@ package struct AddressGuard: Sendable {
         package var contentType: String
         /// Its start.
         package var body: [UInt8]
+        /// That of the whole body, if the server has named it.
+        package var length: Int?
     }
 
     private static let redirectsMax = 5
@@ -27,6 +29,9 @@ package struct AddressGuard: Sendable {
         self.networks = allowed.compactMap(IPNetwork.init) + (loopback ? IPNetwork.loopback : [])
         self.names = Set(allowed.filter { IPNetwork($0) == nil }.map { $0.lowercased() })
     }
+
+    /// It allows the host of this URL at any address.
+    package init(allowingHostOf url: String) throws { self.init(allowing: [try Self.parse(url).host]) }
 
     /// Whether `host` may be reached at one of its numeric addresses.
     package func allows(_ address: String, of host: String) -> Bool {
@@ -84,7 +89,8 @@ package struct AddressGuard: Sendable {
             let response = try await client.execute(request, deadline: .distantFuture)
             let answer = Answer(
                 status: Int(response.status.code), contentType: response.headers.first(name: "Content-Type") ?? "",
-                body: try await response.body.first(bytes: bodyBytesMax))
+                body: try await response.body.first(bytes: bodyBytesMax),
+                length: response.headers.first(name: "Content-Length").flatMap { Int($0) })
             await client.shutdown()
             return (answer, response.headers.first(name: "Location"))
         } catch {
