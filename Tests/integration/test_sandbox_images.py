@@ -9,6 +9,7 @@ import unittest
 from pathlib import Path
 
 from deployment_support import require_sandbox, run
+from hosted_registry import HostedRegistry
 from sample_images import LOGIN, Image, Registry, shell_image, web_image
 from sandbox_support import RUN_CODE, STOPPED, SandboxCase, processes_with, python, rounds, shell
 from scripted import Call
@@ -208,6 +209,62 @@ class Images(ImageCase):
         nginx = f"echo 'pid /tmp/pid; events {{}} {server}' >/tmp/conf; /usr/sbin/nginx -e stderr -c /tmp/conf"
         _, kept, served = self.results(agent, *calls, shell(nginx + " && curl -s localhost:8080"))
         self.assertEqual((kept.splitlines()[-1], served), ("42", "served"))
+
+
+class Hosted(ImageCase):
+    def setUp(self):
+        super().setUp()
+        self.hosted = self.enterContext(HostedRegistry(self.registry))
+        self.name = f"hosted{self.hosted.server_port}"
+        self.succeed(self.node.command("secrets", "set", self.name, "--host", self.hosted.host, input=LOGIN))
+        self.image = f"{self.hosted.host}/{self.name}:7"
+        self.user = self.coder(with_image(self.image, image_auth=f"${{secret:{self.name}}}"))
+        self.publish("1")
+
+    def publish(self, version):
+        self.registry.push(shell_image(self.mesh.folder, version).add(f"touch {self.name}"), f"{self.name}:7")
+
+    def version(self):
+        """What a new run finds in the image, and the run's warnings."""
+        run = self.get(f"/v1/runs/{self.ask(self.user, rounds(VERSION))['id']}")
+        return json.loads(run["output"])[0], "".join(each["message"] for each in run.get("warnings", []))
+
+    def assert_cached(self, version, cause):
+        found, warning = self.version()
+        self.assertEqual(found, version)
+        self.assertRegex(warning, f"^the run uses the node's cached image sha256:.*{cause}")
+
+    def test_a_cached_image_costs_no_pull_and_follows_its_tag(self):
+        self.hosted.pulls_left = 0
+        self.assertIn("the registry's pull limit is used up; wait, give image_auth", self.version()[0])
+        self.hosted.pulls_left = 2
+        self.assertEqual([self.version() for _ in range(3)], [("1", "")] * 3)
+        self.publish("2")
+        self.assert_cached("1", "pull limit is used up")
+        self.hosted.pulls_left = 2
+        self.assertEqual([self.version() for _ in range(2)], [("2", "")] * 2)
+        shutil.rmtree(self.registry.folder / f"docker/registry/v2/repositories/{self.name}/_manifests/tags/7")
+        self.hosted.pulls_left = 2
+        self.assertIn("the registry has no such image", self.version()[0])
+
+    def test_a_cached_image_outlasts_its_login_but_serves_no_other(self):
+        self.hosted.has_expired = True
+        self.assertIn("the login has expired; set the secret of image_auth again", self.version()[0])
+        self.hosted.has_expired = False
+        self.assertEqual(self.version(), ("1", ""))
+        self.hosted.has_expired = True
+        self.assert_cached("1", "the login has expired")
+        self.assertIn("check the image's name and the tool's image_auth", self.result(VERSION, with_image(self.image)))
+
+    def test_a_cached_image_outlasts_its_registry(self):
+        self.assertEqual(self.version(), ("1", ""))
+        self.hosted.is_down = True
+        self.assert_cached("1", "the registry is out of order")
+        self.hosted.is_awake.clear()
+        self.assert_cached("1", "has not answered within 20 seconds")
+        self.assertEqual(processes_with(f"docker://{self.image}"), [])
+        self.hosted.__exit__()
+        self.assert_cached("1", "(check the registry's address|has not answered)")
 
 
 class Members(ImageCase):

@@ -71,6 +71,10 @@ final class SharedTrees<Value: Sendable>: Sendable {
         }.sorted { $0.used < $1.used }
     }
 
+    func isFilled(_ key: String) -> Bool {
+        self.trees.withLock { $0[key] }?.state.withLock { $0.outcome != nil } == true
+    }
+
     /// If there is none with this key, `fill` gets the name of a new directory. It goes on when its callers are canceled.
     func claim(_ key: String, fill: @escaping @Sendable (String) async throws -> (value: Value, bytes: Int)) -> Claim {
         self.trees.withLock { trees in

@@ -31,17 +31,20 @@ extension TreeCache {
                 "no program of the image \(image.name) can start, because this node's data directory is mounted noexec",
                 hint: "mount it without noexec")
         }
+        var isLookedUp = false
         let digest = try await workspace.digest(ofImage: image.name, for: step) {
             if let pinned = image.pinnedDigest { return pinned }
             let reason = "this node is looking up the image \(image.name)"
             let outcome = try await workspace.waiting(because: reason, at: step.key + "/wait-digest") {
-                () -> Result<String, any Error>? in
+                () -> Result<ImagePull.Lookup, any Error>? in
                 do { return .success(try await self.lookUp(image, guardian: guardian)) } catch {
                     return .failure(error)
                 }
             }
-            guard let outcome else { throw CancellationError() }
-            return try outcome.get()
+            guard let found = try outcome?.get() else { throw CancellationError() }
+            if let trouble = found.trouble { await workspace.warn(ofCachedImage: found.digest, because: trouble) }
+            isLookedUp = true
+            return found.digest
         }
         let claim = self.images.claim(digest) { try await self.pull(image, digest, as: $0, guardian: guardian) }
         let reason = "this node is pulling the image \(image.name)"
@@ -55,19 +58,40 @@ extension TreeCache {
         guard let unpacked = try outcome?.get() else {
             throw AgentError(.toolUnavailable, reason + ", and has not finished", hint: "try again later")
         }
+        // A run that has come from another node may have an older image than the tag's.
+        if isLookedUp || self.cachedDigest(of: image) == nil { self.remember(digest, for: image) }
         let root = "\(self.path)/\(claim.name)/\(ImagePull.Unpacked.root)"
         return SharedImage(claim: claim, forJob: Sandbox.Job.Image(root: root, variables: unpacked.variables))
     }
 
-    private func lookUp(_ image: SandboxImage, guardian: OrphanGuard?) async throws -> String {
-        guard let permit = await Self.lookups.wait(in: image.name, timeout: Self.lookupWaitMax) else {
+    /// What the image's tag last stood for, if this node still has that image.
+    private func cachedDigest(of image: SandboxImage) -> String? {
+        guard let key = image.tagKey, let digest = self.tags.withLock({ $0[key] }) else { return nil }
+        return self.images.isFilled(digest) ? digest : nil
+    }
+
+    private func remember(_ digest: String, for image: SandboxImage) {
+        guard let key = image.tagKey else { return }
+        self.tags.withLock { tags in
+            tags = tags.filter { self.images.isFilled($0.value) }
+            tags[key] = digest
+        }
+    }
+
+    private func lookUp(_ image: SandboxImage, guardian: OrphanGuard?) async throws -> ImagePull.Lookup {
+        let cached = self.cachedDigest(of: image)
+        let timeout = cached == nil ? Self.lookupWaitMax : ImagePull.recheckTimeMax
+        guard let permit = await Self.lookups.wait(in: image.name, timeout: timeout) else {
             try Task.checkCancellation()
-            throw AgentError(.toolUnavailable, "this node is busy looking up images", hint: "try again later")
+            let busy = "this node is busy looking up images"
+            guard let cached else { throw AgentError(.toolUnavailable, busy, hint: "try again later") }
+            return ImagePull.Lookup(digest: cached, trouble: busy)
         }
         defer { permit.release() }
         return try await self.withRoom(for: image, knownAs: image.name) {
             try await self.withDirectory { _, path in
-                try await ImagePull(of: image, in: path, reserve: self.reserve, guardian: guardian).digest()
+                try await ImagePull(of: image, in: path, reserve: self.reserve, guardian: guardian).lookUp(
+                    cached: cached)
             }
         }
     }

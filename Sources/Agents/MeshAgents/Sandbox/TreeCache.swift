@@ -53,6 +53,8 @@ package final class TreeCache: Sendable {
     let layers = SharedTrees<SharedLayer.Unpacked>()
     /// By their digests.
     let images = SharedTrees<ImagePull.Unpacked>()
+    /// What each tag stood for at its last lookup, by `SandboxImage.tagKey`.
+    let tags = Mutex<[String: String]>([:])
     /// The digests and names of images that did not fit into the emptied cache, with the bytes that were free then.
     let oversized = Mutex<[String: (free: Int, until: ContinuousClock.Instant)]>([:])
     let overlayProbe = Mutex<(works: Task<Bool, Never>, until: ContinuousClock.Instant)?>(nil)

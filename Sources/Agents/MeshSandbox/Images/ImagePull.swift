@@ -20,6 +20,18 @@ package struct ImagePull: Sendable {
         package var bytes: Int
     }
 
+    /// What an image's name stands for. For an image of several architectures, the digest is that of their list.
+    package struct Lookup: Sendable {
+        package var digest: String
+        /// Why the registry has not confirmed it. The digest is then that of the cached image.
+        package var trouble: String?
+
+        package init(digest: String, trouble: String?) {
+            self.digest = digest
+            self.trouble = trouble
+        }
+    }
+
     /// The pull may succeed once the node has dropped some of its cache.
     package struct DiskFull: Error {}
 
@@ -30,6 +42,9 @@ package struct ImagePull: Sendable {
         var source: String
         /// Without it, the program only finds the digest.
         var digest: String?
+        /// The digest of the image that the node has for this tag.
+        var cached: String?
+        var recheckSeconds = Int(ImagePull.recheckTimeMax / .seconds(1))
         var registry: String?
         var auth: String?
         var isOnLoopback: Bool
@@ -39,11 +54,14 @@ package struct ImagePull: Sendable {
 
     private struct Answer: Decodable {
         var digest: String?
+        var trouble: String?
         var variables: [String: String]?
         var limit: SandboxCall.Limit?
     }
 
     package static let timeMax = Duration.seconds(30 * 60)
+    /// How long a run waits for the registry if the node has an image for the tag.
+    package static let recheckTimeMax = Duration.seconds(20)
     private static let lookupTimeMax = Duration.seconds(120)
     /// For the layers and what is unpacked from them together.
     private static let limits = (count: 1_000_000, bytes: 16 << 30)
@@ -72,10 +90,13 @@ package struct ImagePull: Sendable {
     /// The programs that this node lacks for images.
     package static var missingPrograms: [String] { ["skopeo", "umoci"].filter { Self.path(of: $0) == nil } }
 
-    /// What the image's name stands for now. For an image of several architectures, it is the digest of their list.
-    package func digest() async throws -> String {
-        if let digest = self.image.pinnedDigest { return digest }
-        return try await self.fetch(nil, within: Self.lookupTimeMax).digest ?? ""
+    /// If the registry does not say what the tag stands for now, the answer is the `cached` digest.
+    package func lookUp(cached: String?) async throws -> Lookup {
+        let answer = try await self.fetch(nil, cached: cached, within: Self.lookupTimeMax)
+        let trouble = answer.trouble.map {
+            "the lookup of \(self.image.name) has failed: \(excerpt(of: $0.utf8, hiding: nil))"
+        }
+        return Lookup(digest: answer.digest ?? "", trouble: trouble)
     }
 
     package func unpack(_ digest: String) async throws -> Unpacked {
@@ -97,11 +118,12 @@ package struct ImagePull: Sendable {
         return Unpacked(variables: variables, bytes: size << 10)
     }
 
-    private func fetch(_ digest: String?, within timeout: Duration) async throws -> Answer {
+    private func fetch(_ digest: String?, cached: String? = nil, within timeout: Duration) async throws -> Answer {
         _ = try self.program("umoci")
         var request = Request(
             skopeo: try self.program("skopeo"), directory: self.directory, source: "", digest: digest,
-            auth: try await self.credentials(), isOnLoopback: self.image.isOnLoopback, reserve: self.reserve)
+            cached: cached, auth: try await self.credentials(), isOnLoopback: self.image.isOnLoopback,
+            reserve: self.reserve)
         switch self.image.source {
         case .archive(let path): request.source = "docker-archive:" + path
         case .registry(let host, let repository, let tag, _):

@@ -48,6 +48,12 @@ package struct SandboxImage: Sendable {
     /// The digest in its name.
     package var pinnedDigest: String? { if case .registry(_, _, _, let digest) = self.source { digest } else { nil } }
 
+    /// Nil unless it names a tag in a registry. It includes the login, since another login may not be shown the image.
+    package var tagKey: String? {
+        guard case .registry(_, _, _, nil) = self.source else { return nil }
+        return [self.name, self.auth?.namespace ?? "", self.auth?.name ?? ""].joined(separator: " ")
+    }
+
     /// Such a registry may use plain HTTP, as it may for Docker.
     var isOnLoopback: Bool {
         guard case .registry(let host, _, _, _) = self.source, let name = host.split(separator: ":").first else {

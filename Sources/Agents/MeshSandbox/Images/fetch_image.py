@@ -11,13 +11,18 @@ import hashlib
 import json
 import os
 import re
+import signal
 import subprocess
 import sys
 import tempfile
+import urllib.request
 from collections.abc import Iterator
 from contextlib import suppress
+from http.client import HTTPException
 from pathlib import Path
 from typing import Any, NoReturn
+from urllib.error import HTTPError
+from urllib.parse import urlencode
 
 REQUEST = json.load(sys.stdin)
 LAYOUT = Path("state/layout")
@@ -26,12 +31,31 @@ POLL_SECONDS = 0.05
 DOCUMENT_BYTES_MAX = 4 << 20
 VARIABLES_BYTES_MAX = 64 << 10
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+REQUEST_SECONDS = 5
+# skopeo accepts the same types, so a registry names the same manifest to both.
+MANIFEST_TYPES = (
+    "application/vnd.oci.image.manifest.v1+json",
+    "application/vnd.oci.image.index.v1+json",
+    "application/vnd.docker.distribution.manifest.v2+json",
+    "application/vnd.docker.distribution.manifest.list.v2+json",
+)
+NO_SUCH_IMAGE = "the registry has no such image"
+PULL_LIMIT = (
+    "the registry's pull limit is used up; wait, give image_auth an account with a higher limit, or use a mirror"
+)
 ADVICE = {
+    "toomanyrequests|[Tt]oo [Mm]any [Rr]equests|rate limit": PULL_LIMIT,
+    "(token|password|credentials?) (has |is )?expired": (
+        "the login has expired; set the secret of image_auth again, and renew it on a schedule"
+    ),
     "loading tar component|is a directory": "the file must be an uncompressed archive from 'docker save'",
     "no such file or directory": "put the archive at that path on every node that may run the agent",
-    "connection refused|no such host": "check the registry's address, and that this node can reach it",
-    "unauthorized|authentication required|denied|invalid username": "check the image's name and the tool's image_auth",
-    "manifest unknown|name unknown": "the registry has no such image",
+    "connection refused|no such host|i/o timeout": "check the registry's address, and that this node can reach it",
+    r"(status:|Code:|status code|from registry) 5\d\d\b": "the registry is out of order; try again later",
+    "unauthorized|authentication required|denied|invalid username|403 .?Forbidden": (
+        "check the image's name and the tool's image_auth, whose password may have expired"
+    ),
+    "manifest unknown|name unknown": NO_SUCH_IMAGE,
     "no image found in (manifest list|image index)": "the image lacks this node's architecture",
     "x509": "the node does not trust the registry's certificate, and SSL_CERT_FILE can name its authority",
 }
@@ -59,11 +83,15 @@ def exceeded_limit() -> str | None:
     return "files" if size > REQUEST["bytesMax"] else None
 
 
+def encoded_login() -> str:
+    return base64.b64encode(REQUEST["auth"].strip().encode()).decode()
+
+
 def credentials() -> int:
     """skopeo reads only this file, and so none of the logins of the node's user."""
     logins = {}
     if "auth" in REQUEST:
-        logins[REQUEST["registry"]] = {"auth": base64.b64encode(REQUEST["auth"].strip().encode()).decode()}
+        logins[REQUEST["registry"]] = {"auth": encoded_login()}
     file = os.memfd_create("credentials")
     os.write(file, json.dumps({"auths": logins}).encode())
     return file
@@ -91,13 +119,15 @@ def skopeo(command: str, *arguments: str) -> bytes:
     with tempfile.TemporaryFile(dir=here) as output, open(os.memfd_create("errors"), "w+", errors="replace") as errors:
         words = [REQUEST["skopeo"], *policy, "--tmpdir", here, command, *options, *arguments]
         process = subprocess.Popen(words, env=variables, pass_fds=[login], stdout=output, stderr=errors)
-        while process.returncode is None:
-            with suppress(subprocess.TimeoutExpired):
-                process.wait(POLL_SECONDS)
-            if limit := exceeded_limit():
-                process.kill()
-                process.wait()
-                answer(limit=limit)
+        try:
+            while process.returncode is None:
+                with suppress(subprocess.TimeoutExpired):
+                    process.wait(POLL_SECONDS)
+                if limit := exceeded_limit():
+                    answer(limit=limit)
+        finally:
+            process.kill()
+            process.wait()
         errors.seek(0)
         if process.returncode:
             sys.exit(reason_in(errors.read()))
@@ -107,6 +137,65 @@ def skopeo(command: str, *arguments: str) -> bytes:
 
 def current_digest() -> str:
     return "sha256:" + hashlib.sha256(skopeo("inspect", "--raw", REQUEST["source"])).hexdigest()
+
+
+def ask(method: str, url: str, authorization: str | None = None) -> Any:
+    request = urllib.request.Request(url, headers={"Accept": ", ".join(MANIFEST_TYPES)}, method=method)
+    if authorization:
+        request.add_unredirected_header("Authorization", authorization)
+    proxies = urllib.request.ProxyHandler({} if REQUEST["isOnLoopback"] else None)
+    return urllib.request.build_opener(proxies).open(request, timeout=REQUEST_SECONDS)
+
+
+def authorization_for(challenge: str, repository: str) -> str | None:
+    """A registry wants either the login itself, or a token from the server that it names."""
+    login = "Basic " + encoded_login() if "auth" in REQUEST else None
+    if not challenge.lower().startswith("bearer "):
+        return login
+    fields = dict(re.findall(r'(\w+)="([^"]*)"', challenge))
+    if not fields["realm"].startswith(("https://", "http://") if REQUEST["isOnLoopback"] else "https://"):
+        return None
+    query = urlencode({"service": fields.get("service", ""), "scope": f"repository:{repository}:pull"})
+    granted = json.loads(ask("GET", f"{fields['realm']}?{query}", login).read(DOCUMENT_BYTES_MAX))
+    return f"Bearer {granted.get('token') or granted['access_token']}"
+
+
+def announced_digest() -> str | None:
+    """Asks with HEAD, which Docker Hub does not count as a pull. skopeo can only ask with GET."""
+    host, _, name = REQUEST["source"].removeprefix("docker://").partition("/")
+    repository, _, tag = name.partition(":")
+    if host == "docker.io":
+        host, repository = "registry-1.docker.io", repository if "/" in repository else "library/" + repository
+    url = f"{'http' if REQUEST['isOnLoopback'] else 'https'}://{host}/v2/{repository}/manifests/{tag}"
+    try:
+        try:
+            response = ask("HEAD", url)
+        except HTTPError as refusal:
+            if refusal.code != 401:
+                raise
+            response = ask("HEAD", url, authorization_for(refusal.headers.get("WWW-Authenticate", ""), repository))
+        return str(response.headers["Docker-Content-Digest"])
+    except (OSError, HTTPException, ValueError, LookupError, AttributeError) as error:
+        if isinstance(error, HTTPError) and error.code == 429:
+            sys.exit(PULL_LIMIT)
+        # skopeo may know a mirror or a certificate, and otherwise explains the failure.
+        return None
+
+
+def recheck(cached: str) -> NoReturn:
+    """Answers with the cached digest, unless the registry says in time that the tag has moved or is gone."""
+    seconds = REQUEST["recheckSeconds"]
+    reason = f"the registry has not answered within {seconds} seconds; it may be down, or its pull limit used up"
+    signal.signal(signal.SIGALRM, lambda *_: sys.exit(reason))
+    signal.alarm(seconds)
+    try:
+        found = {"digest": cached if announced_digest() == cached else current_digest()}
+    except SystemExit as failure:
+        if not isinstance(failure.code, str) or failure.code.startswith(NO_SUCH_IMAGE):
+            raise
+        found = {"digest": cached, "trouble": failure.code}
+    signal.alarm(0)
+    answer(**found)
 
 
 def document(reference: dict[str, str]) -> Any:
@@ -143,6 +232,8 @@ def copy() -> None:
 if __name__ == "__main__":
     try:
         os.chdir(REQUEST["directory"])
+        if "cached" in REQUEST:
+            recheck(REQUEST["cached"])
         if "digest" not in REQUEST:
             answer(digest=current_digest())
         copy()

@@ -23,4 +23,9 @@ extension Workspace {
         self.shared.images.withLock { $0[name] = digest }
         return digest
     }
+
+    /// The run uses an image that its tag may no longer stand for.
+    package func warn(ofCachedImage digest: String, because reason: String) async {
+        await self.attempt.warn("the run uses the node's cached image \(digest.prefix(19)), because \(reason)")
+    }
 }
