@@ -268,6 +268,7 @@ let package = Package(
         .systemLibrary(
             name: "CPCRE2", path: "Sources/Base/C/CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
         .systemLibrary(name: "CLibcrypto", path: "Sources/Base/C/CLibcrypto", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CZlib", path: "Sources/Base/C/CZlib", providers: [.apt(["zlib1g-dev"])]),
         .systemLibrary(name: "CEditLine", path: "Sources/Base/C/CEditLine", providers: [.apt(["libedit-dev"])]),
         .systemLibrary(
             name: "CRocksDB", path: "Sources/Base/C/CRocksDB", pkgConfig: "rocksdb",
@@ -320,7 +321,8 @@ let package = Package(
             resources: [.embedInCode("Documents/read_document.py")]),
         module(
             "MeshSandbox",
-            ["MeshModels", "MeshWorkers", "MeshWorkspaces", "CLibcrypto", httpClient, http1, tls, tlsEvents] + nio,
+            ["MeshModels", "MeshWorkers", "MeshWorkspaces", "CLibcrypto", "CZlib", httpClient, http1, tls, tlsEvents]
+                + nio,
             resources: sandboxScripts),
         module(
             "MeshAgents",

@@ -20,6 +20,10 @@ private func updates(in input: [UInt8], pieceBytes: Int) -> [PushCommands.Update
         do { try commands.append(input[start...].prefix(pieceBytes)) } catch { return nil }
     }
     require(commands.bytes == input, "the body has changed")
+    if let update = commands.updates.first, pieceBytes == input.count {
+        let parents = PackedCommits(in: commands.pack, tip: update.commit).graph.parents
+        require(parents.values.joined().allSatisfy { $0.allSatisfy(\.isHexDigit) }, "a parent could split a request")
+    }
     return commands.isComplete ? commands.updates : nil
 }
 

@@ -58,7 +58,8 @@ private func lfsAnswer(_ bytes: [UInt8], to operation: String, status: HTTPRespo
     let asked: JSONValue = ["operation": .string(operation), "objects": [["oid": .string(id), "size": 1]]]
     let rule = try NetworkRule(
         TicketRepository(
-            url: "https://git.example.com/a.git", branch: "b", token: .environment("T"), allowsPrivate: false))
+            url: "https://git.example.com/a.git", branch: "b", token: .environment("T"), allowsPrivate: false,
+            ownCommits: NoCommits()))
     var head = HTTPRequestHead(version: .http1_1, method: .POST, uri: "/a.git/info/lfs/objects/batch")
     let admitted = try AdmittedRequest(
         ProxyRequest(head, to: rule.origin), by: rule, batch: LFSBatch(JSON.encode(asked)))
@@ -127,4 +128,10 @@ private func gitPattern(_ text: String, path: String) {
 
 private func matchesInLibc(_ pattern: String, _ name: String, flags: CInt) -> Bool {
     unsafe fnmatch(pattern, name, flags) == 0
+}
+
+/// The agent has pushed nothing.
+private struct NoCommits: OwnCommitStore {
+    func load() -> [OwnCommit] { [] }
+    func save(_ commits: [OwnCommit]) {}
 }

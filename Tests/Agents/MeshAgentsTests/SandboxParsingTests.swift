@@ -31,7 +31,8 @@ struct SandboxParsingTests {
     func manyOffers() throws {
         let url = "https://git.example.com/a.git"
         let rule = try NetworkRule(
-            TicketRepository(url: url, branch: "b", token: .environment("T"), allowsPrivate: false))
+            TicketRepository(
+                url: url, branch: "b", token: .environment("T"), allowsPrivate: false, ownCommits: NoCommits()))
         func request(_ method: HTTPMethod, _ path: String) throws -> ProxyRequest {
             try ProxyRequest(
                 HTTPRequestHead(version: .http1_1, method: method, uri: "/a.git/info/" + path), to: rule.origin)
@@ -47,4 +48,10 @@ struct SandboxParsingTests {
         }
         #expect(transfers.knowsRepository(of: batch))
     }
+}
+
+/// The agent has pushed nothing.
+private struct NoCommits: OwnCommitStore {
+    func load() -> [OwnCommit] { [] }
+    func save(_ commits: [OwnCommit]) {}
 }

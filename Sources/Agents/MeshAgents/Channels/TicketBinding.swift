@@ -45,6 +45,6 @@ struct TicketBinding: Codable, Equatable, Sendable {
         else { return nil }
         return TicketRepository(
             url: source.cloneURL, branch: TicketSource.branch(of: binding.number), token: source.forge.token,
-            allowsPrivate: source.forge.allowsPrivate)
+            allowsPrivate: source.forge.allowsPrivate, ownCommits: TicketCommits(session: path, actors: actors))
     }
 }

@@ -5,6 +5,8 @@ struct PushCommands {
     struct Update: Equatable {
         var branch: String
         var commit: String
+        /// The server rejects the update unless the branch is at this commit. Nil if the branch must not exist.
+        var previous: String?
 
         var text: String { "\(self.branch) at \(self.commit.prefix(12))" }
     }
@@ -16,6 +18,9 @@ struct PushCommands {
     static let malformed = Refusal("its body is not what git sends")
 
     private(set) var updates: [Update] = []
+    private(set) var capabilities: [String] = []
+    /// The branch for whose deletion the push was refused.
+    private(set) var deletedBranch: String?
     private(set) var isComplete = false
     /// All that it was given, which may include the start of the pack.
     private(set) var bytes: [UInt8] = []
@@ -23,6 +28,9 @@ struct PushCommands {
 
     /// Before a large push, git sends a flush packet alone to try its credentials.
     var isProbe: Bool { self.isComplete && self.bytes.count == Self.lengthBytes }
+
+    /// As much of the pack as it was given, once it is complete.
+    var pack: ArraySlice<UInt8> { self.bytes.dropFirst(self.position + Self.lengthBytes) }
 
     /// Takes the next bytes of the body, however it is divided.
     mutating func append(_ more: some Sequence<UInt8>) throws(Refusal) {
@@ -86,17 +94,24 @@ struct PushCommands {
             throw Refusal("\(name) is not a branch, and no rule can allow tags or other references")
         }
         let branch = String(decoding: words[2].dropFirst(Self.branchPrefix.count), as: UTF8.self)
-        guard words[1].contains(where: { $0 != UInt8(ascii: "0") }) else {
+        self.capabilities += capabilities.split(separator: 0x20).map { String(decoding: $0, as: UTF8.self) }
+        guard let commit = Self.commit(words[1]) else {
+            self.deletedBranch = branch
             throw Refusal("it would delete the branch \(branch), which no rule can allow")
         }
         guard self.updates.count < Self.updatesMax else {
             throw Refusal("a push may update at most \(Self.updatesMax) branches")
         }
-        self.updates.append(Update(branch: branch, commit: String(decoding: words[1], as: UTF8.self)))
+        self.updates.append(Update(branch: branch, commit: commit, previous: Self.commit(words[0])))
+    }
+
+    /// Nil for the id of zeros, which stands for no commit.
+    private static func commit(_ id: ArraySlice<UInt8>) -> String? {
+        id.allSatisfy { $0 == UInt8(ascii: "0") } ? nil : String(decoding: id, as: UTF8.self)
     }
 
     /// SHA-1 or SHA-256.
-    private static func isID(_ word: ArraySlice<UInt8>) -> Bool {
+    static func isID(_ word: ArraySlice<UInt8>) -> Bool {
         [40, 64].contains(word.count) && word.allSatisfy(Self.isHexDigit)
     }
 

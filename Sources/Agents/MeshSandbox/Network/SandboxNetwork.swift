@@ -31,6 +31,8 @@ package struct SandboxNetwork: Sendable {
     /// Whether it has the rule `{ticket: true}`.
     package private(set) var takesTicket = false
     private var ticket: TicketRepository?
+    /// Nil without a ticket.
+    private(set) var branchGuard: BranchGuard?
 
     /// Nil without rules.
     init?(in fields: FieldReader) throws {
@@ -55,8 +57,10 @@ package struct SandboxNetwork: Sendable {
         for index in network.rules.indices { network.rules[index].push.bind(to: session) }
         guard self.takesTicket, let ticket else { return network }
         network.ticket = ticket
+        let rule = try NetworkRule(ticket)
         // It comes first, so that its token is sent if another rule has the same URL.
-        network.rules.insert(try NetworkRule(ticket), at: 0)
+        network.rules.insert(rule, at: 0)
+        network.branchGuard = BranchGuard(of: ticket, by: rule)
         return network
     }
 

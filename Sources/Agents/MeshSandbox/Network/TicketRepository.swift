@@ -8,11 +8,14 @@ package struct TicketRepository: Sendable {
     package var token: APIKey.Source
     /// Whether the host may have an address that is not public.
     package var allowsPrivate: Bool
+    package var ownCommits: any OwnCommitStore
 
-    package init(url: String, branch: String, token: APIKey.Source, allowsPrivate: Bool) {
+    package init(url: String, branch: String, token: APIKey.Source, allowsPrivate: Bool, ownCommits: any OwnCommitStore)
+    {
         self.url = url
         self.branch = branch
         self.token = token
         self.allowsPrivate = allowsPrivate
+        self.ownCommits = ownCommits
     }
 }

@@ -40,10 +40,7 @@ struct AdmittedRequest: Sendable {
                 to: client.channel)
         }
         if request.kind == .fetch { try await self.checkFetch(from: client) }
-        if request.kind == .push {
-            try await self.readCommands(from: client)
-            self.rule = try network.rule(for: request, branches: self.updates.map(\.branch))
-        }
+        if request.kind == .push { try await self.checkPush(from: client, by: network) }
         if request.kind == .lfsDownload {
             try await self.readBatch(from: client)
             self.rule = try network.rule(for: self.request)
@@ -105,18 +102,47 @@ struct AdmittedRequest: Sendable {
         self.start.body = [ByteBuffer(bytes: bytes)]
     }
 
-    private mutating func readCommands(from client: ClientConnection) async throws {
+    private mutating func checkPush(from client: ClientConnection, by network: SandboxNetwork) async throws {
+        let branchGuard = network.branchGuard.flatMap { $0.covers(self.request) ? $0 : nil }
+        var commands = PushCommands()
+        do { try await self.read(&commands, from: client) } catch let refusal as Refusal {
+            guard let branch = branchGuard?.branch, commands.deletedBranch == branch else { throw refusal }
+            let advice = "; keep it, and merge your colleagues' commits with 'git pull --no-rebase origin \(branch)'"
+            throw await self.rejection(of: commands, for: Refusal(refusal.reason + advice), from: client)
+        }
+        self.updates = commands.updates
+        self.rule = try network.rule(for: self.request, branches: self.updates.map(\.branch))
+        for update in self.updates {
+            guard let branchGuard, update.branch == branchGuard.branch else { continue }
+            while !self.start.isLast, commands.pack.count < PackedCommits.bytesMax {
+                try commands.append(try await self.readMore(from: client))
+            }
+            do { try await branchGuard.admit(update, pack: commands.pack, on: client.channel.eventLoop) } catch {
+                throw await self.rejection(of: commands, for: error, from: client)
+            }
+        }
+        self.start.body = [ByteBuffer(bytes: commands.bytes)]
+    }
+
+    /// git reads a report only after it has sent the whole pack.
+    private mutating func rejection(of commands: PushCommands, for refusal: Refusal, from client: ClientConnection)
+        async
+        -> any Error
+    {
+        guard let rejected = RejectedPush(commands, for: refusal) else { return refusal }
+        while (try? await self.readMore(from: client)) != nil {}
+        return rejected
+    }
+
+    private mutating func read(_ commands: inout PushCommands, from client: ClientConnection) async throws {
         guard !self.request.isCompressed else {
             throw Refusal("the branches of a push with a Content-Encoding cannot be checked; push with git itself")
         }
-        var commands = PushCommands()
         for bytes in self.start.body { try commands.append(bytes.readableBytesView) }
         while !commands.isComplete || (commands.isProbe && !self.start.isLast) {
             try commands.append(try await self.readMore(from: client))
         }
         guard commands.isProbe || !commands.updates.isEmpty else { throw PushCommands.malformed }
-        self.start.body = [ByteBuffer(bytes: commands.bytes)]
-        self.updates = commands.updates
     }
 
     private mutating func readWhole(from client: ClientConnection, or refusal: Refusal) async throws -> [UInt8] {

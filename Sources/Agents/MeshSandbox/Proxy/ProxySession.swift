@@ -78,6 +78,11 @@ final class ProxySession: Sendable {
 
     /// `isRead` says that all of the request had arrived with its head.
     private func fail(_ head: HTTPRequestHead, isRead: Bool, with error: any Error) async {
+        if let rejected = error as? RejectedPush {
+            self.usage.report(rejected.refusal.explanation(of: self.client.describe(head)))
+            try? await rejected.response.send(to: self.client.channel)
+            return
+        }
         let interruption = error as? Exchange.Interruption
         // A program that has given up needs no explanation.
         guard (interruption?.cause ?? error) is Refusal || (self.client.channel.isActive && !Task.isCancelled) else {
@@ -97,7 +102,7 @@ final class ProxySession: Sendable {
         linger.cancel()
     }
 
-    private static func refusal(for error: any Error) -> Refusal {
+    static func refusal(for error: any Error) -> Refusal {
         switch error {
         case let refusal as Refusal: refusal
         case let interruption as Exchange.Interruption:
