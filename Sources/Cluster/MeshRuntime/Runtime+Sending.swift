@@ -1,6 +1,6 @@
 internal import Glibc
 public import MeshAPI
-public import MeshCore
+internal import MeshCore
 internal import MeshMailboxes
 internal import MeshMembership
 internal import MeshPlacement
@@ -110,9 +110,6 @@ extension Runtime {
         let milliseconds = UInt64(clamping: max(1, duration.nanoseconds / 1_000_000))
         return self.configuration.wallClock().addingReportingOverflow(milliseconds).partialValue
     }
-
-    /// A member's name, or the beginning of its id.
-    public func name(of node: NodeID) -> String { self.directory.name(of: node) ?? node.short }
 
     private func error(for answer: Answer, to path: ActorPath) -> any Error {
         switch answer {

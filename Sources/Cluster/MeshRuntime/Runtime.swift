@@ -26,6 +26,8 @@ public final class Runtime: Sendable {
     let metrics = RuntimeMetrics()
     let isRecovering = Atomic(false)
     let readinessChecks = Atomic(0)
+    /// The names that `learn(names:)` was given.
+    let learnedNames = Mutex<[NodeID: String]>([:])
     /// The queue of digest requests from other members. A request that finds it full gets no answer.
     let digestQuestions = AsyncStream.makeStream(of: DigestQuestion.self, bufferingPolicy: .bufferingOldest(8))
     private let link: Link

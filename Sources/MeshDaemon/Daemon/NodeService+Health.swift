@@ -15,6 +15,17 @@ extension NodeService {
             start: self.facts.started, mayHoldReplicas: self.mayHoldReplicas)
     }
 
+    /// The status of a partition has only ids, and gossip forgets a server that is away when all nodes restart.
+    func learnNamesOfServers() async {
+        guard self.runtime.expectedServers == nil else { return }
+        let members = await self.members()
+        let told = await self.troubles.warnings(among: members).servers ?? []
+        var names: [NodeID: String] = [:]
+        for member in self.state.unmet(besides: members.map(\.description.id)) { names[member.id] = member.name }
+        for server in told { names[server.id] = server.name }
+        self.runtime.learn(names: names)
+    }
+
     /// The last resort, since one of them may have left for good while this node was down.
     private func rememberedServers(besides members: [Member]) -> [ExpectedServer] {
         guard self.runtime.isWithoutQuorum || self.lacksServers(among: members) else { return [] }

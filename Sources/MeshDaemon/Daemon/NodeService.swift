@@ -120,7 +120,12 @@ struct NodeService: NodeControl {
     }
 
     /// By id, by name if only one has it, or by a prefix of the id of at least four digits that only one has.
-    func member(_ text: String) async throws -> Member { try self.member(text, among: await self.network.members()) }
+    func member(_ text: String) async throws -> Member {
+        let met = await self.network.members()
+        if let member = try? self.member(text, among: met) { return member }
+        let roster = self.roster(of: met, told: await self.troubles.warnings(among: met).servers)
+        return try self.member(text, among: roster.members)
+    }
 
     private func member(_ text: String, among members: [Member]) throws -> Member {
         if let member = members.first(where: { $0.description.id.description == text }) { return member }
@@ -224,8 +229,16 @@ struct NodeService: NodeControl {
         try await self.runtime.found(isForced: isForced, unmet: unmet.map(\.name))
     }
 
-    func partitions() async -> PartitionsView { await self.runtime.partitionsView() }
-    func verifyPartitions() async -> VerificationView { await self.runtime.verifyPartitions() }
+    func partitions() async -> PartitionsView {
+        await self.learnNamesOfServers()
+        return await self.runtime.partitionsView()
+    }
+
+    func verifyPartitions() async -> VerificationView {
+        await self.learnNamesOfServers()
+        return await self.runtime.verifyPartitions()
+    }
+
     func explain(_ path: ActorPath) async -> ExplainView { await self.runtime.explain(path) }
 
     func deadLetters(_ page: DeadLetterPage) async throws -> DeadLettersView {

@@ -35,6 +35,12 @@ class Health(MeshCase):
         self.assertRegex(beta.command("doctor").stdout, r"gamma at .*is dead")
         self.assertIn("is dead", self.succeed(beta.command("status", "--why", "gamma")).stdout)
         self.assertIn('meshnode_member_missing{member="gamma"} 1', metrics(alpha))
+        for node in alpha, desk:
+            self.assertIn("gamma (silent)", self.succeed(node.command("partitions", "--lacking")).stdout)
+            self.refuse(node.command("partitions", "--verify"), 1, "gamma: their replicas are missing")
+            self.assertIn("gamma is dead, so its log", node.command("logs", "gamma").stderr)
+        self.assertIn("gamma", alpha.request("GET", "/v1/explain/meshnode/counter/a").json["wanted"])
+        self.assertIn("gamma", self.succeed(alpha.command("drain", "--status", "gamma")).stdout)
 
         gamma.start("--bind", address)
         for node in alpha, desk:

@@ -1,5 +1,7 @@
 public import MeshCore
+internal import MeshMembership
 internal import MeshPlacement
+internal import Synchronization
 
 /// A member that may hold replicas, and that has neither left for good nor been evicted.
 public struct ExpectedServer: Sendable {
@@ -21,6 +23,16 @@ public struct ExpectedServer: Sendable {
 extension Runtime {
     /// Whether this node has replicas, or has heard since its start that the mesh has partitions.
     public var isBootstrapped: Bool { self.partitions.meta.isFounded }
+
+    /// A member's name, also if gossip has forgotten the member, or else the beginning of its id.
+    public func name(of node: NodeID) -> String {
+        if let name = self.directory.name(of: node) { return name }
+        if let member = self.partitions.meta.metaState?.members.first(where: { $0.id == node }) { return member.name }
+        return self.learnedNames.withLock { $0[node] } ?? node.short
+    }
+
+    /// Gives a node without a replica of the meta group the names of the members that are away.
+    public func learn(names: [NodeID: String]) { self.learnedNames.withLock { $0 = names } }
 
     /// Nil on a node without a replica of the meta group.
     public var expectedServers: [ExpectedServer]? {
