@@ -80,6 +80,25 @@ import Testing
         }
     }
 
+    @Test func aCallOfAModelThatWasAskedAgainIsUnsettledOnlyBesideAOnceCall() {
+        func call(_ answer: String, _ input: String) -> StepStart {
+            var start = StepStart(key: answer + "/0", kind: .tool, name: "pay", digest: input)
+            start.call = CallLink(CallID(step: answer, index: 0))
+            start.facts = StepFacts()
+            start.facts?.scope = start.key
+            return start
+        }
+        let cases: [(traits: Set<EarlierStep.Trait>, input: String, verdict: StepTable.Verdict)] = [
+            ([.effect], "a", .again(0)), ([.effect], "b", .new), ([.effect, .once, .keepsEnd], "a", .recorded(0)),
+            ([.effect, .once, .keepsEnd], "b", .unsettled([0])),
+        ]
+        for (traits, input, verdict) in cases {
+            var table = StepTable()
+            table.add(EarlierStep(start: call("model#0", "a"), outcome: .completed, traits: traits))
+            #expect(table.verdict(for: StepTable.Request(start: call("model#1", input))) == verdict)
+        }
+    }
+
     @Test func matchingByInputSettlesOnlyVisibleInputs() {
         for (input, verdict) in [("a", StepTable.Verdict.new), (String?.none, .unsettled([0]))] {
             var table = StepTable()
