@@ -27,10 +27,12 @@ extension A2AAgent {
         let name = JSONValue.string(agent.name)
         let description = JSONValue.string(agent.description.isEmpty ? "The agent \(agent.name)." : agent.description)
         let tags = JSONValue.array((agent.tags.isEmpty ? [agent.kind.lowercased()] : agent.tags).map(JSONValue.string))
-        let skill: JSONValue = ["id": name, "name": name, "description": description, "tags": tags]
+        let whole: [String: JSONValue] = ["id": name, "name": name, "description": description, "tags": tags]
+        let skills = agent.cardSkills.isEmpty ? [whole] : agent.cardSkills.map { $0.fields(defaults: whole) }
         var card: [String: JSONValue] = [
             "name": name, "description": description, "version": .string(agent.version ?? "0.0.0"),
-            "skills": [skill], "defaultInputModes": .array(inputs.map(JSONValue.string)),
+            "skills": .array(skills.map { .object($0) }),
+            "defaultInputModes": .array(inputs.map(JSONValue.string)),
             "defaultOutputModes": .array(modes(agent.outputSchema).map(JSONValue.string)),
         ]
         var capabilities: [String: JSONValue] = ["streaming": true, "pushNotifications": true]
@@ -56,5 +58,17 @@ extension A2AAgent {
         }
         (card["capabilities"], card["securitySchemes"]) = (.object(capabilities), ["bearer": .object(scheme)])
         return .object(card)
+    }
+}
+
+extension CardSkill {
+    /// A2A requires a description and tags, so a skill without them gets those of its agent.
+    fileprivate func fields(defaults: [String: JSONValue]) -> [String: JSONValue] {
+        var fields = defaults
+        (fields["id"], fields["name"]) = (.string(self.id), .string(self.name))
+        if let description = self.description, !description.isEmpty { fields["description"] = .string(description) }
+        if !self.tags.isEmpty { fields["tags"] = .array(self.tags.map(JSONValue.string)) }
+        if !self.examples.isEmpty { fields["examples"] = .array(self.examples.map(JSONValue.string)) }
+        return fields
     }
 }

@@ -35,6 +35,11 @@ import Testing
         #expect(classifies("content_filter") && !classifies("topic_filter"))
     }
 
+    @Test func onlyAListOfSkillsWaitsForEveryMember() {
+        #expect(NewerFields.hasCardSkills(["spec": ["skills": ["refunds"]]]))
+        #expect(!NewerFields.hasCardSkills(["spec": ["skills": "stored-1"]]))
+    }
+
     /// `field` is on line 6.
     static func read(_ field: String, name: String = "a") throws -> (
         spec: AgentSpec, compiled: [UInt8], placement: ActorPlacement

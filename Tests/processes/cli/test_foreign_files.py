@@ -4,6 +4,7 @@ import json
 import re
 import tempfile
 from pathlib import Path
+from subprocess import CompletedProcess
 
 from agent_support import AgentCase
 from scripted import echo
@@ -122,6 +123,32 @@ class AstromeshFiles(AgentCase):
         self.refuse(self.node.command("apply", "-f", config / "runtime.yaml"), 1, "meshnode start")
         (config / "typo.yaml").write_text(json.dumps(document("Agnet", "other", "astromesh/v1")))
         self.refuse(self.node.command("apply", "-f", config), 1, "did you mean 'Agent'")
+
+    def apply_skills(self, skills: object, version: str = "astromesh/v1") -> CompletedProcess[str]:
+        spec = {"model": self.spec(self.model(echo))["model"], "identity": {"description": "Helps."}, "skills": skills}
+        file = Path(self.enterContext(tempfile.TemporaryDirectory())) / "listed.agent.yaml"
+        file.write_text(json.dumps(document("Agent", "listed", version, **spec)))
+        return self.node.command("apply", "-f", file)
+
+    def test_a_list_of_skills_appears_on_the_card(self) -> None:
+        status = {"id": "status", "name": "Status", "description": "Finds it.", "tags": ["orders"], "examples": ["7?"]}
+        whole = {"id": "listed", "name": "listed", "description": "Helps.", "tags": ["agent"]}
+        refunds = whole | {"id": "refunds", "name": "refunds"}
+        for skills, shown, warning in [
+            ([status, {"id": "refunds"}], [status, refunds], None),
+            ([{"name": "refunds", "price": 3}], [refunds], "spec.skills[0].price is not supported"),
+            (["refunds"], [refunds], None),
+            ([], [whole], None),
+            ([{"tags": ["orders"]}], [whole], "spec.skills[0] needs an id or a name"),
+            ({"status": status}, [whole], "spec.skills must be a list"),
+        ]:
+            with self.subTest(skills):
+                said = self.succeed(self.apply_skills(skills)).stderr
+                self.assertIn(warning, said) if warning else self.assertEqual(said, "")
+                self.assertEqual(self.get("/a2a/listed/.well-known/agent-card.json")["skills"], shown)
+                self.assertEqual(self.ask("listed", "hello")["output"], "re: hello")
+        self.succeed(self.apply_skills([status], "meshnode/v1"))
+        self.refuse(self.apply_skills([{"tags": []}], "meshnode/v1"), 1, "spec.skills[0] needs an id or a name")
 
     def test_no_error_about_any_field_shows_a_type_of_swift(self):
         spec = self.spec(self.model(echo))

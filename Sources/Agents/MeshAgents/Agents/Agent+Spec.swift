@@ -88,6 +88,7 @@ extension AgentSpec {
         contract.inputSchema = self.inputSchema?.json ?? [:]
         contract.outputSchema = self.outputSchema?.json ?? ["type": "string"]
         contract.tools = self.tools.map(\.name)
+        contract.cardSkills = self.cardSkills
         contract.mcp = self.mcp
         contract.recordsSteps = self.recordsSteps
         return contract

@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshDocuments
 internal import MeshEngine
 internal import MeshKnowledge
@@ -52,7 +53,12 @@ extension AgentSpec: Decodable {
         self.timeout = try orchestration?.duration("timeout_seconds", in: .milliseconds(1) ... .seconds(30 * 86400))
 
         self.tools = try Self.tools(in: spec, of: decoder)
-        self.skills = try spec.optional("skills")
+        let skills = try spec.optional("skills", as: JSONValue.self)
+        if skills?.array != nil || skills?.object != nil {
+            self.cardSkills = try spec.newer("skills") { try spec.optional("skills", as: [CardSkill].self) } ?? []
+        } else {
+            self.skills = try spec.optional("skills")
+        }
         if self.skills != nil, self.tools.contains(where: { $0.name == ToolCall.skillTool }) {
             throw spec.error(
                 "skills", "give the tool '\(ToolCall.skillTool)', which the agent has too", hint: "rename that tool")

@@ -32,6 +32,7 @@ public struct AgentSpec: Sendable {
     public var tools: [ToolSpec]
     /// The version of a `SkillSet`, or before `meshnode apply` has stored it, its directory.
     var skills: String?
+    var cardSkills: [CardSkill] = []
     var permissions: ToolPermissions
     var memory: MemorySpec
     var channels: [Channel]

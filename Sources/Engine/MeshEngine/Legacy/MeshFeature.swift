@@ -80,6 +80,7 @@ package enum MeshFeature: String {
     // Need protocol 13.
     case derivedKeys, continuedUndo
     case actorSteps = "runs that call actors"
+    case cardSkills = "agents with a list in spec.skills"
 
     /// The `MeshVersion` from which every member understands the feature.
     fileprivate var version: UInt16 {
@@ -102,7 +103,7 @@ package enum MeshFeature: String {
         case .stepTables, .overlays, .packageSources, .forgeChannels, .webhookTemplates, .ignoredFiles, .reranking,
             .expectedFiles, .contentClassifiers, .sessionRules, .changedGuidance, .otherOwners, .markedVariables:
             MeshVersion.sixthRunFormat
-        case .derivedKeys, .continuedUndo, .actorSteps: MeshVersion.reliableActors
+        case .derivedKeys, .continuedUndo, .actorSteps, .cardSkills: MeshVersion.reliableActors
         }
     }
 }

@@ -60,6 +60,11 @@ enum NewerFields {
         (document["spec"]?["tools"]?.array ?? []).contains { $0["type"] == "actor" }
     }
 
+    static func hasCardSkills(_ document: JSONValue) -> Bool {
+        let skills = document["spec"]?["skills"]
+        return skills?.array != nil || skills?.object != nil
+    }
+
     static func hasScratch(_ document: JSONValue) -> Bool {
         self.first(of: ["tools.*.config.scratch", "tools.*.sandbox.scratch"], in: document) != nil
     }
@@ -160,6 +165,9 @@ extension MeshClient {
         }
         if !self.supports(.actorSteps), definitions.contains(where: { NewerFields.hasActorTool($0.json ?? .null) }) {
             try await self.awaitSupport(of: .actorSteps)
+        }
+        if !self.supports(.cardSkills), definitions.contains(where: { NewerFields.hasCardSkills($0.json ?? .null) }) {
+            try await self.awaitSupport(of: .cardSkills)
         }
         if !self.supports(.forgeChannels), definitions.contains(where: \.hasForgeChannel) {
             try await self.awaitSupport(of: .forgeChannels)
