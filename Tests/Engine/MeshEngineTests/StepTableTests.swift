@@ -85,7 +85,7 @@ import Testing
             var start = StepStart(key: answer + "/0", kind: .tool, name: "pay", digest: input)
             start.call = CallLink(CallID(step: answer, index: 0))
             start.facts = StepFacts()
-            start.facts?.scope = start.key
+            start.facts?.scope = answer + "/0"
             return start
         }
         let cases: [(traits: Set<EarlierStep.Trait>, input: String, verdict: StepTable.Verdict)] = [
