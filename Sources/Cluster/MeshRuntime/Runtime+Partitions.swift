@@ -70,13 +70,15 @@ extension Runtime {
     }
 
     private func view(of status: PartitionStatus, wanted: Int, alive: Set<NodeID>) -> PartitionView {
-        let isAway = { (replica: PartitionStatus.Replica) in
-            status.leader == nil ? !alive.contains(replica.node) : replica.isSilent
+        let isAway = { (replica: PartitionStatus.Replica) -> Bool in
+            guard status.leader != nil else { return !alive.contains(replica.node) }
+            // A new leader counts every follower as heard at first, also one that has never answered.
+            return replica.isSilent || replica.lag > 0 && !alive.contains(replica.node)
         }
         let voters = status.replicas.filter(\.isVoter)
         let state =
             if status.leader != nil {
-                status.voters < wanted ? "under_replicated" : "ok"
+                voters.count(where: { !isAway($0) }) < wanted ? "under_replicated" : "ok"
             } else {
                 !voters.isEmpty && voters.count(where: isAway) * 2 >= voters.count ? "no_quorum" : "no_leader"
             }
