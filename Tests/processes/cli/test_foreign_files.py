@@ -150,6 +150,14 @@ class AstromeshFiles(AgentCase):
         self.succeed(self.apply_skills([status], "meshnode/v1"))
         self.refuse(self.apply_skills([{"tags": []}], "meshnode/v1"), 1, "spec.skills[0] needs an id or a name")
 
+    def test_an_mcp_tool_without_a_server_is_left_out(self) -> None:
+        tools = [{"name": kind, "type": kind} for kind in ("mcp_stdio", "mcp_sse", "mcp_http")]
+        agent = document("Agent", "bare", "astromesh/v1", model=self.spec(self.model(echo))["model"], tools=tools)
+        [applied] = self.request("POST", "/v1/definitions", agent)["definitions"]
+        for index, field in enumerate(["command", "url", "url"]):
+            self.assertIn(f"tools[{index}].{field} is missing, so", " ".join(applied["warnings"]))
+        self.assertEqual(self.ask("bare", "hello")["output"], "re: hello")
+
     def test_no_error_about_any_field_shows_a_type_of_swift(self):
         spec = self.spec(self.model(echo))
         spec["model"]["primary"] |= {"capabilities": ["tools"], "parameters": {"max_tokens": 5, "temperature": 1}}

@@ -26,6 +26,11 @@ public struct MCPServer: Sendable {
     private let selected: [String]?
 
     init(_ fields: FieldReader, type: String) throws {
+        // Astromesh's schema requires only a tool's name and type.
+        let place = type == "mcp_stdio" ? "command" : "url"
+        if fields.isLenient, try !fields.has(place) {
+            throw fields.unsupported(place, "is missing", hint: "say where the server is")
+        }
         if type == "mcp_stdio" {
             let program = try ToolProgram(fields)
             self.transport = .stdio(program)
