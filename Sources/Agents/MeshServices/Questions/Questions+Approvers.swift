@@ -7,9 +7,12 @@ package import MeshRuns
 extension Questions {
     /// The run, or only its questions if the caller may do no more than answer them. `text` may be a prefix of the id.
     ///
-    /// - Parameter page: makes the page of steps that the view has, or nil for all of them.
+    /// - Parameters:
+    ///   - rereadsLeft: how often it follows a run that has continued while it was being read.
+    ///   - makePage: makes the page of steps that the view has, or nil for all of them.
     package func view(
-        ofRun text: String, follows: Bool = false, page: (RunRecord) throws -> JournalPage? = { _ in nil }
+        ofRun text: String, follows: Bool = false, rereadsLeft: Int = 16,
+        page makePage: (RunRecord) throws -> JournalPage? = { _ in nil }
     )
         async throws -> RunView
     {
@@ -18,8 +21,11 @@ extension Questions {
         }
         guard self.caller.role != .approver,
             case (var run, let page)? = try await self.service.reader.outline(
-                of: resolve(self.service.search.runID(for: text)), detail: .shown, page: page)
+                of: resolve(self.service.search.runID(for: text)), detail: .shown, page: makePage)
         else { return Self.questionsOnly(of: try await self.outsidersRun(text, resolve), for: [self]) }
+        if follows, run.record.continuation != nil, rereadsLeft > 0 {
+            return try await self.view(ofRun: text, follows: true, rereadsLeft: rereadsLeft - 1, page: makePage)
+        }
         await ProviderWaits.addOutage(to: &run.record, through: self.service.actors)
         var view = page.map { run.view(ofStepsIn: $0.range) } ?? run.view
         view.page = page.map(RunView.Page.init)
