@@ -78,7 +78,7 @@ package enum MeshFeature: String {
     case otherOwners = "runs for another owner"
     case markedVariables = "lists of secret and plain variables"
     // Need protocol 13.
-    case derivedKeys, continuedUndo
+    case derivedKeys, continuedUndo, rankedSteps
     case actorSteps = "runs that call actors"
     case cardSkills = "agents with a list in spec.skills"
 
@@ -103,7 +103,7 @@ package enum MeshFeature: String {
         case .stepTables, .overlays, .packageSources, .forgeChannels, .webhookTemplates, .ignoredFiles, .reranking,
             .expectedFiles, .contentClassifiers, .sessionRules, .changedGuidance, .otherOwners, .markedVariables:
             MeshVersion.sixthRunFormat
-        case .derivedKeys, .continuedUndo, .actorSteps, .cardSkills: MeshVersion.reliableActors
+        case .derivedKeys, .continuedUndo, .rankedSteps, .actorSteps, .cardSkills: MeshVersion.reliableActors
         }
     }
 }

@@ -137,6 +137,9 @@ extension Attempt {
             start.facts?.scope = scope
             let (place, parting) = retry.place(start, prompt: prompt, in: state.history, &state.replay)
             if let parting { self.part(parting, &retry, &state) }
+            let recordedRank = place == .recorded ? state.history.steps[start.key]?.start.facts?.rank : nil
+            let rank = retry.order.note(start.key, recordedRank: recordedRank)
+            start.facts?.rank = rank
             if place == .recorded, let known = state.history.steps[start.key] {
                 retry.path.reach(start.key, withInner: known.end != nil && known.start.kind != .model)
                 if !start.kind.isDecision { retry.slots[start.key] = known.start.effect }

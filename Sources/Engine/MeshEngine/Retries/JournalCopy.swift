@@ -35,6 +35,7 @@ package struct JournalCopy {
         for var row in table {
             // Only a step that may get its end needs the values. A record refers to those of other steps.
             row.end?.record = nil
+            row.start.facts?.rank = nil
             if row.outcome != .completed, !row.has(.keepsEnd), !row.has(.mayStand) { row.end = nil }
             if let end = row.end { row.end = try await self.copy(end) }
             rows.append(.earlier(row))
@@ -86,6 +87,7 @@ package struct JournalCopy {
         (start.ranOn, start.copy) = (step.node, start.copy ?? .exact)
         // The history has guessed the calls that an older journal does not name.
         if !self.actors.mesh.supports(.callRecords) { start.call = nil }
+        if !self.actors.mesh.supports(.rankedSteps) { start.facts?.rank = nil }
         if !self.takesOver { start.work?.hasUndo = false }
         guard step.end != nil else { return ([.began(start)], []) }
         // The child and the cost belong to the earlier run.

@@ -84,10 +84,11 @@ struct RetryPlan {
 
     private mutating func divide(_ all: [RunHistory.Step], from named: RunHistory.Step?) {
         let calls = RetriedCalls(self.run)
-        var steps = TriedStep.all(of: all.map { self.stamped($0, calls) })
+        let order = StepOrder(of: all, in: self.run)
+        var steps = TriedStep.all(of: all.map { self.stamped($0, calls, order) })
         if let named {
             let isForgotten = { [self] (step: RunHistory.Step) in
-                Self.isForked(step, from: named) && !self.isSteering(step)
+                Self.isForked(step, from: named, order) && !self.isSteering(step)
             }
             // A fork may begin at a later try, whose earlier tries it replays.
             let stamped = steps.flatMap(\.steps).sorted { $0.index < $1.index }
@@ -252,8 +253,9 @@ struct RetryPlan {
         }
         var row = row
         if isPinned { row.set(.inPlace, false) }
-        // The child of a fork's step still belongs to the run that was forked.
-        let startsAnew = self.isFork && row.start.childCall != nil
+        // The child of a fork's step still belongs to the run that was forked. An undone one is copied, since its
+        // effects without an undo have stayed.
+        let startsAnew = self.isFork && row.start.childCall != nil && row.outcome != .undone
         if !startsAnew, !isPinned || row.has(.once) && !hasWritten { self.table.append(row) }
         return isPinned
     }
@@ -277,12 +279,16 @@ struct RetryPlan {
     }
 
     /// With the facts that only the whole journal shows, and without those that held only for this run.
-    private func stamped(_ step: RunHistory.Step, _ calls: RetriedCalls) -> RunHistory.Step {
+    private func stamped(_ step: RunHistory.Step, _ calls: RetriedCalls, _ order: StepOrder) -> RunHistory.Step {
         var step = step
         var facts = step.start.facts ?? StepFacts()
-        facts.scope = step.start.scope {
-            self.run.steps[$0].flatMap { $0.start.kind.isDecision ? nil : $0.start.effect }
+        // The step around a copy is missing from the journal if the run has not reached it.
+        if !step.isCopied || facts.scope == nil {
+            facts.scope = step.start.scope {
+                self.run.steps[$0].flatMap { $0.start.kind.isDecision ? nil : $0.start.effect }
+            }
         }
+        facts.rank = order.rank(of: step)
         (facts.claims, facts.isSettled) = (nil, nil)
         if calls.isApproved(step) || self.run.steps[step.start.key + StepKey.approvalSuffix]?.isConsent == true,
             step.start.childCall == nil
@@ -333,11 +339,9 @@ struct RetryPlan {
     }
 
     /// Whether it is the named step, lies inside or around that, or has begun later.
-    private static func isForked(_ step: RunHistory.Step, from named: RunHistory.Step) -> Bool {
+    private static func isForked(_ step: RunHistory.Step, from named: RunHistory.Step, _ order: StepOrder) -> Bool {
         let (key, first) = (step.start.key, named.start.key)
-        if key.hasPrefix(first + "/") || first.hasPrefix(key + "/") { return true }
-        guard let turn = step.start.turn, let namedTurn = named.start.turn else { return step.index >= named.index }
-        return turn >= namedTurn
+        return key.hasPrefix(first + "/") || first.hasPrefix(key + "/") || order.hasBegun(step, since: named)
     }
 
     /// Only the end of the run has canceled such a step, so a replay would wait for it forever.

@@ -13,6 +13,7 @@ struct RetryState: Sendable {
 
     var table: StepTable
     var path: RetryPath
+    var order: StepOrder.Progress
     /// The slots of the steps that this attempt has met, by their keys.
     var slots: [String: String] = [:]
     /// The keys of the copies that have lost their positions, of which the worker has not been told.
@@ -32,6 +33,7 @@ struct RetryState: Sendable {
     init(_ run: RunHistory) {
         self.table = StepTable(of: run)
         self.path = RetryPath(run)
+        self.order = StepOrder.Progress(in: run)
         for (key, step) in run.steps where !step.isCopied && step.start.copy != nil && step.end?.error != nil {
             let index = step.start.facts?.claims.flatMap(self.table.row(withSlot:))
             self.standing[key] = index.map { [table = self.table] in table.rows[$0] }

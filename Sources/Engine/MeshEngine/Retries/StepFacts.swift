@@ -28,6 +28,8 @@ package struct StepFacts: Codable, Sendable {
     var hadEffect: Bool?
     /// What its earlier child has left for a new start.
     var outline: ChildOutline?
+    /// See `StepOrder`. It needs `MeshFeature.rankedSteps`.
+    var rank: Int?
 
     // MARK: On a copy
 
@@ -41,7 +43,7 @@ package struct StepFacts: Codable, Sendable {
     var isBorrowed: Bool?
 
     private enum CodingKeys: String, CodingKey {
-        case saw, sharesBranch, isHidden, item, claims, isGuess, isSettled, isDrawn, hadEffect, outline
+        case saw, sharesBranch, isHidden, item, claims, isGuess, isSettled, isDrawn, hadEffect, outline, rank
         case scope, isProvisional, isApproved, isBorrowed
     }
 }

@@ -65,8 +65,8 @@ struct StepTable: Sendable {
     private var slots: Set<String> = []
     /// The rows that a step with a hidden input has claimed by its name alone.
     private var guesses: [Name: Int] = [:]
-    /// The names of the completed effects that the function has not reached, by their branches.
-    private var missedEffects: [Substring: Set<Name>] = [:]
+    /// The completed effects that the function has not reached, by their branches and names.
+    private var missedEffects: [Substring: [Name: Set<Int>]] = [:]
     /// A step has got a slot that is not its key.
     private var hasMoved = false
 
@@ -85,8 +85,8 @@ struct StepTable: Sendable {
         case .completed: return request.isOnce ? .recorded(index) : .again(index)
         case .unknown: return request.isOnce || row.has(.once) ? .outcomeUnknown(index) : .again(index)
         case .failed:
-            let missed = self.missedEffects[StepKey.branch(of: row.start.key)] ?? []
-            let stands = row.has(.mayStand) && missed.contains { $0 != Self.name(of: row.start) }
+            let missed = self.missedEffects[StepKey.branch(of: row.start.key)] ?? [:]
+            let stands = row.has(.mayStand) && missed.keys.contains { $0 != Self.name(of: row.start) }
             return stands ? .recorded(index) : .again(index)
         }
     }
@@ -194,7 +194,8 @@ struct StepTable: Sendable {
         for name in Self.names(of: row.start) { self.unclaimed[name, default: []].append(index) }
         for group in Self.groups(of: row) { self.effects[group, default: []].insert(index) }
         if row.has(.missed), row.has(.effect), row.outcome == .completed {
-            self.missedEffects[StepKey.branch(of: row.start.key), default: []].insert(Self.name(of: row.start))
+            let (branch, name) = (StepKey.branch(of: row.start.key), Self.name(of: row.start))
+            self.missedEffects[branch, default: [:]][name, default: []].insert(index)
         }
     }
 
@@ -204,6 +205,7 @@ struct StepTable: Sendable {
         let row = self.rows[index]
         self.hasMoved = self.hasMoved || start.slot != nil || start.effect != row.slot
         self.withdrawEffect(index)
+        self.noteReached(index)
         for name in Self.names(of: row.start) {
             while let first = self.unclaimed[name]?.first, self.claimed.contains(first) {
                 self.unclaimed[name]?.removeFirst()
@@ -230,6 +232,13 @@ struct StepTable: Sendable {
             self.rows[index].set(.answered)
             self.answerSteps(inside: self.rows[index])
         }
+    }
+
+    /// An effect that the function reaches before a failed step was not that step's fallback.
+    private mutating func noteReached(_ index: Int) {
+        let (branch, name) = (StepKey.branch(of: self.rows[index].start.key), Self.name(of: self.rows[index].start))
+        self.missedEffects[branch]?[name]?.remove(index)
+        if self.missedEffects[branch]?[name]?.isEmpty == true { self.missedEffects[branch]?[name] = nil }
     }
 
     private mutating func withdrawEffect(_ index: Int) {
