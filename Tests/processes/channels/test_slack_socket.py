@@ -109,6 +109,26 @@ class SocketMode(SlackCase):
         self.assertCountEqual(self.slack.texts("D0ANN", 10), texts)
         self.assertEqual([text for role, text in self.conversation(self.name, "slack_D0ANN") if role == "user"], texts)
 
+    def test_a_slow_conversation_delays_no_other(self) -> None:
+        self.flow([])
+        self.slack.link()
+        gate, call = self.gate(), self.slack.call
+
+        def slow_for_ann(method: str, arguments: Any, token: str) -> Any:
+            if method == "users.info" and arguments["user"] == ANN:
+                gate.wait()
+            return call(method, arguments, token)
+
+        self.slack.call = slow_for_ann
+        # Each of them waits for its sender's name until that request times out.
+        slow = [self.send(f"message {number}") for number in range(25)]
+        events = [self.slack.events_of(self.slack.write(BOB, "hello", f"D0BOB{number}"))[0] for number in range(24)]
+        for delivery in [self.slack.send("events_api", event) for event in events]:
+            delivery.wait()
+        self.assertFalse(slow[-1].acknowledged.is_set())
+        gate.set()
+        slow[-1].wait()
+
     def test_an_event_that_is_not_taken_is_not_acknowledged(self) -> None:
         spec = {"flow": [], "channels": self.channels(), "input_schema": {"type": "string", "maxLength": 5}}
         self.apply_as(None, "Flow", self.name, spec)

@@ -22,8 +22,6 @@ struct SlackSocket: Sendable {
     /// A connection that ends sooner counts as a failure, so that no loop opens connections without a pause.
     private static let lifetimeMin = Duration.seconds(10)
     private static let pauseMax = Duration.seconds(30)
-    /// So many conversations proceed at once. The messages of one keep their order.
-    private static let laneCount = 8
     private static let disabled = ChannelTrouble(
         text: "Socket Mode is turned off for its app", fix: "turn it on in the app's settings, or remove app_token")
 
@@ -79,23 +77,24 @@ struct SlackSocket: Sendable {
     }
 
     /// Reads the connection until it has closed, also after `end` was called.
+    ///
+    /// Slack does not send a click again, so what has arrived by then is still taken.
     private func serve(_ socket: OutboundSocket, end: @Sendable (Ending) -> Void) async {
-        let lanes = (0..<Self.laneCount).map { _ in MessageQueue() }
+        let queues = ConversationQueues()
         await withDiscardingTaskGroup { group in
-            for lane in lanes {
-                group.addTask {
-                    while let bytes = try? await lane.receive(countMax: 1).first {
-                        await self.take(bytes, from: socket)
-                    }
-                }
-            }
             do {
                 var isEnding = false
                 while true {
                     let bytes = try await socket.receive()
                     guard let message = try? JSON.decode(JSONValue.self, from: bytes) else { continue }
                     if message["envelope_id"] != nil {
-                        try await lanes[Self.lane(of: message)].send(bytes)
+                        let conversation = Self.conversation(of: message)
+                        guard try await queues.add(bytes, to: conversation) else { continue }
+                        group.addTask {
+                            while !Task.isCancelled, let next = queues.next(of: conversation) {
+                                await self.take(next, from: socket)
+                            }
+                        }
                     } else if message["type"] == "disconnect", !isEnding {
                         isEnding = true
                         socket.close(after: Self.overlap)
@@ -107,8 +106,6 @@ struct SlackSocket: Sendable {
             }
             socket.close()
             end(.broken)
-            // Slack does not send a click again, so what has arrived is still taken.
-            for lane in lanes { lane.finish() }
         }
     }
 
@@ -125,10 +122,10 @@ struct SlackSocket: Sendable {
         }
     }
 
-    private static func lane(of envelope: JSONValue) -> Int {
+    private static func conversation(of envelope: JSONValue) -> String {
         let message = SlackEvent(body: envelope["payload"] ?? .null).message
         let conversation = message.map { $0.isDirect ? $0.thread.directSession : $0.thread.session }
-        return Int((conversation ?? envelope.string(at: "envelope_id")).hashValue.magnitude % UInt(self.laneCount))
+        return conversation ?? envelope.string(at: "envelope_id")
     }
 
     private static func trouble(_ error: any Error) -> ChannelTrouble {
