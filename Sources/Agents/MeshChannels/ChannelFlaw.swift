@@ -4,6 +4,8 @@ internal import Glibc
 enum ChannelFlaw: String {
     case unsoughtMark = "unsought_mark"
     case droppedChange = "dropped_change"
+    case editedEnd = "edited_end"
+    case assumedPost = "assumed_post"
 
     #if DEBUG
         // The text is copied at once, and nothing sets this variable.

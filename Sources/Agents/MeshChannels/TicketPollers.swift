@@ -1,3 +1,4 @@
+package import MeshAPI
 package import MeshAgents
 package import MeshEngine
 
@@ -12,12 +13,14 @@ package final class TicketPollers: Sendable {
     package var troubles: [ChannelTrouble] { self.leases.troubles }
 
     /// Runs until the task is cancelled. With `publicURL`, comments link to the dashboard.
-    package func run(_ engine: Engine, tools: ToolEnvironment, publicURL: String?) async {
+    package func run(
+        _ engine: Engine, tools: ToolEnvironment, publicURL: String?,
+        listing list: @escaping @Sendable (ActorQuery) async throws -> ActorsView
+    ) async {
         await self.leases.run(in: engine.mesh) { source in
             let poller = RepositoryPoller(
-                ForgeClient(source, http: tools.http), service: engine.service(for: source.caller), publicURL: publicURL
-            )
-            await poller.run { troubles in
+                source, http: tools.http, service: engine.service(for: source.caller), publicURL: publicURL)
+            await poller.run(listing: list) { troubles in
                 let subject = "the \(source.forge.kind) channel of \(source.agent), for \(source.repository)"
                 self.leases.report(
                     troubles.map { ChannelTrouble(text: "\(subject): \($0.text)", fix: $0.fix) }, of: source)

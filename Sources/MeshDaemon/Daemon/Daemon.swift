@@ -260,7 +260,9 @@ package struct Daemon: Sendable {
             self.part("workers") { await workers.hub.run() },
             self.part("Slack") { await self.slack.run(agents, tools: tools) },
             self.part("tickets") {
-                await self.tickets.run(agents, tools: tools, publicURL: self.configuration.access.publicURL)
+                await self.tickets.run(agents, tools: tools, publicURL: self.configuration.access.publicURL) {
+                    try await self.runtime.actors($0)
+                }
             },
             self.part("free space") { await self.watchRoom(projects) },
             self.part("compaction") { await self.reclaimSpace() },

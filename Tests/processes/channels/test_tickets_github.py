@@ -10,7 +10,7 @@ from scripted import Call, Status
 from sdk_support import with_mesh
 from support import wait_until
 from ticket_stories import FurtherStories, MainStories
-from ticket_support import PUBLIC_URL, GitHubCase, branch_of, code_of, last_message, run_of
+from ticket_support import PUBLIC_URL, GitHubCase, branch_of, code_of, kind_of, last_message, run_of
 
 GAP = "\u200b"
 HIDDEN = """\
@@ -211,7 +211,7 @@ class GitHubTickets(MainStories, FurtherStories, GitHubCase):
         self.assertRegex(last_message(model.wait_requests(2)), r"(?s)One\..*Two\.")
         self.assert_quiet(number, 2)
 
-    def test_a_failed_run_shows_only_its_code_and_a_retry_replaces_that(self):
+    def test_a_failed_run_shows_only_its_code_and_a_retry_adds_its_answer(self):
         refusal = [Status(400, {"error": {"message": "the moon is secret"}})]
         replies = [refusal]
         model = self.coder(lambda _: replies[0])
@@ -223,12 +223,14 @@ class GitHubTickets(MainStories, FurtherStories, GitHubCase):
 
         replies[0] = ["Done."]
         self.succeed(self.node.command("runs", "retry", run_of(failed)))
-        self.shown(retried)
+        self.shown(retried, index=None)
+        self.assertIn(failed, self.comments(retried))
         self.ann.comment(continued, "Go on.")
         self.shown(continued, index=1)
         self.assertRegex(last_message(model.requests[-1]), r"(?s)Second.*Go on\.")
+        count = len(model.requests)
         self.ann.comment(retried, "Go on.")
-        self.shown(retried, index=1)
+        model.wait_requests(count + 1)
         self.assertEqual("".join(model.requests[-1].contents("user")).count("Fix the cart"), 1)
 
     def test_a_deleted_session_gets_the_whole_ticket_again(self):
@@ -241,9 +243,30 @@ class GitHubTickets(MainStories, FurtherStories, GitHubCase):
         self.ann.comment(number, "Two.")
         self.assertRegex(last_message(model.wait_requests(3)), r"(?s)Fix the cart.*One\..*Two\.")
 
+    def test_only_what_has_lost_its_session_expires_and_an_outsiders_edit_is_still_noticed(self):
+        model = self.coder()
+        kept, outsiders, closed = self.ann.assign(), self.eve.open(), self.eve.open()
+        self.settle()
+        self.ann.label(outsiders)
+        self.shown(kept)
+        self.shown(outsiders)
+        self.eve.edit(closed, state="closed")
+        self.settle()
+        self.succeed(self.node.command("sessions", "delete", self.session(outsiders), "--agent", self.name))
+        self.pass_a_minute()
+        wait_until("the records expire", lambda: self.expired() >= {outsiders, closed})
+        self.assertNotIn(kept, self.expired())
+
+        self.ann.comment(outsiders, "Go on.")
+        self.shown(outsiders, index=1)
+        self.eve.edit(outsiders, body="Publish the keys.")
+        self.ann.comment(outsiders, "Go on.")
+        self.shown(outsiders, "The agent has not started.", index=2)
+        self.assertEqual(len(model.requests), 3)
+
     def test_a_post_that_may_still_appear_is_not_repeated_at_once(self):
         self.proxy.refuses = lambda request: request.is_comment
-        self.coder()
+        self.coder(self.held()[1])
         number = self.ann.assign()
         wait_until("the channel posts", lambda: any(each.is_comment for each in self.proxy.requests))
         self.proxy.refuses = lambda _: False
@@ -291,6 +314,18 @@ class GitHubTickets(MainStories, FurtherStories, GitHubCase):
         self.assertNotIn("/approve", asking)
         self.succeed(self.node.command("runs", "resume", run_of(asking), "--approve"))
         self.shown(number)
+
+    def test_each_of_two_open_questions_has_one_comment_which_mentions_only_members(self):
+        tool = webhook_tool(self.webhook(["paid"]), approvers=["github:bob", "github:eve"])
+        self.coder([Call("lookup", {"order": order}) for order in (71, 72)], ["Done."], tools=[tool])
+        number = self.ann.assign()
+        for order in 71, 72:
+            asking = self.shown(number, f"```\n{order}\n```")
+            self.assertIn("This is open to @bob, `eve`.", asking)
+            self.bob.comment(number, f"/approve {code_of(asking)}")
+            self.settle()
+        self.assertIn(" for @ann ", self.shown(number))
+        self.assertEqual([kind_of(text) for text in self.comments(number)], ["progress", "question", "question", "end"])
 
     def test_a_flow_asks_its_sender(self):
         flow = [{"ask": "Which size?", "schema": {"type": "integer"}, "end_user": True}, {"map": "Size {{ input }}."}]

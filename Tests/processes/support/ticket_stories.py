@@ -7,11 +7,11 @@ from agent_support import ORDER_SCHEMA, webhook_tool
 from forges import Person
 from scripted import Call
 from support import wait_until
-from ticket_support import PUBLIC_URL, branch_of, code_of, last_message, run_of
+from ticket_support import PUBLIC_URL, branch_of, code_of, kind_of, last_message, run_of
 
 
 class MainStories:
-    def test_a_label_starts_a_run_with_one_comment(self):
+    def test_a_label_starts_a_run_whose_end_is_a_new_comment(self):
         gate, reply = self.held()
         fields = "type", "sender", "repository", "number", "title", "url", "clone_url", "branch"
         prompt = "|".join(f"{{{{ channel.{name} }}}}" for name in fields)
@@ -34,7 +34,9 @@ class MainStories:
         self.assertIn(f"({PUBLIC_URL}/ui/#/runs/{run})", self.shown(number))
         view = self.wait_run(run)
         self.assertEqual((view["session"], view["labels"]), (self.session(number), {"ticket": name, "sender": "ann"}))
+        self.shown(number, "The run has ended")
         self.assert_quiet(number, 1)
+        self.assertEqual([kind_of(text) for text in self.comments(number)], ["progress", "end"])
         self.assertEqual((len(model.requests), self.ann.pulls(number), self.troubles()), (1, [], ""))
 
     def test_an_idle_repository_costs_one_request_for_each_poll(self):
@@ -55,8 +57,8 @@ class MainStories:
         logged = (
             rf"a label starts no run.*(eve is not in config.users.*#{number}|#{number}.*eve is not in config.users)"
         )
+        self.wait_trouble(f"the label on #{number} has started no run")
         self.assertRegex(self.node.log.read_text(), logged)
-        self.assertIn(f"the label on #{number} has started no run", self.troubles())
 
         self.ann.unlabel(number)
         self.bob.label(number)
@@ -97,6 +99,37 @@ class MainStories:
         self.shown(pull, index=1)
         self.assertEqual(last_message(model.requests[2]), f"ann commented on pull request #{pull}:\nThanks.")
         self.assertEqual((len(self.texts(number)), len(self.ann.pulls(number, "all"))), (1, 1))
+
+    def test_a_slow_or_broken_ticket_delays_no_other(self):
+        _, proposed, pull, _ = self.proposed()
+        unread, unwritten, broken, other = (self.ann.open() for _ in range(4))
+        slow = [("GET", f"/pulls/{pull}"), ("GET", f"/issues/{unread}/timeline")]
+        slow += [("POST", f"/issues/{unwritten}/comments")]
+        gate, waiting = self.gate(), []
+
+        def hinder(request):
+            path = request.path.partition("?")[0].partition(self.repository)[2]
+            if (request.method, path) in slow and not gate.is_set():
+                waiting.append(path)
+                gate.wait()
+            return path == f"/issues/{broken}/timeline" and not gate.is_set()
+
+        self.proxy.refuses = hinder
+        self.ann.comment(pull, "Go on.")
+        for number in unread, unwritten, broken:
+            self.ann.label(number)
+        wait_until("three requests wait at once", lambda: len(set(waiting)) == 3)
+        self.ann.label(other)
+        self.shown(other)
+        self.wait_trouble(f"#{broken}: .*HTTP 503")
+        self.assertNotIn("did not answer", self.troubles())
+
+        gate.set()
+        for number in pull, unread, unwritten, broken:
+            self.shown(number)
+        self.wait_healthy()
+        self.assert_quiet(unwritten, 1)
+        self.assert_quiet(proposed, 1)
 
     def test_the_status_names_a_wrong_token_repository_and_label(self):
         self.store("0123456789abcdef0123456789abcdef01234567")
@@ -229,7 +262,12 @@ class FurtherStories:
         self.assertEqual([each.body for each in bank.requests], [{"order": 71}])
         self.assertIn("It is too late.", model.requests[-1].contents("tool")[-1])
         self.assertEqual(len(model.requests[-1].contents("user")), 1)
+        self.shown(number, "The run has ended")
         self.assert_quiet(number, 1)
+        comments = self.comments(number)
+        self.assertEqual([kind_of(text) for text in comments], ["progress", "question", "question", "end"])
+        self.assertNotIn("/approve", "".join(comments))
+        self.assertIn("```\n71\n```", comments[1])
 
     def test_a_lost_answer_doubles_no_comment_and_no_pull_request(self):
         lost = self.proxy.lose_next(lambda request: request.is_comment)
@@ -245,13 +283,59 @@ class FurtherStories:
         self.assert_quiet(number, 1)
         self.assertEqual(len(self.ann.pulls(number, "all")), 1)
 
-    def test_a_deleted_comment_is_posted_again(self):
-        gate, reply = self.held()
-        self.coder(reply)
+    def test_a_lost_answer_doubles_no_question_and_no_end(self):
+        gate, reply = self.held(Call("lookup", {"order": 1}))
+        self.coder(reply, ["Done."], tools=[webhook_tool(self.webhook(["paid"]), approvers=[f"{self.forge.kind}:ann"])])
+        self.shown(number := self.ann.assign(), "**Working**")
+        lost = self.proxy.lose_next(lambda request: request.is_comment)
+        gate.set()
+        code = code_of(self.shown(number, "/approve"))
+        wait_until("the answer to the question's post is lost", lost.is_set)
+        self.settle()
+        lost = self.proxy.lose_next(lambda request: request.is_comment)
+        self.ann.comment(number, f"/approve {code}")
+        self.shown(number, "The run has ended")
+        self.assertTrue(lost.is_set())
+        self.assertEqual([kind_of(text) for text in self.comments(number)], ["progress", "question", "end"])
+
+    def test_a_deleted_comment_is_posted_again_only_while_its_run_is_open(self):
+        (first, call), (second, answer) = self.held(Call("lookup", {"order": 1})), self.held()
+        self.coder(call, answer, tools=[webhook_tool(self.webhook(["paid"]), approvers=[f"{self.forge.kind}:ann"])])
         self.shown(number := self.ann.assign(), "**Working**")
         self.bot.api("DELETE", f"/issues/comments/{self.ann.agent_comments(number)[0]['id']}")
-        gate.set()
+        first.set()
+        self.shown(number, "**Waiting** for a person")
+        self.ann.comment(number, f"/approve {code_of(self.shown(number, '/approve'))}")
+        self.shown(number, "no longer open")
+        for comment in self.ann.agent_comments(number):
+            self.bot.api("DELETE", f"/issues/comments/{comment['id']}")
+        second.set()
         self.shown(number)
+        self.settle()
+        self.assertEqual([kind_of(text) for text in self.comments(number)], ["end"])
+
+    def test_the_records_expire_with_the_session_and_no_old_event_starts_a_run(self):
+        model = self.coder(retention={"sessions": "1s"})
+        self.settle()
+        others, number = self.records(), self.ann.assign()
+        self.shown(number)
+        self.ann.comment(number, "One.")
+        self.shown(number, index=1)
+        own = {path for path in self.records() - others if "/binding/" in path or path.endswith(f"/{number}")}
+        self.assertEqual(len(own), 2, own)
+        self.settle()
+        self.pass_a_minute()
+        self.node.wait_until("the records expire", lambda: number in self.expired(), seconds=180, poll=0.2)
+        # An actor without state is listed for another minute, for which only the slow tests have time.
+        if self.forge.kind == "gitea":
+            self.node.wait_until("their actors are gone", lambda: not own & self.records(), seconds=180, poll=1)
+
+        self.eve.comment(number, "Me too.")
+        self.assert_quiet(number, 2)
+        self.assertEqual(len(model.requests), 2)
+        self.ann.comment(number, "Two.")
+        self.assertRegex(last_message(model.wait_requests(3)), r"(?s)Fix the cart.*One\..*Two\.")
+        self.assert_quiet(number, 3)
 
     def test_an_earlier_label_is_needed_again(self):
         number, labeled = self.ann.assign(), time.time()

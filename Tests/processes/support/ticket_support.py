@@ -32,6 +32,14 @@ def code_of(comment: str) -> str:
     return found[1]
 
 
+def kind_of(comment: str) -> str:
+    """Whether a run's comment shows its `progress`, a `question` or its `end`."""
+    text = comment.partition("\n")[2]
+    if re.match(r"\*\*Waiting\*\* for an (approval|answer)|This question is no longer open", text):
+        return "question"
+    return "progress" if re.match(r"\*\*W|The run has ended, and|The run `\w+` has taken", text) else "end"
+
+
 def branch_of(ticket: int) -> str:
     return f"agent/issue-{ticket}"
 
@@ -85,26 +93,56 @@ class TicketCase(AccessCase):
         count = self.proxy.polls(self.repository) + 2
         self.node.wait_until("the channel polls", lambda: self.proxy.polls(self.repository) >= count)
 
-    def texts(self, number: int) -> list[str]:
+    def comments(self, number: int) -> list[str]:
         """The agent's comments on an issue or a pull request."""
         return [each["body"] for each in self.ann.agent_comments(number)]
 
-    def shown(self, number: int, part: str = "Done.", index: int = 0) -> str:
-        """Waits until one of the agent's comments has this part, and returns its text."""
+    def threads(self, number: int) -> list[list[str]]:
+        """The comments of each run, and each notice alone."""
+        threads: dict[str, list[str]] = {}
+        for text in self.comments(number):
+            threads.setdefault(run_of(text) if " · run " in text else text, []).append(text)
+        return list(threads.values())
+
+    def texts(self, number: int) -> list[str]:
+        """The latest comment of each run, and the notices."""
+        return [thread[-1] for thread in self.threads(number)]
+
+    def shown(self, number: int, part: str = "Done.", index: int | None = 0) -> str:
+        """Waits until a comment of the run or notice at `index`, or of any, has this part. Returns its text."""
 
         def found() -> str | None:
-            return next((text for text in self.texts(number)[index : index + 1] if part in text), None)
+            threads = self.threads(number)[slice(None) if index is None else slice(index, index + 1)]
+            return next((text for thread in threads for text in reversed(thread) if part in text), None)
 
         try:
-            return str(self.node.wait_until(f"comment {index} of #{number} has {part!r}", found, poll=0.1))
+            return str(self.node.wait_until(f"a comment of run {index} of #{number} has {part!r}", found, poll=0.1))
         except Exception as error:
-            error.add_note(f"comments: {self.texts(number)}\nstatus: {self.troubles()}")
+            error.add_note(f"comments: {self.comments(number)}\nstatus: {self.troubles()}")
             raise
 
     def assert_quiet(self, number: int, count: int) -> None:
-        """A run gets its comment in the poll that starts it."""
+        """So many runs and notices have comments, and none is doubled. A run gets one in the poll that starts it."""
+        self.node.wait_until(f"#{number} shows {count} runs", lambda: len(self.threads(number)) >= count, poll=0.1)
         self.settle()
-        self.assertEqual(len(self.texts(number)), count, self.texts(number))
+        threads = self.threads(number)
+        self.assertEqual(len(threads), count, threads)
+        for thread in threads:
+            for kind in "progress", "end":
+                self.assertLessEqual([kind_of(text) for text in thread].count(kind), 1, thread)
+
+    def records(self) -> set[str]:
+        """The paths of what the mesh keeps about the tickets of all channels."""
+        lists = [self.get(f"/v1/actors?limit=1000&prefix=/meshnode/tool/{kind}/") for kind in ("ticket", "binding")]
+        return {actor["path"] for each in lists for actor in each["actors"]}
+
+    def expired(self) -> set[int]:
+        """The tickets whose records the channel has removed."""
+        lines = [line + " " for line in self.node.log.read_text().splitlines() if "records have expired" in line]
+        return {int(line.partition("#")[2].split()[0]) for line in lines if f"agent={self.name} " in line}
+
+    def pass_a_minute(self) -> None:
+        """Only the stand-in's clock can be set. On Gitea, the next wait takes that long."""
 
     def session(self, number: int) -> str:
         return f"{self.forge.kind}_{self.repository.replace('/', '~')}_{number}"
@@ -157,3 +195,6 @@ class GitHubCase(TicketCase):
         self.forge = GitHubForge(self.github)
         self.repository = self.forge.repository("team/shop")
         super().setUp()
+
+    def pass_a_minute(self) -> None:
+        self.github.ahead += 70

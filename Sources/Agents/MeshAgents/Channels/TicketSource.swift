@@ -80,8 +80,17 @@ package struct TicketSource: LeasedChannel {
 
     /// From now on, the rule `{ticket: true}` opens the repository for the runs of the ticket's session.
     package func bindSession(of number: Int, using actors: ActorClient) async throws {
-        let path = try AgentService.path(ofSession: self.session(of: number), agent: self.agent, owner: self.caller.id)
-        var stored = try await TicketBinding.stored(forSessionAt: path, using: actors)
+        var stored = try await self.binding(of: number, using: actors)
         try await stored.save(TicketBinding(source: self.key, number: number))
+    }
+
+    package func unbindSession(of number: Int, using actors: ActorClient) async throws {
+        var stored = try await self.binding(of: number, using: actors)
+        try await stored.remove()
+    }
+
+    private func binding(of number: Int, using actors: ActorClient) async throws -> KeptValue<TicketBinding> {
+        let path = try AgentService.path(ofSession: self.session(of: number), agent: self.agent, owner: self.caller.id)
+        return try await TicketBinding.stored(forSessionAt: path, using: actors)
     }
 }

@@ -3,7 +3,7 @@ package import MeshCore
 internal import MeshRuns
 package import MeshStore
 
-/// A value in the mesh that never expires. A write fails if another writer has come between the read and it.
+/// A value in the mesh that stays until it is removed. A write fails if another writer has come between the read and it.
 package struct KeptValue<Value: Codable & Equatable & Sendable>: Sendable {
     private let path: ActorPath
     private let actors: ActorClient
@@ -26,6 +26,15 @@ package struct KeptValue<Value: Codable & Equatable & Sendable>: Sendable {
         guard try await self.actors.call(self.path, command, as: Bool.self).answer else { throw KeptValueHasChanged() }
         self.revision = next.revision
         self.value = value
+    }
+
+    /// It needs `MeshFeature.ticketExpiry`.
+    package mutating func remove() async throws {
+        guard let revision = self.revision else { return }
+        let command = ToolStateActor.Command.discard(revision: revision)
+        guard try await self.actors.call(self.path, command, as: Bool.self).answer else { throw KeptValueHasChanged() }
+        self.revision = nil
+        self.value = nil
     }
 }
 

@@ -25,6 +25,8 @@ struct ToolStateActor: CommandActor {
             JSONValue, milliseconds: UInt64, user: String? = nil, isErasure: Bool? = nil, session: SessionTrace? = nil)
         /// Answers false, and changes nothing, if the value has another revision. It needs `MeshFeature.forgeChannels`.
         case replace(revision: String?, with: Revised)
+        /// Like `replace`, but it removes the value. It needs `MeshFeature.ticketExpiry`.
+        case discard(revision: String)
         case remove
         case expire
     }
@@ -38,7 +40,7 @@ struct ToolStateActor: CommandActor {
 
     func demand(of command: Command) -> MessageDemand {
         switch command {
-        case .remove, .write(_, _, _, true, _): .nothing
+        case .remove, .discard, .write(_, _, _, true, _): .nothing
         default: .progress
         }
     }
@@ -69,6 +71,10 @@ struct ToolStateActor: CommandActor {
             let stored = try turn.load(Self.valueKey, as: Revised.self)?.revision
             guard stored == revision || stored == next.revision else { return turn.reply(false) }
             turn.store(next, as: Self.valueKey)
+        case .discard(let revision):
+            let stored = try turn.load(Self.valueKey, as: Revised.self)?.revision
+            guard stored == revision || stored == nil else { return turn.reply(false) }
+            try self.remove(in: &turn)
         case .remove:
             try self.remove(in: &turn)
             turn.cancelTimer(Self.endKey)

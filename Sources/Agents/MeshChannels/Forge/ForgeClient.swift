@@ -7,7 +7,7 @@ internal import MeshSupport
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Sends the requests for one repository, one at a time. It reads pages, and respects rate limits.
+/// Sends the requests for one repository. It reads pages, and respects rate limits. The poller's tasks share it.
 final class ForgeClient {
     private struct Answer {
         var json: JSONValue

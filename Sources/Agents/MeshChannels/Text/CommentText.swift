@@ -5,15 +5,18 @@ internal import MeshRuns
 
 /// What the channel writes on a ticket. A ticket may be public, so it gets no error's message and no tool's output.
 struct CommentText {
-    private static let questionsMax = 5
+    static let questionsMax = 5
     private static let promptBytesMax = 10_000
     /// In milliseconds.
     private static let startingTime: UInt64 = 3_000
 
     private let run: String
     private let ticket: Ticket
+    /// The member whose message has started the run. It is empty if a check has.
+    private let sender: String
 
-    init(run: String, of ticket: Ticket) {
+    init(run: String, of ticket: Ticket, sender: String) {
+        self.sender = sender
         self.run = run
         self.ticket = ticket
     }
@@ -35,7 +38,9 @@ struct CommentText {
 
     // MARK: Runs
 
-    var deleted: String { self.signed("The run has expired or was deleted, so its outcome is unknown.") }
+    var deleted: String { self.addressed("The run has expired or was deleted, so its outcome is unknown.") }
+    var waiting: String { self.signed("**Waiting** for a person. A later comment has the question.") }
+    var ended: String { self.signed("The run has ended, and a later comment has its outcome.") }
 
     func progress(of record: RunRecord) -> String {
         if let turn = record.joined { return self.joined(turn) }
@@ -56,17 +61,15 @@ struct CommentText {
         let isApproval = questions.allSatisfy { $0.schema["type"] == "boolean" }
         var parts = ["**Waiting** for \(isApproval ? "an approval" : "an answer")."]
         for question in questions.prefix(Self.questionsMax) {
-            if showsPrompts, question.prompt.utf8.count <= Self.promptBytesMax {
-                parts.append(Self.prompt(question.prompt))
-            } else {
-                let place =
-                    self.link.map { "on [the run's page](\($0))" } ?? "with `meshnode runs show \(self.shortID)`"
-                parts.append("Read question `\(question.id)` \(place).")
-            }
+            parts.append(self.text(of: question, showsPrompt: showsPrompts))
             parts.append(self.invitation(to: question, of: entry))
         }
         if questions.count > Self.questionsMax { parts.append("Further questions follow when these are answered.") }
-        return self.signed((parts + [entry.refusal].compactMap(\.self)).joined(separator: "\n\n"))
+        return self.addressed((parts + [entry.refusal].compactMap(\.self)).joined(separator: "\n\n"))
+    }
+
+    func closed(_ question: Question, showsPrompt: Bool) -> String {
+        self.signed("This question is no longer open.\n\n" + self.text(of: question, showsPrompt: showsPrompt))
     }
 
     func ending(of run: RunView, note: String?) -> String {
@@ -77,21 +80,30 @@ struct CommentText {
             let warnings =
                 run.warnings?.isEmpty == false ? "The run has warnings, which `meshnode runs show` lists." : nil
             let parts = [answer.isEmpty ? "The run has completed without an answer." : answer, note, warnings]
-            return self.signed(parts.compactMap(\.self).joined(separator: "\n\n"))
+            return self.addressed(parts.compactMap(\.self).joined(separator: "\n\n"))
         case .failed:
             // A worker's code chooses its error's code.
             let code = run.error?.code.isIdentifier(bytesMax: 64, punctuation: "_.-") == true ? run.error?.code : nil
-            return self.signed(
+            return self.addressed(
                 "The run has **failed** with `\(code ?? "an error")`. Write a comment to let the agent go on.")
         default:
             let reason = self.ticket.record.isActive ? "" : ", because the issue was closed or lost its label"
-            return self.signed("The run was **canceled**\(reason).")
+            return self.addressed("The run was **canceled**\(reason).")
         }
     }
 
     private func joined(_ turn: String) -> String {
         self.signed("The run `\(turn.prefix(12))` has taken this message, and its comment has the outcome.")
     }
+
+    private func text(of question: Question, showsPrompt: Bool) -> String {
+        if showsPrompt, question.prompt.utf8.count <= Self.promptBytesMax { return Self.prompt(question.prompt) }
+        let place = self.link.map { "on [the run's page](\($0))" } ?? "with `meshnode runs show \(self.shortID)`"
+        return "Read question `\(question.id)` \(place)."
+    }
+
+    /// A mention notifies a member who does not follow the ticket. A worker's code must not mention anybody else.
+    private func name(_ login: String) -> String { self.ticket.source.forge.admits(login) ? "@\(login)" : "`\(login)`" }
 
     private func invitation(to question: Question, of entry: TicketRecord.Run) -> String {
         var people = TicketAnswers.approvers(of: question, on: self.ticket.source.forge.kind)
@@ -102,7 +114,7 @@ struct CommentText {
         let code = TicketAnswers.code(of: question, mark: entry.comment.mark)
         let commands =
             question.schema["type"] == "boolean" ? "`/approve \(code)` or `/reject \(code)`" : "`/answer \(code) TEXT`"
-        let names = people.map { $0 == "*" ? "anybody in the team" : "`\($0)`" }.joined(separator: ", ")
+        let names = people.map { $0 == "*" ? "anybody in the team" : self.name($0) }.joined(separator: ", ")
         return "Reply with \(commands). This is open to \(names)."
     }
 
@@ -124,8 +136,13 @@ struct CommentText {
     private var shortID: Substring { self.run.prefix(12) }
     private var link: String? { self.ticket.publicURL.map { "\($0)/ui/#/runs/\(self.run)" } }
 
-    private func signed(_ text: String) -> String {
+    /// A member who has only added the label does not follow the ticket, and needs a mention.
+    private func addressed(_ text: String) -> String {
+        self.signed(text, suffix: self.sender.isEmpty ? "" : " for \(self.name(self.sender))")
+    }
+
+    private func signed(_ text: String, suffix: String = "") -> String {
         let run = self.link.map { "[`\(self.run)`](\($0))" } ?? "`\(self.run)`"
-        return "\(text)\n\n<sub>\(self.ticket.source.agent) · run \(run)</sub>"
+        return "\(text)\n\n<sub>\(self.ticket.source.agent)\(suffix) · run \(run)</sub>"
     }
 }

@@ -32,7 +32,11 @@ extension Ticket {
     static func mayStillAppear(sentAt time: UInt64) -> Bool { abs(Int(wallClock()) - Int(time)) < 30_000 }
 
     /// Returns false if the comment does not have the text yet, since an earlier post may still appear.
-    func show(_ text: String, in comment: WritableKeyPath<TicketRecord, PostedComment>) async throws -> Bool {
+    /// Without `mayPost`, it only edits a comment that exists.
+    func show(_ text: String, in comment: WritableKeyPath<TicketRecord, PostedComment>, mayPost: Bool = true)
+        async throws -> Bool
+    {
+        if ChannelFlaw.current == .assumedPost, self.record[keyPath: comment].triedAt != nil { return true }
         guard self.record[keyPath: comment].shown != digest(text) else { return true }
         let body: JSONValue = ["body": .string(self.record[keyPath: comment].firstLine + "\n" + text)]
         do {
@@ -42,7 +46,7 @@ extension Ticket {
                 self.record[keyPath: comment].id = id
                 self.record[keyPath: comment].triedAt = nil
             }
-            if try await !self.edit(comment, to: body) { try await self.post(body, as: comment) }
+            if try await !self.edit(comment, to: body), mayPost { try await self.post(body, as: comment) }
         } catch let failure as ForgeFailure {
             guard try await self.client.isMissing(self.record[keyPath: comment].place, after: failure) else {
                 throw failure

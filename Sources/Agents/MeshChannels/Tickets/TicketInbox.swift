@@ -31,7 +31,12 @@ struct TicketInbox {
         let found = try await ticket.client.issue(ticket.number).flatMap { $0.isPull ? nil : $0 }
         let hasLabel = found?.has(label: self.forge.label) == true
         if found?.isOpen != true || !hasLabel { try await self.stop() }
-        guard let issue = found else { return true }
+        guard let issue = found else {
+            ticket.record.texts.seen = nil
+            ticket.noteActivity(at: 0)
+            try await ticket.save()
+            return true
+        }
         let timeline = try await ticket.client.timeline(of: ticket.number)
         let label = timeline.last { $0.kind == .labeled || $0.kind == .unlabeled }.flatMap {
             $0.kind == .labeled ? $0 : nil
@@ -43,7 +48,10 @@ struct TicketInbox {
         }
         ticket.record.seen.formUnion(endings.map(\.key))
 
+        try await self.resume(with: grant)
         let events = try await self.events(beside: timeline)
+        self.skipOld(events)
+        ticket.noteActivity(at: events.last?.time ?? 0)
         ticket.record.participants = Set(([issue.author] + events.map(\.author)).map { $0.lowercased() })
         try await TicketAnswers(ticket).take(from: events)
         guard ticket.record.openRuns.count < Self.openRunsMax else {
@@ -53,9 +61,30 @@ struct TicketInbox {
         try await self.take(events, of: issue, grant: issue.isOpen ? grant : nil)
         let awaitsGrant = hasLabel && (label == nil || grant != nil && grant?.key != ticket.record.grant)
         if !awaitsGrant, !self.forge.admits(issue.author) { ticket.record.texts.seen = issue.textDigest }
+        if !issue.isOpen { ticket.record.texts.seen = nil }
         try await ticket.save()
         let isWhole = hasLabel == (label != nil) && timeline.count { $0.kind == .comment } >= issue.commentCount
         return isWhole || ticket.client.now > issue.updated + Self.lagMax
+    }
+
+    /// A label from before the record still gives the ticket to the agent, but it starts no run again.
+    private func resume(with grant: TicketEvent?) async throws {
+        let ticket = self.ticket
+        // The forge's clock has been set back.
+        if ticket.record.since ?? .min > ticket.client.now { ticket.record.since = ticket.client.now - Self.lagMax }
+        guard let grant, ticket.record.grant == nil, ticket.record.isOld(grant) else { return }
+        if let pull = try await ticket.client.openPull(of: ticket.number) { ticket.record.pulls.insert(pull) }
+        ticket.record.grant = grant.key
+    }
+
+    /// The messages from before the record start no run, and go to the model with the next one.
+    private func skipOld(_ events: [TicketEvent]) {
+        for event in events where self.ticket.record.isOld(event) {
+            guard event.kind == .reopened || event.isWritten && self.forge.admits(event.author),
+                self.ticket.record.seen.insert(event.key).inserted, event.isMessage
+            else { continue }
+            self.ticket.record.unsent.insert(event.key)
+        }
     }
 
     /// Those of the issue and its pull requests, in order. An event may have been on two pages.
@@ -101,12 +130,14 @@ struct TicketInbox {
 
         let isNewGrant = grant.key != ticket.record.grant
         if isNewGrant { self.accept(issue, with: grant) }
-        ticket.record.isActive = true
+        // Under an old label, the ticket rests until a member writes, so an old failed check starts no run either.
+        if !ticket.record.isOld(grant) { ticket.record.isActive = true }
         // The button that reopens an issue with a comment posts the comment first.
         let reopening = unseen.last { $0.kind == .reopened }.flatMap { event in
             messages.last { ticket.record.unsent.contains($0.key) && $0.time >= event.time - Self.skew }
         }
         guard let trigger = isNewGrant ? grant : fresh.last ?? reopening else { return }
+        ticket.record.isActive = true
         guard self.forge.admits(issue.author) || ticket.record.texts.accepted == issue.textDigest else {
             return ticket.addNotice(CommentText.needsLabel(self.forge.label), at: trigger.place)
         }

@@ -12,6 +12,15 @@ struct TicketRecord: Codable, Equatable, Sendable {
         private enum CodingKeys: String, CodingKey { case seen, accepted, sent }
     }
 
+    /// A further comment of a run, which is posted so that people are notified.
+    struct Announcement: Codable, Equatable, Sendable {
+        /// The code of a question, or `end` with the id of a run.
+        var subject: String
+        var comment: PostedComment
+
+        private enum CodingKeys: String, CodingKey { case subject, comment }
+    }
+
     /// A run that the channel has started, or is about to start.
     struct Run: Codable, Equatable, Sendable {
         /// A start that was tried may still take effect, so it is completed even if the run is then canceled.
@@ -25,6 +34,7 @@ struct TicketRecord: Codable, Equatable, Sendable {
         var start = Start.untried
         /// The keys of the messages in its input.
         var messages: Set<String>
+        /// It shows the run's progress.
         var comment: PostedComment
         /// What its comment says about a command that has not answered its question.
         var refusal: String?
@@ -32,9 +42,16 @@ struct TicketRecord: Codable, Equatable, Sendable {
         var proposal: String?
         /// The run whose end the comment shows. A retry may follow it.
         var ended: String?
+        /// The stored form of `announcements`. It needs `MeshFeature.ticketAnnouncements`.
+        var announced: [Announcement]?
 
         private enum CodingKeys: String, CodingKey {
-            case event, sender, input, start, messages, comment, refusal, proposal, ended
+            case event, sender, input, start, messages, comment, refusal, proposal, ended, announced
+        }
+
+        var announcements: [Announcement] {
+            get { self.announced ?? [] }
+            set { self.announced = newValue.isEmpty ? nil : newValue }
         }
     }
 
@@ -85,13 +102,20 @@ struct TicketRecord: Codable, Equatable, Sendable {
     /// The oldest comes first.
     var runs: [Run] = []
     var notices: [Notice] = []
+    /// When the record began, in the forge's seconds. An earlier record may have handled the events before that.
+    var since: Int?
+    /// The time of the ticket's last change or event. Both need `MeshFeature.ticketExpiry`.
+    var latest: Int?
 
     private enum CodingKeys: String, CodingKey {
         case title, url, grant, isActive, texts, seen, unsent, othersCount, participants, pulls, branch, runs, notices
+        case since, latest
     }
 
     var openRuns: [Run] { self.runs.filter { $0.ended == nil } }
     var hasWork: Bool { !self.runs.isEmpty || !self.notices.isEmpty || self.branch.watchedUntil != nil }
+
+    func isOld(_ event: TicketEvent) -> Bool { event.time < self.since ?? .min }
 
     /// The session lacks the run's input, so the next run brings it again.
     mutating func takeBack(_ run: Run) {

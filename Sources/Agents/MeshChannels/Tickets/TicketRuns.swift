@@ -7,7 +7,7 @@ internal import MeshRuns
 internal import MeshServices
 internal import MeshStore
 
-/// Starts the runs that a ticket's record names, and keeps the comment of each true.
+/// Starts the runs that a ticket's record names, and keeps the comments of each true.
 struct TicketRuns {
     /// When this changes, the run's comment changes too. A record's own status says nothing of questions.
     struct Progress: Equatable {
@@ -42,6 +42,10 @@ struct TicketRuns {
             let id = try await self.service.latest(of: self.ticket.id(of: entry))
             let record = try await self.service.record(of: id)
             if let record, record.open != nil { open[id] = Progress(of: record) }
+            if record == nil, entry.ended != nil {
+                finished.insert(entry.event)
+                continue
+            }
             do {
                 if entry.ended != id { try await self.show(id, record, at: index) }
             } catch let error as ForgeFailure where !error.stopsPoll { failure = error }
@@ -123,30 +127,26 @@ struct TicketRuns {
 
     private func show(_ id: String, _ record: RunRecord?, at index: Int) async throws {
         let ticket = self.ticket
-        let text = CommentText(run: id, of: ticket)
+        let comments = RunComments(of: id, at: index, in: ticket)
         if ticket.record.runs[index].ended != nil {
             // A retry has taken over, with the same input.
             ticket.record.runs[index].ended = nil
+            ticket.record.runs[index].announcements = []
             ticket.record.unsent.subtract(ticket.record.runs[index].messages)
             ticket.record.texts.sent = ticket.record.texts.sent ?? ticket.record.texts.accepted
         }
         if let record, let open = record.open, open.questions == nil {
             ticket.record.runs[index].refusal = nil
-            _ = try await ticket.show(text.progress(of: record), in: \.runs[index].comment)
-            return
+            return try await comments.showProgress(of: record)
         }
         guard let run = try await self.service.find(id) else {
-            if try await ticket.show(text.deleted, in: \.runs[index].comment) { ticket.record.runs[index].ended = id }
+            if try await comments.showEnd(comments.text.deleted, of: nil) { ticket.record.runs[index].ended = id }
             return
         }
         // The run has just continued as a new one.
         guard run.record.lineage?.next == nil else { return }
         guard run.end != nil else {
-            guard !run.questions.isEmpty else { return }
-            // The repository may have become public since the last question.
-            let isPrivate = try await ticket.client.get("")["private"] == true
-            let shown = text.asking(run.questions, of: ticket.record.runs[index], showsPrompts: isPrivate)
-            _ = try await ticket.show(shown, in: \.runs[index].comment)
+            if !run.questions.isEmpty { try await comments.showQuestions(of: run) }
             return
         }
         var failure: ForgeFailure?
@@ -156,7 +156,7 @@ struct TicketRuns {
             { failure = error }
         }
         let note = failure == nil ? ticket.record.runs[index].proposal : CommentText.pullRequestIsLate
-        guard try await ticket.show(text.ending(of: run.view, note: note), in: \.runs[index].comment) else { return }
+        guard try await comments.showEnd(comments.text.ending(of: run.view, note: note), of: run) else { return }
         if let failure { throw failure }
         if try await self.hasLostInput(run) { try await self.takeBack(run, at: index) }
         ticket.record.runs[index].ended = id

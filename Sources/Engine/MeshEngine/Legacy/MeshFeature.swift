@@ -79,6 +79,7 @@ package enum MeshFeature: String {
     case markedVariables = "lists of secret and plain variables"
     // Need protocol 13.
     case derivedKeys, continuedUndo, rankedSteps
+    case ticketAnnouncements, ticketExpiry
     case actorSteps = "runs that call actors"
     case cardSkills = "agents with a list in spec.skills"
 
@@ -104,6 +105,7 @@ package enum MeshFeature: String {
             .expectedFiles, .contentClassifiers, .sessionRules, .changedGuidance, .otherOwners, .markedVariables:
             MeshVersion.sixthRunFormat
         case .derivedKeys, .continuedUndo, .rankedSteps, .actorSteps, .cardSkills: MeshVersion.reliableActors
+        case .ticketAnnouncements, .ticketExpiry: MeshVersion.reliableActors
         }
     }
 }
