@@ -8,7 +8,12 @@ from ticket_search import SearchCase
 from ticket_stories import FurtherStories
 from ticket_support import GiteaCase, branch_of, last_message
 
-PLANTED = {"unsought_mark": "has 2 comments", "dropped_change": "has never reached the model"}
+PLANTED = {
+    "unsought_mark": "has 2 comments",
+    "assumed_post": "has 0 comments",
+    "edited_end": "an edit has brought",
+    "dropped_change": "has never reached the model",
+}
 
 
 @needs_gitea

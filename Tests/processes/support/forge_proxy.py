@@ -20,6 +20,7 @@ OWN_HEADERS = ("connection", "content-length", "transfer-encoding", "expect")
 class Passed:
     method: str
     path: str
+    body: bytes
     # Zero until the forge has answered.
     status: int = 0
 
@@ -36,7 +37,8 @@ class Handler(git_server.Handler):
     server: "ForgeProxy"
 
     def serve(self) -> None:
-        request, body = Passed(self.command, self.path), self.read_body()
+        body = self.read_body()
+        request = Passed(self.command, self.path, body)
         self.server.requests.append(request)
         if self.server.refuses(request):
             return self.send_head(503, {}, 0)

@@ -1,11 +1,12 @@
 """People work on two repositories of a real Gitea, while nodes die and the forge fails, in a seeded order.
 
-Each message of a member must reach the model once, each run must have one comment, and each ticket at most one open
-pull request.
+Each message of a member must reach the model once, each question and each run's end must have one comment of its own,
+and each ticket one open pull request.
 """
 
 import contextlib
 import itertools
+import json
 import os
 import random
 import re
@@ -22,11 +23,22 @@ from forges import GiteaForge, Person
 from gitea_server import Gitea
 from scripted import Call
 from support import Mesh, wait_until
-from ticket_support import branch_of, run_of
+from ticket_support import branch_of, code_of, kind_of, run_of
 
 NODES = int(os.environ.get("TICKET_NODES", 1))
-# The channel watches a branch's checks also while it has nothing else to do.
-IDLE = re.compile(r"/issues\?state=all|/branches/|/status\?")
+# While it has nothing else to do, the channel watches a branch's checks, and whether an open question is public.
+IDLE = re.compile(r"/issues\?state=all|/branches/|/status\?|/shop$")
+
+
+def questions_of(run):
+    """How many comments its questions may have. Only a canceled run may have ended before it could show one."""
+    answered = sum(bool(step.get("answer")) for step in run["steps"])
+    asked = sum(step["kind"] == "question" for step in run["steps"])
+    return range(answered, asked + 1)
+
+
+def is_announcement(request):
+    return request.is_comment and kind_of(json.loads(request.body)["body"]) != "progress"
 
 
 @dataclass
@@ -47,6 +59,7 @@ class SearchCase(AgentCase):
     def begin(self, seed, stack, bug):
         self.chance, self.name, self.words = random.Random(seed), f"coder{next(NUMBERS)}", itertools.count()
         self.tickets, self.pushed, self.lock, self.dead = [], set(), threading.Lock(), None
+        self.asked, self.answered = set(), set()
         self.mesh = stack.enter_context(Mesh())
         if bug and b"MESHLOCAL_PLANTED" not in Path(self.mesh.binary).read_bytes():
             self.skipTest("only a debug build has planted bugs")
@@ -60,12 +73,13 @@ class SearchCase(AgentCase):
         config = {"url": self.proxy.url, "token": "${TOKEN}", "repositories": self.repositories, "label": self.name}
         channel = {"type": "gitea", "config": {**config, "users": ["ann", "bob"], "poll": "500ms"}}
         prompts = {"system": "{{ channel.repository }} {{ channel.number }}"}
-        tools = [webhook_tool(self.webhook(["found"]))]
+        shop = self.webhook(["found"])
+        tools = [webhook_tool(shop), webhook_tool(shop, "ship", approvers=["gitea:*"])]
         self.agent(self.scripted, self.name, channels=[channel], prompts=prompts, tools=tools)
         wait_until("the channel polls", lambda: all(map(self.proxy.polls, self.repositories)))
 
     def reply(self, request):
-        """Takes its time, so that later messages steer. It pushes once for each message that asks for that."""
+        """Takes its time, so that later messages steer. It pushes or asks once for each message that says so."""
         repository, number = request.contents("system")[0].split()[:2]
         told = "\n".join(request.contents("user"))
         with self.lock:
@@ -74,6 +88,9 @@ class SearchCase(AgentCase):
                 self.pushed |= new
                 ticket.pushes += 1
                 self.forge.commit(repository, branch_of(ticket.number), f"file{ticket.pushes}")
+            if new := set(re.findall(r"ask-(\d+)", told)) - self.asked:
+                self.asked |= new
+                return [Call("ship", {"order": int(order)}) for order in sorted(new)]
         if request.body["messages"][-1]["role"] == "tool" or zlib.crc32(told.encode()) % 2:
             return ["Done."]
         time.sleep(0.7)
@@ -100,6 +117,19 @@ class SearchCase(AgentCase):
 
     def comment(self, ticket):
         self.member(ticket).comment(ticket.number, self.word(ticket, self.chance.choice(["say"] * 5 + ["push"])))
+
+    def request_approval(self, ticket):
+        self.member(ticket).comment(ticket.number, self.word(ticket, "ask"))
+
+    def answer(self, _=None):
+        """Answers the questions that the tickets show. Returns whether there was one."""
+        count = len(self.answered)
+        for ticket in self.tickets:
+            for number, text in self.comments(ticket):
+                if "`/approve " in text and (code := code_of(text)) not in self.answered:
+                    self.answered.add(code)
+                    self.person("ann", ticket.repository).comment(number, f"/approve {code}")
+        return len(self.answered) > count
 
     def review(self, ticket):
         member, verdict = self.member(ticket), self.chance.choice(("COMMENT", "REQUEST_CHANGES", "APPROVE"))
@@ -142,12 +172,17 @@ class SearchCase(AgentCase):
     def lose_answer(self, _=None):
         self.proxy.lose_next(lambda request: request.method != "GET")
 
+    def drop_post(self, _=None):
+        """The next question or end does not reach the forge, and the channel cannot know that."""
+        posts = itertools.count()
+        self.proxy.refuses = lambda request: is_announcement(request) and next(posts) == 0
+
     def kill_during_post(self, ticket):
-        """The forge has taken a comment, and a node dies before the answer arrives."""
+        """The forge has taken a question or an end, and a node dies before the answer arrives."""
         self.revive()
         self.proxy.refuses, reached, killed = lambda _: False, threading.Event(), self.gate()
-        self.proxy.lose_next(lambda request: request.is_comment, lambda: (reached.set(), killed.wait()))
-        self.comment(ticket)
+        self.proxy.lose_next(is_announcement, lambda: (reached.set(), killed.wait()))
+        self.chance.choice((self.comment, self.request_approval))(ticket)
         self.node.wait_until("the channel posts a comment", reached.is_set)
         self.kill()
         killed.set()
@@ -168,7 +203,9 @@ class SearchCase(AgentCase):
             deck = (
                 [self.comment] * 6 + [self.review] * 5 + [self.intrude, self.relabel, self.kill, self.break_forge] * 2
             )
-            deck += [self.assign, self.lose_answer]
+            deck += [self.assign, self.lose_answer] + [self.request_approval, self.answer] * 2
+            # The channel repeats such a post only after 30 seconds, which is too slow for the short search.
+            deck += [self.drop_post] if steps > len(deck) else []
             for _ in range(2 if steps else 1):
                 self.assign()
             for step in range(steps):
@@ -178,23 +215,40 @@ class SearchCase(AgentCase):
                 time.sleep(self.chance.choice((0, 0, 0.3, 1.5)))
                 if NODES == 1:
                     self.revive()
+            self.wait_idle()
             self.kill_during_post(self.chance.choice(self.tickets))
             self.revive()
             self.wait_idle()
             self.hide_ticket(self.chance.choice(self.tickets))
+            if bug == "assumed_post":
+                self.drop_post()
             self.wait_idle()
             return list(self.problems())
+
+    def comments(self, ticket):
+        """The agent's comments on the issue and its open pull requests, each with the number of that."""
+        ann = self.person("ann", ticket.repository)
+        numbers = [ticket.number, *(pull["number"] for pull in ann.pulls(ticket.number))]
+        return [(number, each["body"]) for number in numbers for each in ann.agent_comments(number)]
 
     def all_runs(self):
         return self.get(f"/v1/runs?agent={self.name}&limit=500")["runs"]
 
     def wait_idle(self):
+        waits = Counter()
+
         def is_idle():
             start, counts = len(self.proxy.requests), {each: self.proxy.polls(each) + 4 for each in self.repositories}
             wait_until("the channel polls", lambda: all(self.proxy.polls(each) >= counts[each] for each in counts))
-            return all(IDLE.search(each.path) for each in self.proxy.requests[start:]) and all(
-                run["ended"] for run in self.all_runs()
-            )
+            if not all(IDLE.search(each.path) for each in self.proxy.requests[start:]) or self.answer():
+                return False
+            runs = [self.get(f"/v1/runs/{run['id']}") for run in self.all_runs() if not run["ended"]]
+            # A question without a comment would wait for ever. Once it is answered here, `problems` names it.
+            for run, question in [(view["id"], each["id"]) for view in runs for each in view["questions"]]:
+                waits[run, question] += 1
+                if waits[run, question] == 5:
+                    self.request("POST", f"/v1/runs/{run}/resume", {"question": question, "input": True})
+            return not runs
 
         self.node.wait_until("the channel has nothing left to do", is_idle, seconds=300)
 
@@ -215,11 +269,29 @@ class SearchCase(AgentCase):
             pulls = [pull["number"] for pull in ann.pulls(ticket.number)]
             if len(pulls) != 1:
                 yield f"{session} has {len(pulls)} open pull requests"
-            comments += [each["body"] for number in [ticket.number, *pulls] for each in ann.agent_comments(number)]
-        yield from (f"a comment is stale: {text}" for text in comments if re.search("Working|Waiting|failed", text))
-        counts, runs = Counter(map(run_of, comments)), {run["id"] for run in self.all_runs()}
-        yield from (f"run {run} has {counts[run]} comments" for run in runs if counts[run] != 1)
-        yield from (f"a comment names the unknown run {run}" for run in counts.keys() - runs)
+            comments += [text for _, text in self.comments(ticket)]
+        stale = "Working|Waiting|failed"
+        yield from (f"a comment is stale: {text}" for text in comments if re.search(stale, text))
+        counts = Counter((run_of(text), kind_of(text)) for text in comments)
+        runs = {run["id"]: self.get(f"/v1/runs/{run['id']}") for run in self.all_runs()}
+        for run, view in runs.items():
+            yield from self.miscounts(view, {kind: counts[run, kind] for kind in ("progress", "question", "end")})
+        yield from (f"a comment names the unknown run {run}" for run, _ in counts if run not in runs)
+        # The first text of a comment is the one of which people are notified.
+        posted = [json.loads(each.body)["body"] for each in self.proxy.requests if each.is_comment]
+        firsts = {(text.partition("\n")[0], kind_of(text)) for text in posted}
+        for text in comments:
+            if (text.partition("\n")[0], kind_of(text)) not in firsts:
+                yield f"an edit has brought a comment's {kind_of(text)}: {text}"
         print(
             f"{len(self.tickets)} tickets, {sum(len(each.words) for each in self.tickets)} messages, {len(runs)} runs"
         )
+
+    def miscounts(self, run, counts):
+        """A run that has ended at once shows no progress, and one that has steered another shows nothing else."""
+        expected = {"progress": (0, 1), "question": questions_of(run), "end": (1,)}
+        if run.get("joined"):
+            expected = {"progress": (1,), "question": (0,), "end": (0,)}
+        for kind, count in counts.items():
+            if count not in expected[kind]:
+                yield f"run {run['id']} has {count} comments of the kind {kind}"
