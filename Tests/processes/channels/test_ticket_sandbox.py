@@ -1,5 +1,6 @@
 """The network rule {ticket: true}, and the base with which a ticket begins."""
 
+import base64
 import hmac
 import json
 import unittest
@@ -74,6 +75,27 @@ class TicketSandbox(GitHubCase):
         self.assertEqual(output.count("picture"), 1, output)
         sent = [(each.method, each.headers["Authorization"]) for each in storage.requests]
         self.assertEqual(sent, [("PUT", None), ("GET", None)])
+
+    def test_lfs_takes_the_token_to_no_storage_and_reaches_no_other_private_host(self):
+        self.coder(obey, tools=[TOOL])
+        storage, token = self.github.storage, self.forge.users["bot"].token
+        url, basic = storage.url("/lfs/object"), base64.b64encode(f"bot:{token}".encode()).decode()
+        offers = [
+            ({"header": {"Authorization": f"Basic {basic}"}}, "would send the token"),
+            ({"href": f"{url}&token={token}"}, "would send the token"),
+            ({"href": url.replace("127.0.0.1", "localhost")}, "localhost has no public address"),
+        ]
+        calls = []
+        for index, (action, _) in enumerate(offers):
+            self.github.lfs_actions[oid := f"{index:064}"] = action
+            batch = json.dumps({"operation": "download", "objects": [{"oid": oid, "size": 7}]})
+            ask = f"curl -s -H 'Accept: application/vnd.git-lfs+json' -d '{batch}'"
+            href = f"""{ask} "$TICKET_REPOSITORY/info/lfs/objects/batch" | grep -o 'http:[^"]*'"""
+            calls.append(shell(f'curl -s "$({href})"'))
+        for output, (_, reason) in zip(self.work(*calls)[1], offers, strict=True):
+            self.assertIn(reason, output)
+            self.assertNotIn(token, output)
+        self.assertEqual(storage.requests, [])
 
     def test_the_model_learns_why_github_refuses_a_changed_workflow(self):
         self.coder(obey, tools=[TOOL])

@@ -465,7 +465,8 @@ class Handler(git_server.Handler):
 
     def serve_batch(self, batch: Json) -> None:
         for each in batch["objects"]:
-            each["actions"] = {batch["operation"]: {"href": self.server.storage.url(f"/lfs/{each['oid']}")}}
+            action = {"href": self.server.storage.url(f"/lfs/{each['oid']}")}
+            each["actions"] = {batch["operation"]: action | self.server.lfs_actions.get(each["oid"], {})}
         content = json.dumps({"objects": batch["objects"]}).encode()
         self.send_head(200, {"Content-Type": "application/vnd.git-lfs+json"}, len(content))
         self.wfile.write(content)
@@ -525,6 +526,8 @@ class GitHub(git_server.GitServer):
         self.RequestHandlerClass = Handler
         self.lock, self.ids = threading.Lock(), itertools.count(5_000_000_000)
         self.storage = Storage()
+        # For some objects of Git LFS, the fields that a server with other settings would offer.
+        self.lfs_actions: dict[str, Json] = {}
         (folder / "update").write_text(WORKFLOW_HOOK)
         (folder / "update").chmod(0o755)
         (folder / "workflows.ini").write_text(f"[core]\nhooksPath = {folder}\n")

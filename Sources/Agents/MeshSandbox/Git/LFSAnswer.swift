@@ -54,7 +54,8 @@ struct LFSAnswer {
             // Older servers call them links.
             guard let action = (object["actions"] ?? object["_links"])?[name], action != .null else { continue }
             let url = self.transfers.keep(
-                action, named: name, of: id, for: self.admitted.request, by: self.admitted.rule)
+                action, named: name, of: id, for: self.admitted.request, by: self.admitted.rule,
+                secrets: self.admitted.ruleSecrets)
             guard let url else {
                 let message = "meshnode: the server has offered a URL or a header that the sandbox's proxy cannot send"
                 return entry("error", ["code": 502, "message": .string(message)])

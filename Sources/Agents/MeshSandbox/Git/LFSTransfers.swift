@@ -15,6 +15,18 @@ final class LFSTransfers: Sendable {
         let headers: HTTPHeaders
         /// The rule that has allowed the batch.
         let rule: NetworkRule
+        /// Whether its URL or its headers have a secret that was sent with the batch.
+        let repeatsSecret: Bool
+
+        /// The rule for a ticket's transfer that no other rule allows.
+        func storageRule() throws(Refusal) -> NetworkRule {
+            let advice = "; correct the server's settings, or give the tool's network a rule for \(self.origin)"
+            if self.repeatsSecret { throw Refusal("the server's offer would send the token to its storage" + advice) }
+            if self.rule.origin.isSecure, !self.origin.isSecure {
+                throw Refusal("the server has https, but has offered a storage without it" + advice)
+            }
+            return NetworkRule(storageAt: self.origin, of: self.rule)
+        }
     }
 
     private struct State {
@@ -51,16 +63,21 @@ final class LFSTransfers: Sendable {
     }
 
     /// Keeps one of the `actions` in the answer to a batch, and returns the URL that stands for it. Nil if it is invalid.
-    func keep(_ action: JSONValue, named name: String, of object: String, for batch: ProxyRequest, by rule: NetworkRule)
-        -> String?
-    {
+    func keep(
+        _ action: JSONValue, named name: String, of object: String, for batch: ProxyRequest, by rule: NetworkRule,
+        secrets: [String]
+    ) -> String? {
         guard let method = Self.methods[name], action.json.utf8.count <= Self.offerBytesMax,
             let (origin, target) = Self.parts(of: action["href"]?.string ?? ""),
             let headers = Self.headers(in: action["header"]?.object ?? [:])
         else { return nil }
         let path = batch.target.segments.dropLast(2) + [Self.segment, name, object]
         let url = ([batch.origin.description] + path).joined(separator: "/")
-        let offer = Offer(method: method, origin: origin, target: target, headers: headers, rule: rule)
+        let texts = [target.decodedPath] + target.decodedParameters + headers.map { $0.value.lowercased() }
+        let repeatsSecret = secrets.flatMap(Self.spellings).contains { secret in texts.contains { $0.contains(secret) }
+        }
+        let offer = Offer(
+            method: method, origin: origin, target: target, headers: headers, rule: rule, repeatsSecret: repeatsSecret)
         self.state.withLock { state in
             if state.recent.count >= Self.offersMin { (state.older, state.recent) = (state.recent, [:]) }
             state.recent[url] = offer
@@ -73,6 +90,16 @@ final class LFSTransfers: Sendable {
         guard let offer = self.state.withLock({ $0.recent[url] ?? $0.older[url] }), offer.method == request.head.method
         else { throw Refusal("no batch of Git LFS has offered this transfer to this call") }
         return offer
+    }
+
+    /// In lowercase. Basic encodes a secret after a user's name, whose length leads to one of three spellings.
+    private static func spellings(of secret: String) -> [String] {
+        let encoded = (0..<3).map { (offset: Int) -> String in
+            let bytes = [UInt8](repeating: 0, count: offset) + Array(secret.utf8)
+            // The characters at both ends also have bits of the neighboring bytes.
+            return String(Base64.encode(bytes).prefix(bytes.count * 8 / 6).dropFirst((offset * 8 + 5) / 6))
+        }
+        return ([secret] + encoded).filter { !$0.isEmpty }.map { $0.lowercased() }
     }
 
     private static func parts(of url: String) -> (Origin, RequestTarget)? {

@@ -56,7 +56,8 @@ struct NetworkRule: Sendable {
     init(storageAt origin: Origin, of ticket: NetworkRule) {
         (self.origin, self.prefix, self.push) = (origin, [], ticket.push)
         self.allowsWrites = false
-        self.allowsPrivate = ticket.allowsPrivate
+        // The channel vouches for its own host, and not for the rest of the node's network.
+        self.allowsPrivate = ticket.allowsPrivate && origin.host == ticket.origin.host
     }
 
     static func parse(_ url: String) throws(Refusal) -> (origin: Origin, prefix: [String]) {

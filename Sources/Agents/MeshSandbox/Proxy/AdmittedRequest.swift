@@ -16,6 +16,8 @@ struct AdmittedRequest: Sendable {
     private(set) var batch: LFSBatch?
     /// What to remove from the messages of an LFS server.
     private(set) var secrets: APIKey?
+    /// Those of the rule alone, as this request has them.
+    private(set) var ruleSecrets: [String] = []
     /// The program has no other credential to try after a 401.
     private(set) var hasLastCredential = false
 
@@ -78,7 +80,7 @@ struct AdmittedRequest: Sendable {
         let rule: NetworkRule
         do throws(Refusal) { rule = offer.rule.covers(real) ? offer.rule : try network.rule(for: real) } catch {
             guard offer.rule.token != nil else { throw error }
-            rule = NetworkRule(storageAt: offer.origin, of: offer.rule)
+            rule = try offer.storageRule()
         }
         real.kind = .lfsTransfer
         return (real, rule)
@@ -162,6 +164,7 @@ struct AdmittedRequest: Sendable {
     /// The headers that an LFS server has `offered` replace the rule's, as those replace the program's.
     private mutating func writeHead(offered: HTTPHeaders?) async throws {
         var (added, secrets) = try await self.rule.addedHeaders()
+        self.ruleSecrets = secrets
         for (name, value) in offered ?? [:] {
             added.replaceOrAdd(name: name, value: value)
             secrets += Credentials.found(inHeader: value, named: name)
