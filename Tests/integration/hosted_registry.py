@@ -10,6 +10,7 @@ import http.client
 import http.server
 import json
 import threading
+import time
 
 from sample_images import LOGIN, Registry
 from support import PATIENCE
@@ -34,11 +35,22 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def refuse(self, status: int, code: str, message: str, headers: dict[str, str] | None = None) -> None:
         self.answer(status, json.dumps({"errors": [{"code": code, "message": message}]}).encode(), headers or {})
 
+    def stall(self) -> None:
+        """Sends a header without end, so that no single read times out. It fails when the client hangs up."""
+        self.wfile.write(b"HTTP/1.1 200 OK\r\nServer: ")
+        while True:
+            self.wfile.write(b"x")
+            time.sleep(0.5)
+
     def serve(self) -> None:
         hosted, authorization = self.server, self.headers["Authorization"]
         hosted.is_awake.wait()
         if hosted.is_down:
             return self.answer(503, b"", {})
+        if self.command == "HEAD" and hosted.limits_head:
+            return self.answer(429, b"", {})
+        if self.command == "HEAD" and hosted.stalls_head:
+            return self.stall()
         if self.path.startswith("/token?") and authorization == BASIC:
             return self.answer(200, json.dumps({"token": TOKEN}).encode(), {})
         if authorization != f"Bearer {TOKEN}":
@@ -68,6 +80,8 @@ class HostedRegistry(http.server.ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.registry, self.host = registry, f"127.0.0.1:{self.server_port}"
         self.pulls_left, self.has_expired, self.is_down = 100, False, False
+        # With these only HEAD fails, as when skopeo asks a mirror instead.
+        self.limits_head, self.stalls_head = False, False
         # Requests hang while it is clear.
         self.is_awake = threading.Event()
         self.is_awake.set()

@@ -247,6 +247,14 @@ class Hosted(ImageCase):
         self.hosted.pulls_left = 2
         self.assertIn("the registry has no such image", self.version()[0])
 
+    def test_skopeo_is_asked_after_a_refused_or_slow_head_request(self):
+        self.assertEqual(self.version(), ("1", ""))
+        self.publish("2")
+        self.hosted.limits_head = True
+        self.assertEqual(self.version(), ("2", ""))
+        self.hosted.limits_head, self.hosted.stalls_head = False, True
+        self.assertEqual(self.version(), ("2", ""))
+
     def test_a_cached_image_outlasts_its_login_but_serves_no_other(self):
         self.hosted.has_expired = True
         self.assertIn("the login has expired; set the secret of image_auth again", self.version()[0])

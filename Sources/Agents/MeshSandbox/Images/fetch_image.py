@@ -15,6 +15,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import urllib.request
 from collections.abc import Iterator
 from contextlib import suppress
@@ -31,7 +32,7 @@ POLL_SECONDS = 0.05
 DOCUMENT_BYTES_MAX = 4 << 20
 VARIABLES_BYTES_MAX = 64 << 10
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
-REQUEST_SECONDS = 5
+HEAD_SECONDS = 5
 # skopeo accepts the same types, so a registry names the same manifest to both.
 MANIFEST_TYPES = (
     "application/vnd.oci.image.manifest.v1+json",
@@ -144,7 +145,7 @@ def ask(method: str, url: str, authorization: str | None = None) -> Any:
     if authorization:
         request.add_unredirected_header("Authorization", authorization)
     proxies = urllib.request.ProxyHandler({} if REQUEST["isOnLoopback"] else None)
-    return urllib.request.build_opener(proxies).open(request, timeout=REQUEST_SECONDS)
+    return urllib.request.build_opener(proxies).open(request, timeout=HEAD_SECONDS)
 
 
 def authorization_for(challenge: str, repository: str) -> str | None:
@@ -175,11 +176,18 @@ def announced_digest() -> str | None:
                 raise
             response = ask("HEAD", url, authorization_for(refusal.headers.get("WWW-Authenticate", ""), repository))
         return str(response.headers["Docker-Content-Digest"])
-    except (OSError, HTTPException, ValueError, LookupError, AttributeError) as error:
-        if isinstance(error, HTTPError) and error.code == 429:
-            sys.exit(PULL_LIMIT)
+    except (OSError, HTTPException, ValueError, LookupError, AttributeError):
         # skopeo may know a mirror or a certificate, and otherwise explains the failure.
         return None
+
+
+def is_announced(digest: str) -> bool:
+    """A socket's timeout applies to each address and each read, and not to the resolver, so a thread has the limit."""
+    found: list[str | None] = []
+    thread = threading.Thread(target=lambda: found.append(announced_digest()), daemon=True)
+    thread.start()
+    thread.join(HEAD_SECONDS)
+    return digest in found
 
 
 def recheck(cached: str) -> NoReturn:
@@ -189,7 +197,7 @@ def recheck(cached: str) -> NoReturn:
     signal.signal(signal.SIGALRM, lambda *_: sys.exit(reason))
     signal.alarm(seconds)
     try:
-        found = {"digest": cached if announced_digest() == cached else current_digest()}
+        found = {"digest": cached if is_announced(cached) else current_digest()}
     except SystemExit as failure:
         if not isinstance(failure.code, str) or failure.code.startswith(NO_SUCH_IMAGE):
             raise
