@@ -104,6 +104,18 @@ class Checks(GitHubCase):
         self.assertRegex(told, r"(?s)^1 check failed.*> tests\n> It was canceled, perhaps at its time limit")
         self.assertIn("> test_total ...\n> ##[error]The operation was canceled.", told)
 
+    def test_a_canceled_job_counts_once_although_a_later_suite_hides_it_for_a_while(self):
+        model, _, pull, commit = self.proposed()
+        self.workflow(commit, tests="cancelled")
+        self.shown(pull)
+        later = self.workflow(commit, lint=None)
+        self.assert_quiet(pull, 1)
+        comments, downloads = self.comments(pull), len(self.github.storage.requests)
+        later.jobs[0].conclusion = "success"
+        self.assert_quiet(pull, 1)
+        self.assertEqual((len(model.requests), len(self.github.storage.requests)), (2, downloads))
+        self.assertEqual(len(self.comments(pull)), len(comments))
+
     def test_a_conflict_starts_one_run_for_each_commit(self):
         model, number, pull, _ = self.proposed()
         issue = self.github.repositories[self.repository].issues[pull]

@@ -135,6 +135,13 @@ class GitHubTickets(MainStories, FurtherStories, GitHubCase):
         self.store(self.github.token("bot", permissions={**FINE_GRAINED, "actions": "none"}))
         self.wait_trouble("cannot read the checks of a branch.*read access to actions")
 
+    def test_a_check_run_that_has_timed_out_starts_a_run(self):
+        model, _, pull, commit = self.proposed()
+        for index in 0, 1:
+            self.bot.api("POST", "/check-runs", {"name": "build", "head_sha": commit, "conclusion": "timed_out"})
+            self.shown(pull, index=index)
+        self.assertIn("> build\n", last_message(model.wait_requests(3)))
+
     def test_a_branch_without_commits_of_its_own_gets_no_pull_request(self):
         gate, reply = self.held()
         model, number = self.coder(reply), self.ann.assign()

@@ -34,8 +34,10 @@ struct BranchChecks {
         if let passed = branch.passed, passed != checks.commit { branch.failuresInARow = 0 }
         let newest = checks.failures.last { !branch.failures.contains($0.key) }
         branch.passed = checks.havePassed ? checks.commit : nil
-        // Whenever the base moves, GitHub forgets a conflict for a moment.
-        branch.failures = branch.failures.intersection([conflictKey]).union(checks.failures.map(\.key))
+        // A failure can vanish and return: a conflict when the base moves, and a canceled job while a later suite runs.
+        let headKey = String(digest(checks.commit, "head").prefix(16))
+        if !branch.failures.contains(headKey) { branch.failures = [headKey] }
+        branch.failures.formUnion(checks.failures.map(\.key))
         if newest != nil { branch.failuresInARow += 1 }
         if newest != nil, branch.failuresInARow <= Self.failuresInARowMax {
             guard let explained = try await FailedJobs(client: ticket.client).explaining(checks.failures) else {

@@ -68,7 +68,7 @@ struct TicketRecord: Codable, Equatable, Sendable {
         var head: String?
         /// Its checks are read until then, in the mesh's milliseconds.
         var watchedUntil: UInt64?
-        /// The keys of the failed checks of its head that have been handled.
+        /// The keys of the failed checks of its head that have been handled, and one key for that head itself.
         var failures: Set<String> = []
         /// How often checks have failed since a member wrote, or a commit passed them.
         var failuresInARow = 0
