@@ -48,7 +48,7 @@ struct TicketInbox {
         }
         ticket.record.seen.formUnion(endings.map(\.key))
 
-        try await self.resume(with: grant)
+        try await self.resume(with: grant, in: timeline)
         let events = try await self.events(beside: timeline)
         self.skipOld(events)
         ticket.noteActivity(at: events.last?.time ?? 0)
@@ -68,13 +68,17 @@ struct TicketInbox {
     }
 
     /// A label from before the record still gives the ticket to the agent, but it starts no run again.
-    private func resume(with grant: TicketEvent?) async throws {
+    private func resume(with grant: TicketEvent?, in timeline: [TicketEvent]) async throws {
         let ticket = self.ticket
         // The forge's clock has been set back.
         if ticket.record.since ?? .min > ticket.client.now { ticket.record.since = ticket.client.now - Self.lagMax }
         guard let grant, ticket.record.grant == nil, ticket.record.isOld(grant) else { return }
         if let pull = try await ticket.client.openPull(of: ticket.number) { ticket.record.pulls.insert(pull) }
-        ticket.record.grant = grant.key
+        // A label on a closed issue starts its run only when the issue is reopened.
+        let before = timeline.prefix { $0.key != grant.key }
+        let wasClosed = before.last { $0.kind == .closed || $0.kind == .reopened }?.kind == .closed
+        let wasReopened = timeline.dropFirst(before.count).contains { $0.kind == .reopened && ticket.record.isOld($0) }
+        if !wasClosed || wasReopened { ticket.record.grant = grant.key }
     }
 
     /// The messages from before the record start no run, and go to the model with the next one.
