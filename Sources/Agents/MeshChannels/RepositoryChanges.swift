@@ -56,10 +56,16 @@ struct RepositoryChanges {
     /// Notes a change of the ticket's issue or of its pull request. Returns whether the ticket must be read.
     ///
     /// - Parameter cursor: every earlier change of the repository has been noted.
-    func note(_ issue: Issue, in number: Int, since cursor: Int) async throws -> Bool {
+    /// - Parameter postponed: the earlier cursor since which the changes of this pull request have not been noted.
+    func note(_ issue: Issue, in number: Int, since cursor: Int, postponed: Int?) async throws -> Bool {
         let ticket = try await self.load(number, since: cursor)
         if issue.isPull {
-            ticket.record.pulls.insert(issue.number)
+            let isNew = ticket.record.pulls.insert(issue.number).inserted
+            if isNew, let postponed, postponed < ticket.record.since ?? .min {
+                var times = ticket.record.pullsSince ?? [:]
+                times[issue.number] = postponed
+                ticket.record.pullsSince = times
+            }
             // A colleague may have pushed.
             if issue.isOpen || issue.number == ticket.record.pulls.max() {
                 ticket.record.branch.watchedUntil = issue.isOpen ? wallClock() + BranchChecks.watch : nil

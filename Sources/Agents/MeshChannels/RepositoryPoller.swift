@@ -185,15 +185,30 @@ actor RepositoryPoller {
     }
 
     private func noteChanges(of number: Int) async throws {
-        if let change = self.agenda.changes[number], change.ticket == nil {
-            let pull = try await self.client.getIfPresent("/pulls/\(number)")
-            self.agenda.assign(pull: number, to: pull.flatMap(ForgeClient.ticket))
-        }
+        if self.agenda.lacksTicket(number) { try await self.findTicket(ofPull: number) }
         for change in self.agenda.changes.values where change.ticket == number {
             let cursor = self.agenda.oldestCursor ?? change.cursor
-            if try await self.changes.note(change.issue, in: number, since: cursor) { self.agenda.markDue(number) }
+            let postponed = self.agenda.postponed[change.issue.number]
+            if try await self.changes.note(change.issue, in: number, since: cursor, postponed: postponed) {
+                self.agenda.markDue(number)
+            }
             self.agenda.didNote(change)
         }
+    }
+
+    private func findTicket(ofPull number: Int) async throws {
+        let json: JSONValue?
+        do { json = try await self.client.getIfPresent("/pulls/\(number)") } catch {
+            if self.service.engine.mesh.supports(.ticketExpiry) { self.agenda.postpone(number) }
+            throw error
+        }
+        // A postponed change has only its number.
+        if let json, self.agenda.changes[number] == nil {
+            var pull = Issue(json)
+            (pull.number, pull.isPull) = (number, true)
+            self.agenda.add(pull, from: self.record?.cursor ?? 0)
+        }
+        self.agenda.assign(pull: number, to: json.flatMap(ForgeClient.ticket))
     }
 
     /// The ticket stays due until its work is known to be open, so a crash in between forgets neither.
@@ -235,6 +250,12 @@ actor RepositoryPoller {
             numbers = (try? await TicketExpiry.numbers(of: self.source, listing: list)) ?? []
             emptied = emptied.filter { $0.value + TicketExpiry.emptyActorLifetime > .now }
             for number in numbers where emptied[number] == nil && !Task.isCancelled {
+                // A task could start a run, whose session the expiry would then unbind.
+                guard self.agenda.beginExpiry(of: number) else { continue }
+                defer {
+                    self.agenda.didExpire()
+                    self.agendaHasChanged.fire()
+                }
                 guard let ticket = try? await self.load(number) else { continue }
                 try? await self.expire(ticket)
                 if !ticket.isStored { emptied[number] = .now }
@@ -245,7 +266,8 @@ actor RepositoryPoller {
     private func expire(_ ticket: Ticket) async throws {
         let number = ticket.number
         guard let saved = self.saved, let cursor = saved.cursor, !self.agenda.hasWork(on: number),
-            !saved.due.contains(number), !saved.open.contains(number)
+            !saved.due.contains(number), !saved.open.contains(number),
+            ticket.record.pulls.allSatisfy({ saved.postponed?[$0] == nil })
         else { return }
         if try await TicketExpiry(ticket).expire(before: cursor) == .mustBeRead { self.agenda.markDue(number) }
     }

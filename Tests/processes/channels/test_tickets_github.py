@@ -271,6 +271,44 @@ class GitHubTickets(MainStories, FurtherStories, GitHubCase):
         self.shown(outsiders, "The agent has not started.", index=2)
         self.assertEqual(len(model.requests), 3)
 
+    def wait_expired(self, number):
+        self.settle()
+        self.pass_a_minute()
+        self.node.wait_until("the records expire", lambda: number in self.expired(), poll=0.2)
+
+    def test_a_label_on_a_closed_issue_starts_a_run_when_that_is_reopened_much_later(self):
+        model, number = self.coder(retention={"sessions": "1s"}), self.ann.open()
+        self.settle()
+        self.ann.edit(number, state="closed")
+        self.ann.label(number)
+        self.wait_expired(number)
+        self.assertEqual(model.requests, [])
+        self.ann.edit(number, state="open")
+        self.shown(number)
+        self.assert_quiet(number, 1)
+
+    def test_a_pull_request_that_cannot_be_read_holds_up_no_expiry_and_is_not_lost(self):
+        self.coder(retention={"sessions": "1s"})
+        self.shown(number := self.ann.assign())
+        self.settle()
+        pull = number + 1
+        self.proxy.refuses = lambda request: request.path.endswith(f"/pulls/{pull}")
+        self.forge.commit(self.repository, branch_of(number), "cart.py")
+        self.ann.api("POST", "/pulls", {"title": "Fix", "head": branch_of(number), "base": "main"})
+        self.ann.comment(pull, "Go on.")
+        self.wait_trouble(f"#{pull}: .*HTTP 503")
+        self.wait_expired(number)
+
+        # The next poller has only what is stored.
+        self.coder(channels=[])
+        self.wait_healthy()
+        model = self.coder()
+        self.wait_trouble(f"#{pull}: .*HTTP 503")
+        self.proxy.refuses = lambda _: False
+        self.assertIn("Go on.", last_message(model.wait_requests(1)))
+        self.assert_quiet(pull, 1)
+        self.assert_quiet(number, 1)
+
     def test_a_post_that_may_still_appear_is_not_repeated_at_once(self):
         self.proxy.refuses = lambda request: request.is_comment
         self.coder(self.held()[1])

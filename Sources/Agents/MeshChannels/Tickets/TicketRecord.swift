@@ -106,16 +106,18 @@ struct TicketRecord: Codable, Equatable, Sendable {
     var since: Int?
     /// The time of the ticket's last change or event. Both need `MeshFeature.ticketExpiry`.
     var latest: Int?
+    /// It replaces `since` for the pull requests that could not be read when the record began.
+    var pullsSince: [Int: Int]?
 
     private enum CodingKeys: String, CodingKey {
         case title, url, grant, isActive, texts, seen, unsent, othersCount, participants, pulls, branch, runs, notices
-        case since, latest
+        case since, latest, pullsSince
     }
 
     var openRuns: [Run] { self.runs.filter { $0.ended == nil } }
     var hasWork: Bool { !self.runs.isEmpty || !self.notices.isEmpty || self.branch.watchedUntil != nil }
 
-    func isOld(_ event: TicketEvent) -> Bool { event.time < self.since ?? .min }
+    func isOld(_ event: TicketEvent) -> Bool { event.time < self.pullsSince?[event.place] ?? self.since ?? .min }
 
     /// The session lacks the run's input, so the next run brings it again.
     mutating func takeBack(_ run: Run) {
