@@ -17,6 +17,8 @@ struct Deployment: Sendable {
         /// On each device.
         var bytes: Int
         var count = 1
+        /// `memory: auto`. The engine's estimate sets the reservation, and `bytes` is 0.
+        var isEstimated = false
     }
 
     struct Scaling: Hashable, Sendable {

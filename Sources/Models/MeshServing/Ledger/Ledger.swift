@@ -22,6 +22,8 @@ struct Ledger: Codable, Hashable, Sendable {
         var isStopping = false
         /// It was replaced, and stays only for the open runs of its code.
         var isKept: Bool?
+        /// It fetches its files, and gets its devices with `Change.assign`.
+        var awaitsDevices: Bool?
 
         var isReady: Bool { self.readyAt != nil && !self.isStopping }
         var isStarting: Bool { self.readyAt == nil && !self.isStopping }
@@ -51,6 +53,8 @@ struct Ledger: Codable, Hashable, Sendable {
         case stop(id: Int, reason: String)
         /// The process is gone. With `failure`, nobody had asked it to end.
         case release(id: Int, failure: String?)
+        /// The first pin of a source wins. A pin of another source replaces it.
+        case pin(key: String, pin: WeightsPin)
         /// The definition was deleted.
         case forget(key: String)
     }
@@ -70,11 +74,16 @@ struct Ledger: Codable, Hashable, Sendable {
     /// For each key, the last revision that became ready.
     private(set) var started: [String: String] = [:]
     private(set) var earlier: [EarlierRevision]?
+    /// By key.
+    private(set) var pins: [String: WeightsPin]?
 
     /// The keys of which it has a history, until they are forgotten.
     var remembered: Set<String> {
         Set(self.started.keys).union(self.failures.map(\.key)).union((self.earlier ?? []).map(\.key))
+            .union((self.pins ?? [:]).keys)
     }
+
+    func pin(of key: String) -> WeightsPin? { self.pins?[key] }
 
     func earlier(of key: String) -> [EarlierRevision] { self.earlier?.filter { $0.key == key } ?? [] }
 
@@ -128,9 +137,13 @@ struct Ledger: Codable, Hashable, Sendable {
         case .release(let id, let failure):
             guard let index = self.replicas.firstIndex(where: { $0.id == id }) else { return false }
             self.recordEnd(of: self.replicas.remove(at: index), failure: failure, at: now)
+        case .pin(let key, let pin):
+            guard self.pin(of: key)?.source != pin.source else { return false }
+            self.pins = (self.pins ?? [:]).merging([key: pin]) { $1 }
         case .forget(let key):
             guard self.remembered.contains(key) else { return false }
             self.started[key] = nil
+            self.pins?[key] = nil
             self.failures.removeAll { $0.key == key }
             self.earlier?.removeAll { $0.key == key }
         }

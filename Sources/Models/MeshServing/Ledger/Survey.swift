@@ -70,6 +70,9 @@ struct NodeReport: Codable, Sendable {
         var isRetired: Bool?
         /// See `EarlierRevision.definition`.
         var definition: String?
+        /// What it needs, once it has its files and waits for its devices.
+        var need: GPUNeed?
+        var fit: EngineFit?
     }
 
     var boot: UInt64
@@ -80,6 +83,8 @@ struct NodeReport: Codable, Sendable {
     var devices: [GPUDevice] = []
     var demand: [String: Demand] = [:]
     var replicas: [Int: Activity] = [:]
+    /// The checksums of the pinned files that it has.
+    var cached: Set<String>?
 }
 
 /// The members and the load at one moment.

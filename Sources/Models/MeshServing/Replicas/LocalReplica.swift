@@ -11,6 +11,9 @@ final class LocalReplica: Sendable {
     }
 
     private struct State {
+        var entry: Ledger.Replica
+        var need: GPUNeed?
+        var fit: EngineFit?
         var phase = Phase.starting
         var progress = "starting"
         /// Set when it is to stop: the time by which its work must end.
@@ -21,16 +24,25 @@ final class LocalReplica: Sendable {
         var seconds = 0.0
     }
 
-    let entry: Ledger.Replica
     let deployment: Deployment
     /// Its period is how often the runner looks at the process.
     let changed = Signal(period: .milliseconds(200))
     let code = Mutex(ReplicaCode())
-    private let state = Mutex(State())
+    private let state: Mutex<State>
+    private let onNeed: @Sendable () -> Void
 
-    init(_ entry: Ledger.Replica, of deployment: Deployment) {
-        self.entry = entry
+    init(_ entry: Ledger.Replica, of deployment: Deployment, onNeed: @escaping @Sendable () -> Void = {}) {
+        self.state = Mutex(State(entry: entry))
         self.deployment = deployment
+        self.onNeed = onNeed
+    }
+
+    /// Its entry in the ledger, which has the devices and the bytes once they are assigned.
+    var entry: Ledger.Replica { self.state.withLock { $0.entry } }
+
+    var fit: EngineFit? {
+        get { self.state.withLock { $0.fit } }
+        set { self.state.withLock { $0.fit = newValue } }
     }
 
     var phase: Phase {
@@ -52,8 +64,33 @@ final class LocalReplica: Sendable {
             NodeReport.Activity(
                 progress: $0.progress, requests: $0.requests,
                 tokensPerSecond: $0.tokens > 0 && $0.seconds > 0 ? $0.tokens / $0.seconds : nil, code: code.served,
-                isRetired: code.isRetired, definition: code.namesReplica ? self.deployment.json : nil)
+                isRetired: code.isRetired, definition: code.namesReplica ? self.deployment.json : nil,
+                need: $0.need, fit: $0.fit)
         }
+    }
+
+    /// Tells the planner what the replica needs, and returns when `entry` has its devices.
+    ///
+    /// The planner ends the wait: it assigns devices or stops the replica. The caller cancels it after a stop.
+    func untilAssigned(_ need: GPUNeed) async throws {
+        guard self.entry.awaitsDevices == true else { return }
+        self.state.withLock { state in
+            state.need = need
+            state.progress = "waiting for a GPU"
+        }
+        self.onNeed()
+        while true {
+            let version = self.changed.version
+            guard self.entry.awaitsDevices == true else { return }
+            try await self.changed.wait(after: version)
+        }
+    }
+
+    /// Takes over the devices that the ledger has assigned.
+    func follow(_ entry: Ledger.Replica) {
+        guard self.entry.awaitsDevices == true, entry.awaitsDevices != true else { return }
+        self.state.withLock { $0.entry = entry }
+        self.changed.fire()
     }
 
     /// It takes no more requests, and ends when its work is done. A later call can only shorten the time.
