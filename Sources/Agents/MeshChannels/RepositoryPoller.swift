@@ -24,6 +24,7 @@ actor RepositoryPoller {
     private let service: AgentService
     private let publicURL: String?
     private let started = wallClock()
+    private let reviews = ReviewWatch()
     private var checked: (token: APIKey?, at: ContinuousClock.Instant)?
     private var revisited = ContinuousClock.now
     private var mistakes: [ChannelTrouble] = []
@@ -52,6 +53,7 @@ actor RepositoryPoller {
     {
         await withDiscardingTaskGroup { group in
             group.addTask { await self.keepPolling(report: report) }
+            group.addTask { await self.keepWatchingReviews() }
             group.addTask { await self.keepExpiring(listing: list) }
             while !Task.isCancelled {
                 let version = self.agendaHasChanged.version
@@ -106,6 +108,7 @@ actor RepositoryPoller {
             for issue in try await self.changes.list(&record) {
                 self.agenda.add(issue, from: cursor)
             }
+            try await self.reviews.begin(at: cursor, using: self.client)
         } catch let failure as ForgeFailure where !failure.stopsPoll { troubles.append(failure.trouble) }
         try await self.save(record, to: &stored)
 
@@ -121,6 +124,7 @@ actor RepositoryPoller {
         try await self.save(record, to: &stored)
 
         troubles += self.failures.sorted { $0.key < $1.key }.map(\.value)
+        if let trouble = self.reviews.trouble { troubles.append(trouble) }
         if let (trouble, time) = self.client.refusedLabel, time + Self.checkPeriod > .now { troubles.append(trouble) }
         if self.client.lacksChecks {
             troubles.append(
@@ -151,6 +155,14 @@ actor RepositoryPoller {
         self.client.skipsCheckRuns = false
         self.mistakes = try await SetupCheck(client: self.client, hasSeenLabel: hasSeenLabel).troubles()
         self.checked = (token, .now)
+    }
+
+    private func keepWatchingReviews() async {
+        while (try? await Task.sleep(for: ReviewWatch.period(of: self.source))) != nil {
+            await self.reviews.look(using: self.client) { pull in
+                self.agenda.add(pull, from: self.record?.cursor ?? pull.updated)
+            }
+        }
     }
 
     private func followRuns() async {
@@ -192,6 +204,7 @@ actor RepositoryPoller {
             if try await self.changes.note(change.issue, in: number, since: cursor, postponed: postponed) {
                 self.agenda.markDue(number)
             }
+            self.reviews.note(change.issue)
             self.agenda.didNote(change)
         }
     }

@@ -333,6 +333,7 @@ class Call:
 
     @route("POST", r"/pulls/(\d+)/reviews", "pull_requests=write")
     def create_review(self, number: str) -> Json:
+        """GitHub does not promise that this moves the pull request's `updated_at`."""
         states = {"APPROVE": "APPROVED", "REQUEST_CHANGES": "CHANGES_REQUESTED", "COMMENT": "COMMENTED"}
         review = self.stamped(body=self.body.get("body", ""), state=states.get(self.body.get("event", ""), "PENDING"))
         created = review.pop("created_at")
@@ -340,7 +341,6 @@ class Call:
         self.issue(number).reviews.append((review, remarks))
         if review["state"] != "PENDING":
             review["submitted_at"] = created
-            self.touch(self.issue(number))
         return review
 
     def remark(self, fields: Json, review: Json) -> Json:
