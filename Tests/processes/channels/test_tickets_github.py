@@ -88,6 +88,23 @@ class GitHubTickets(MainStories, FurtherStories, GitHubCase):
             self.settle()
         self.assertEqual(len(model.requests), 2)
 
+    def test_a_reopening_between_two_requests_loses_no_comment(self):
+        model = self.coder()
+        self.shown(number := self.ann.assign())
+        self.ann.edit(number, state="closed")
+        self.github.ahead += 5
+        self.settle()
+
+        def reopen(request):
+            if "/timeline" in request.path:
+                self.proxy.refuses = lambda _: False
+                self.ann.edit(number, state="open")
+                self.ann.comment(number, "Go on.")
+
+        self.proxy.refuses = reopen
+        self.eve.comment(number, "It is still broken.")
+        self.assertIn("Go on.", last_message(model.wait_requests(2)))
+
     def test_a_forge_with_a_wrong_clock_loses_no_label(self):
         self.github.ahead = -7_200
         self.coder()

@@ -38,6 +38,12 @@ struct TicketInbox {
             return true
         }
         let timeline = try await ticket.client.timeline(of: ticket.number)
+        // A message that has followed a reopening would start no run if it were taken for a closed issue.
+        if !issue.isOpen, let event = timeline.last(where: { $0.kind == .closed || $0.kind == .reopened }),
+            event.kind == .reopened, ticket.client.now <= event.time + Self.lagMax
+        {
+            return false
+        }
         let label = timeline.last { $0.kind == .labeled || $0.kind == .unlabeled }.flatMap {
             $0.kind == .labeled ? $0 : nil
         }
