@@ -216,7 +216,9 @@ class SearchCase(AgentCase):
                 if NODES == 1:
                     self.revive()
             self.wait_idle()
-            self.kill_during_post(self.chance.choice(self.tickets))
+            # That bug leaves no post to wait for.
+            if bug != "edited_end":
+                self.kill_during_post(self.chance.choice(self.tickets))
             self.revive()
             self.wait_idle()
             self.hide_ticket(self.chance.choice(self.tickets))
