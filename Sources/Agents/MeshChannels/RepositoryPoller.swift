@@ -157,12 +157,23 @@ actor RepositoryPoller {
         self.checked = (token, .now)
     }
 
+    /// The looks are spread over the period, and none waits for another.
     private func keepWatchingReviews() async {
-        while (try? await Task.sleep(for: ReviewWatch.period(of: self.source))) != nil {
-            await self.reviews.look(using: self.client) { pull in
-                self.agenda.add(pull, from: self.record?.cursor ?? pull.updated)
+        let period = ReviewWatch.period(of: self.source)
+        await withDiscardingTaskGroup { group in
+            while !Task.isCancelled {
+                let numbers = self.reviews.numbers
+                if numbers.isEmpty { try? await Task.sleep(for: period) }
+                for number in numbers where (try? await Task.sleep(for: period / numbers.count)) != nil {
+                    group.addTask { await self.lookForReview(ofPull: number) }
+                }
             }
         }
+    }
+
+    private func lookForReview(ofPull number: Int) async {
+        guard let pull = await self.reviews.look(at: number, using: self.client) else { return }
+        self.agenda.add(pull, from: self.record?.cursor ?? pull.updated)
     }
 
     private func followRuns() async {

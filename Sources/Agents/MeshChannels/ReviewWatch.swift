@@ -9,14 +9,19 @@ final class ReviewWatch {
         var issue: Issue
         /// The keys of its reviews at the last look.
         var reviews: Set<String> = []
+        /// Why the last look has failed.
+        var trouble: ChannelTrouble?
     }
 
-    /// Why the last look has missed a pull request.
-    private(set) var trouble: ChannelTrouble?
     /// By their numbers. Nil until the open ones have been listed.
     private var pulls: [Int: Pull]?
     /// The poller's first cursor. An earlier poller has found the reviews before it.
     private var start: Int?
+    /// The pull requests whose reviews are being read.
+    private var pending: Set<Int> = []
+
+    var numbers: [Int] { (self.pulls ?? [:]).keys.sorted() }
+    var trouble: ChannelTrouble? { self.numbers.compactMap { self.pulls?[$0]?.trouble }.first }
 
     /// It is shorter than the overlap of polls, so a review is found before the cursor passes it.
     static func period(of source: TicketSource) -> Duration { min(source.forge.poll * 4, .seconds(30)) }
@@ -41,29 +46,25 @@ final class ReviewWatch {
         self.pulls?[issue.number] = issue.isOpen ? Pull(issue: issue, reviews: reviews) : nil
     }
 
-    /// Calls `found` for each pull request with a new review, as a poll would have listed it.
-    func look(using client: ForgeClient, found: (Issue) -> Void) async {
-        var trouble: ChannelTrouble?
-        for number in (self.pulls ?? [:]).keys {
-            do {
-                let listed = try await client.list("/pulls/\(number)/reviews").items
-                guard var pull = self.pulls?[number] else { continue }
-                let reviews = listed.compactMap { TicketEvent(review: $0, at: number) }
-                self.pulls?[number]?.reviews = Set(reviews.map(\.key))
-                let latest = reviews.filter { !pull.reviews.contains($0.key) }.map(\.time).max()
-                guard let latest, latest >= self.start ?? 0 else { continue }
-                pull.issue.updated = max(pull.issue.updated, latest)
-                found(pull.issue)
-            } catch {
-                guard let failure = error as? ForgeFailure else { return }
-                // A token that has lost its access gets 404 too.
-                if (try? await client.isMissing(number, after: failure)) == true {
-                    self.pulls?[number] = nil
-                } else if !failure.isOfToken {
-                    trouble = failure.trouble
-                }
-            }
+    /// Returns the pull request if it has a new review, as a poll would have listed it.
+    func look(at number: Int, using client: ForgeClient) async -> Issue? {
+        guard self.pending.insert(number).inserted else { return nil }
+        defer { self.pending.remove(number) }
+        do {
+            let listed = try await client.list("/pulls/\(number)/reviews").items
+            guard var pull = self.pulls?[number] else { return nil }
+            let reviews = listed.compactMap { TicketEvent(review: $0, at: number) }
+            self.pulls?[number] = Pull(issue: pull.issue, reviews: Set(reviews.map(\.key)))
+            let latest = reviews.filter { !pull.reviews.contains($0.key) }.map(\.time).max()
+            guard let latest, latest >= self.start ?? 0 else { return nil }
+            pull.issue.updated = max(pull.issue.updated, latest)
+            return pull.issue
+        } catch {
+            guard let failure = error as? ForgeFailure else { return nil }
+            // A token that has lost its access gets 404 too.
+            if (try? await client.isMissing(number, after: failure)) == true { self.pulls?[number] = nil }
+            self.pulls?[number]?.trouble = failure.isOfToken ? nil : failure.trouble
+            return nil
         }
-        self.trouble = trouble
     }
 }

@@ -155,6 +155,22 @@ class Reviews(GitHubCase):
         self.assertIn("ann remarked on old.py, line 5:\n", told)
         self.assertIn("ann remarked on all.py:\n", told)
 
+    def test_the_slow_reviews_of_one_pull_request_delay_no_other(self):
+        _, _, slow, _ = self.proposed()
+        number = self.ann.open()
+        self.forge.commit(self.repository, branch_of(number), "other.py")
+        pull = self.bot.api("POST", "/pulls", {"head": branch_of(number), "base": "main", "title": "Other"})["number"]
+        self.ann.label(number)
+        self.shown(number)
+        self.outlast_changes()
+        gate, reached = self.gate(), self.gate()
+        self.proxy.refuses = lambda request: f"/{slow}/reviews" in request.path and (reached.set() or not gate.wait())
+        wait_until("the request waits", reached.is_set)
+        self.ann.review(pull, "REQUEST_CHANGES")
+        self.shown(pull)
+        self.assertEqual(self.troubles(), "")
+        gate.set()
+
     def test_a_new_poller_finds_such_a_review_too(self):
         _, _, pull, _ = self.proposed()
         self.outlast_changes()
