@@ -118,7 +118,7 @@ func module(
         name: name, dependencies: dependencies, path: path ?? "Sources/" + place(of: name), exclude: exclude,
         resources: resources,
         swiftSettings: settings + optimized + [.unsafeFlags(flags, .when(configuration: .release))],
-        linkerSettings: ["MeshGateway", "MeshSandbox", "MeshWorkspaces"].contains(name) ? libcrypto : [])
+        linkerSettings: ["MeshGateway", "MeshSandbox", "MeshServing", "MeshWorkspaces"].contains(name) ? libcrypto : [])
 }
 func program(
     _ name: String, _ dependencies: [Target.Dependency], path: String? = nil, linking: [LinkerSetting] = [],
@@ -341,7 +341,7 @@ let package = Package(
         module(
             "MeshServing",
             [
-                "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
+                "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CLibcrypto", httpClient, http1,
                 "MeshRuns", logging, metrics, systemPackage,
             ] + nio, resources: [.embedInCode("Replicas/onnx_server.py"), .embedInCode("Replicas/onnx_chat_server.py")]),
         module("MeshActors", ["MeshSupport", logging, lifecycle] + collections),

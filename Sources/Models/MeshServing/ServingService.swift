@@ -57,7 +57,6 @@ public final class ServingService: Sendable {
         self.logger = logger
         self.ledgerDue = ledgerDue
         self.queueBegan = queueBegan
-        self.files = ModelFiles(host: host, http: self.downloads)
         self.ports = EnginePorts(mesh: mesh)
         self.catalog = DeploymentCatalog(mesh: mesh)
         self.ledger = LedgerClient(mesh: mesh) {
@@ -67,6 +66,8 @@ public final class ServingService: Sendable {
         self.supervisor = Supervisor(node: mesh.localNode.description, boot: host.boot)
         let proxy = EngineProxy(supervisor: self.supervisor, http: self.engines)
         self.pipes = PipeService(name: "serving.pipes", mesh: mesh) { await proxy.serve($0, $1) }
+        self.files = ModelFiles(
+            host: host, http: self.downloads, mesh: mesh, catalog: self.catalog, ledger: self.ledger)
         self.router = RequestRouter(
             mesh: mesh, catalog: self.catalog, ledger: self.ledger, pipes: self.pipes, changed: replicasChanged
         ) { queueBegan.fire() }
@@ -75,7 +76,7 @@ public final class ServingService: Sendable {
     public var meshExtension: MeshExtension {
         MeshExtension(
             handlers: [HandlerKind(name: LedgerActor.kind, execution: .inline(LedgerActor()))],
-            services: [self, self.pipes])
+            services: [self, self.pipes, self.files.peers])
     }
 
     /// The models with a healthy replica on this node, sorted.
@@ -164,6 +165,8 @@ public final class ServingService: Sendable {
                         group.addTask { await self.runner(of: replica, self.files, workerLoad).run() }
                     }
                     if !reports.isEmpty { try? await self.ledger.send(.report(changes: reports)) }
+                    let pins = self.files.pins.changes(for: self.supervisor.replicas)
+                    if !pins.isEmpty { try? await self.ledger.send(.report(changes: pins)) }
                     self.router.forget(allBut: Set(self.catalog.all.map(\.key)))
                 } else {
                     // The planner's own command may have emptied the ledger.

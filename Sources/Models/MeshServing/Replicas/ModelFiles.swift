@@ -1,60 +1,82 @@
-internal import CSodium
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshModels
-internal import NIOPosix
-internal import Synchronization
-internal import SystemPackage
 
 /// Finds the files of models on this node, and caches those from Hugging Face.
 final class ModelFiles: Sendable {
     let directory: String
+    let peers: PeerFiles
+    let pins: WeightsPins
+    private let cache: WeightsCache
     private let host: any ServingHost
     private let http: OutboundClient
-    /// The paths that are being downloaded.
-    private let downloads = Mutex<Set<String>>([])
-    /// The modification times of the files that `removeIfCorrupt` has found intact, by path.
-    private let intact = Mutex<[String: Date]>([:])
 
-    init(host: any ServingHost, http: OutboundClient) {
+    init(
+        host: any ServingHost, http: OutboundClient, mesh: any MeshClient, catalog: DeploymentCatalog,
+        ledger: LedgerClient
+    ) {
         self.directory = host.dataDirectory + "/models"
+        self.cache = WeightsCache(dataDirectory: host.dataDirectory)
+        self.peers = PeerFiles(mesh: mesh, catalog: catalog, cache: self.cache)
+        self.pins = WeightsPins(mesh: mesh, catalog: catalog, ledger: ledger)
         self.host = host
         self.http = http
     }
 
-    /// Paths for the engine's command. A whole repository is passed by its name, and the engine downloads it.
-    func fetch(_ options: ModelOptions, for replica: LocalReplica) async throws -> (source: String, tokenizer: String) {
+    /// Paths for the engine's command. A whole repository is passed by its name and its pinned commit, and the engine
+    /// downloads it.
+    func fetch(_ options: ModelOptions, for replica: LocalReplica) async throws -> (
+        source: String, tokenizer: String, commit: String?
+    ) {
         try Self.makeParent(of: self.directory + "/")
-        var paths: [String] = []
-        for part in options.source?.parts ?? [] {
-            paths.append(
-                try await self.fetch(part, sha256: part == options.source ? options.sha256 : nil, for: replica))
+        try await self.check(options.source, sha256: options.sha256, for: replica)
+        try await self.check(options.usedTokenizer, sha256: nil, for: replica)
+        var paths: [ModelSource.HubFile: String] = [:]
+        var commit: String?
+        if let sources = HubSources(replica.deployment) {
+            let fetch = ReplicaFetch(
+                replica: replica, sources: sources, cache: self.cache, peers: self.peers,
+                hub: Hub(for: replica, http: self.http), host: self.host)
+            defer { for file in sources.files { self.cache.remove(variant: fetch.unpinnedVariant, of: file) } }
+            let pin = try await self.pins.pin(for: fetch)
+            let variant = try await self.variant(for: pin, of: sources, key: replica.entry.key)
+            for file in sources.files {
+                let path = self.cache.path(of: file, variant: variant)
+                try await fetch.obtain(file, of: pin, at: path)
+                paths[file] = path
+            }
+            if sources.repository != nil { commit = pin.commit }
         }
-        // A directory or a repository has its own tokenizer.
-        var isWhole = false
-        if case .path(let path)? = options.source {
-            _ = FileManager.default.fileExists(atPath: path, isDirectory: &isWhole)
+        func argument(_ source: ModelSource?) -> String {
+            switch source {
+            case nil: ""
+            case .path(let path): path
+            case .hub(let file): paths[file] ?? file.repository
+            }
         }
-        if case .hub(let file)? = options.source { isWhole = file.path.isEmpty }
-        let tokenizer = isWhole ? "" : try await self.fetch(options.tokenizer, sha256: nil, for: replica)
-        return (paths.first ?? "", tokenizer)
+        return (argument(options.source?.parts.first), argument(options.usedTokenizer), commit)
     }
 
-    /// Checks a cached file against the checksum that it had when it was downloaded.
-    ///
-    /// That can take minutes, during which the GPU stays reserved, so an unchanged file is checked only once.
+    /// Those of the checksums whose files this node has.
+    func cachedChecksums(among checksums: Set<String>) -> Set<String> {
+        checksums.filter { !self.cache.paths(withChecksum: $0).isEmpty }
+    }
+
+    /// Checks the cached versions of a file against the checksums that they had when they were downloaded.
     func removeIfCorrupt(_ source: ModelSource?) async -> Bool {
-        guard case .hub(let file)? = source, let recorded = self.recordedChecksum(of: file) else { return false }
-        let path = self.path(of: file)
-        let attributes = try? FileManager.default.attributesOfItem(atPath: path)
-        let modified = attributes?[.modificationDate] as? Date
-        let known: Date? = self.intact.withLock { $0[path] }
-        guard known == nil || known != modified, let actual = try? await Self.sha256(of: path) else { return false }
-        guard actual != recorded else {
-            self.intact.withLock { $0[path] = modified }
-            return false
+        guard let file = source?.hubFile else { return false }
+        var wasCorrupt = false
+        for path in self.cache.paths(of: file) {
+            guard let recorded = self.cache.recordedChecksum(at: path),
+                let actual = try? await self.cache.actualChecksum(at: path), actual != recorded
+            else { continue }
+            // Another revision may have a link to the same damaged file.
+            for twin in self.cache.paths(withChecksum: recorded) {
+                guard (try? await self.cache.actualChecksum(at: twin)) == actual else { continue }
+                if self.cache.remove(twin) { wasCorrupt = true }
+            }
         }
-        return (try? FileManager.default.removeItem(atPath: path)) != nil
+        return wasCorrupt
     }
 
     /// Removes the oldest download that no running model uses and no definition names by its path. Blocks.
@@ -62,84 +84,42 @@ final class ModelFiles: Sendable {
         func sources(_ models: [ModelOptions]) -> [ModelSource] {
             models.flatMap { ($0.source?.parts ?? []) + [$0.tokenizer].compactMap(\.self) }
         }
-        for path in self.downloaded() where self.downloads.withLock({ $0.insert(path).inserted }) {
+        for path in self.cache.downloadsByAge() where self.cache.tryLock(path) {
             // A replica that starts from here on waits, and then downloads the file again.
-            defer { self.downloads.withLock { _ = $0.remove(path) } }
-            let isUsed = sources(running()).contains {
-                if case .hub(let file) = $0 { self.path(of: file) == path } else { false }
-            }
+            defer { self.cache.unlock(path) }
+            let isUsed = sources(running()).compactMap(\.hubFile).contains { self.cache.path(path, holds: $0) }
             let isNamed = sources(defined).contains {
                 if case .path(let top) = $0 { path.hasPrefix(top) } else { false }
             }
-            guard !isUsed, !isNamed, (try? FileManager.default.removeItem(atPath: path)) != nil else { continue }
-            try? FileManager.default.removeItem(atPath: path + ".sha256")
-            return path
+            if !isUsed, !isNamed, self.cache.remove(path) { return path }
         }
         return nil
     }
 
-    /// The downloads on the data directory's disk, oldest first. A file that someone has copied here has no checksum.
-    private func downloaded() -> [String] {
-        let files = FileManager.default
-        let hub = self.directory + "/hub/"
-        let disk = (try? files.attributesOfItem(atPath: self.host.dataDirectory + "/."))?[.systemNumber] as? AnyHashable
-        var found = [(modified: Date, path: String)]()
-        for name in (try? files.subpathsOfDirectory(atPath: hub)) ?? [] {
-            guard files.fileExists(atPath: hub + name + ".sha256"),
-                let attributes = try? files.attributesOfItem(atPath: hub + name),
-                attributes[.systemNumber] as? AnyHashable == disk, let modified = attributes[.modificationDate] as? Date
-            else { continue }
-            found.append((modified, hub + name))
+    /// Names a directory of its own for a pin whose files must not replace those in the usual one.
+    private func variant(for pin: WeightsPin, of sources: HubSources, key: String) async throws -> String? {
+        var isTaken = self.pins.isContested(pin, of: key)
+        for file in sources.files where self.cache.isCopiedByHand(self.cache.path(of: file)) {
+            if try await self.cache.checksum(at: self.cache.path(of: file)) != pin.checksums[file.name] {
+                isTaken = true
+            }
         }
-        return found.sorted(by: <).map(\.path)
+        guard isTaken else { return nil }
+        let digest = try FileDigest()
+        try digest.add(Array(pin.checksums.values.sorted().joined().utf8))
+        return String(try digest.finish().prefix(12))
     }
 
-    private func fetch(_ source: ModelSource?, sha256: String?, for replica: LocalReplica) async throws -> String {
-        switch source {
-        case nil: return ""
-        case .path(let path):
-            guard FileManager.default.isReadableFile(atPath: path) else {
-                throw ReplicaFailure(
-                    "\(path) does not exist or is not readable; copy it there, or correct the definition")
-            }
-            guard let sha256 else { return path }
-            replica.progress = "verifying"
-            let actual = try await Self.sha256(of: path)
-            guard actual == sha256 else {
-                throw ReplicaFailure("\(path) is corrupt: its SHA-256 is \(actual), not \(sha256)")
-            }
-            return path
-        case .hub(let file):
-            guard !file.path.isEmpty else { return file.repository }
-            let path = self.path(of: file)
-            replica.progress = "waiting for another replica's download"
-            while !self.downloads.withLock({ $0.insert(path).inserted }) {
-                try await Task.sleep(for: .milliseconds(200))
-            }
-            defer { self.downloads.withLock { _ = $0.remove(path) } }
-            if FileManager.default.fileExists(atPath: path), sha256 == nil || sha256 == self.recordedChecksum(of: file)
-            {
-                return path
-            }
-            let own = replica.deployment.environment
-            let inherited = ProcessInfo.processInfo.environment
-            // The node's token is only for the node's endpoint.
-            let variables: [String: String] = own["HF_ENDPOINT"] == nil ? inherited.merging(own) { $1 } : own
-            let download = HubDownload(
-                file: file, path: path, endpoint: variables["HF_ENDPOINT"] ?? "https://huggingface.co",
-                token: variables["HF_TOKEN"], http: self.http, host: self.host)
-            try await download.run(sha256: sha256) { replica.progress = $0 }
-            return path
+    private func check(_ source: ModelSource?, sha256: String?, for replica: LocalReplica) async throws {
+        guard case .path(let path)? = source else { return }
+        guard FileManager.default.isReadableFile(atPath: path) else {
+            throw ReplicaFailure("\(path) does not exist or is not readable; copy it there, or correct the definition")
         }
-    }
-
-    private func path(of file: ModelSource.HubFile) -> String {
-        "\(self.directory)/hub/\(file.repository)/\(file.revision)/\(file.path)"
-    }
-
-    private func recordedChecksum(of file: ModelSource.HubFile) -> String? {
-        FileManager.default.contents(atPath: self.path(of: file) + ".sha256").map {
-            String(decoding: $0, as: UTF8.self)
+        guard let sha256 else { return }
+        replica.progress = "verifying"
+        let actual = try await FileDigest.sha256(of: path)
+        guard actual == sha256 else {
+            throw ReplicaFailure("\(path) is corrupt: its SHA-256 is \(actual), not \(sha256)")
         }
     }
 
@@ -157,37 +137,5 @@ final class ModelFiles: Sendable {
         do { try Data(bytes).write(to: URL(filePath: path), options: .atomic) } catch {
             throw ReplicaFailure("cannot write \(path): \(error)")
         }
-    }
-
-    static func sha256(of path: String) async throws -> String {
-        let isCancelled = CancelFlag()
-        do {
-            return try await withTaskCancellationHandler {
-                try await NIOThreadPool.singleton.runIfActive { try self.hash(path, isCancelled) }
-            } onCancel: {
-                isCancelled.value.store(true, ordering: .relaxed)
-            }
-        } catch let error as Errno {
-            throw ReplicaFailure("cannot read \(path): \(error)")
-        }
-    }
-
-    private final class CancelFlag: Sendable {
-        let value = Atomic(false)
-    }
-
-    private static func hash(_ path: String, _ isCancelled: CancelFlag) throws -> String {
-        let file = try FileDescriptor.open(FilePath(path), .readOnly, options: .closeOnExec)
-        defer { try? file.close() }
-        var state = crypto_hash_sha256_state()
-        var buffer = [UInt8](repeating: 0, count: 1 << 20)
-        // Each pointer lasts for one call, and no length exceeds its array.
-        unsafe crypto_hash_sha256_init(&state)
-        while case let count = try unsafe buffer.withUnsafeMutableBytes({ try unsafe file.read(into: $0) }), count > 0 {
-            if isCancelled.value.load(ordering: .relaxed) { throw CancellationError() }
-            unsafe crypto_hash_sha256_update(&state, buffer, UInt64(count))
-        }
-        unsafe crypto_hash_sha256_final(&state, &buffer)
-        return buffer.prefix(32).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }
 }
