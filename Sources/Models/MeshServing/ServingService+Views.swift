@@ -53,13 +53,15 @@ extension Round {
         let live = self.live(deployment.key)
         let demand = self.survey.demand[deployment.key] ?? Demand()
         let failures = self.ledger.failures(of: deployment, at: self.survey.now)
-        let current = live.count { $0.revision == deployment.revision }
+        // A replica that has its files and no devices is not starting yet.
+        let active = live.filter { !$0.isUnassigned || $0.need == nil }
+        let current = active.count { $0.revision == deployment.revision }
         let obstacle = current < max(1, deployment.scaling.min) ? self.obstacle(for: deployment) : nil
         let state =
             if live.contains(where: \.isReady) {
                 "ready"
             } else if !live.isEmpty {
-                "starting"
+                active.isEmpty && obstacle != nil ? "waiting" : "starting"
             } else if obstacle?.isLasting == true {
                 failures.isEmpty ? "unplaceable" : "failed"
             } else {
@@ -68,7 +70,8 @@ extension Round {
         return ServingView(
             name: deployment.name, kind: deployment.kind.rawValue, state: state, min: deployment.scaling.min,
             max: deployment.scaling.max, queue: deployment.kind == .model ? demand.waiting : demand.depth,
-            obstacle: state == "idle" ? nil : obstacle?.reason,
+            obstacle: state == "idle" ? nil : obstacle?.reason, commit: self.ledger.pin(of: deployment)?.commit,
+            warnings: self.warnings(of: deployment),
             replicas: self.ledger.replicas(of: deployment.key).map { self.view(of: $0, deployment) },
             failures: failures.map {
                 ServingView.Failure(
@@ -76,11 +79,19 @@ extension Round {
             })
     }
 
+    private func warnings(of deployment: Deployment) -> [String] {
+        let ofReplicas = self.live(deployment.key).flatMap { self.activity(of: $0)?.fit?.warnings ?? [] }
+        var seen: Set<String> = []
+        return (deployment.warnings + ofReplicas).filter { seen.insert($0).inserted }
+    }
+
     fileprivate func candidates(for deployment: Deployment) -> [ServingView.Candidate] {
         let (offers, refusals) = self.offers(for: deployment)
         let qualifying = offers.map { offer in
             let devices = offer.choose(in: self.ledger)?.map(\.name)
-            let room = devices.map { $0.isEmpty ? "it qualifies" : "it has room on " + $0.joined(separator: ", ") }
+            let room = devices.map {
+                $0.isEmpty || offer.isSizeUnknown ? "it qualifies" : "it has room on " + $0.joined(separator: ", ")
+            }
             let preference = deployment.placement.prefers.isEmpty ? "" : "; preference \(offer.preference)"
             return ServingView.Candidate(
                 node: offer.site.facts.name, fits: devices != nil,
@@ -100,6 +111,7 @@ extension Round {
             state: replica.isStopping ? "stopping" : replica.isReady ? "ready" : "starting",
             progress: replica.isStarting ? activity?.progress : nil, reason: replica.reason,
             outdated: replica.revision != deployment.revision, devices: replica.devices, reserved_bytes: replica.bytes,
+            estimated_bytes: activity?.fit?.estimatedBytes, context: activity?.fit?.context,
             requests: activity?.requests ?? 0,
             tokens_per_second: activity?.tokensPerSecond.map { ($0 * 10).rounded() / 10 })
     }

@@ -63,7 +63,7 @@ public final class ServingService: Sendable {
             ledgerDue.fire()
             replicasChanged.fire()
         }
-        self.supervisor = Supervisor(node: mesh.localNode.description, boot: host.boot)
+        self.supervisor = Supervisor(node: mesh.localNode.description, boot: host.boot) { ledgerDue.fire() }
         let proxy = EngineProxy(supervisor: self.supervisor, http: self.engines)
         self.pipes = PipeService(name: "serving.pipes", mesh: mesh) { await proxy.serve($0, $1) }
         self.files = ModelFiles(

@@ -17,6 +17,10 @@ public struct ServingView: Codable, Sendable {
         public var devices: [String]
         /// On each device.
         public var reserved_bytes: Int
+        /// What the engine expects to take on each device.
+        public var estimated_bytes: Int?
+        /// The context that fitted, in tokens.
+        public var context: Int?
         public var requests: Int
         public var tokens_per_second: Double?
     }
@@ -47,6 +51,10 @@ public struct ServingView: Codable, Sendable {
     public var queue: Int
     /// Why it has no replica, or cannot get one.
     public var obstacle: String?
+    /// The commit of its repository that all replicas serve.
+    public var commit: String?
+    /// About its definition, and about how its replicas run.
+    public var warnings: [String]?
     public var replicas: [Replica]
     public var failures: [Failure]
     /// Only in the answer about one name.

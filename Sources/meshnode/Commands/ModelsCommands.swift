@@ -68,7 +68,9 @@ struct ModelsExplainCommand: DataDirectoryCommand {
         }
         let replicas = view.replicas.map { replica in
             let memory = replica.reserved_bytes > 0 ? ", \(Human.bytes(replica.reserved_bytes)) reserved" : ""
-            return "\(replica.place): \(replica.progress ?? replica.state)\(memory)"
+            let estimate = replica.estimated_bytes.map { ", \(Human.bytes($0)) estimated" } ?? ""
+            let context = replica.context.map { ", context of \($0) tokens" } ?? ""
+            return "\(replica.place): \(replica.progress ?? replica.state)\(memory)\(estimate)\(context)"
                 + "\(replica.outdated ? ", outdated" : ""); \(replica.reason)"
         }
         let candidates = view.candidates ?? []
@@ -76,9 +78,12 @@ struct ModelsExplainCommand: DataDirectoryCommand {
         let failures = view.failures.filter { failure in
             !candidates.contains { $0.node == failure.node && $0.backing_off == true }
         }
-        return [
+        var lines = [
             "\(view.kind) \(view.name) is \(view.state); it may have \(view.min) to \(counted(view.max, "replica"))"
         ]
+        if let commit = view.commit { lines.append("Its weights are pinned to commit \(commit)") }
+        lines += section("Warnings:", view.warnings ?? [])
+        return lines
             + section("Replicas:", replicas)
             + section("For one more replica:", candidates.map { "\($0.node): \($0.reason)" })
             + section(

@@ -4369,6 +4369,8 @@ components:
         max: {type: integer}
         queue: {type: integer}
         obstacle: {type: string}
+        commit: {type: string}
+        warnings: {type: array, items: {type: string}}
         replicas:
           type: array
           items:
@@ -4377,7 +4379,7 @@ components:
             properties:
               {id: {type: integer}, node: {type: string}, state: {type: string}, progress: {type: string}, reason: {type: string},
                outdated: {type: boolean}, devices: {$ref: '#/components/schemas/Names'}, reserved_bytes: {type: integer},
-               requests: {type: integer}, tokens_per_second: {type: number}}
+               estimated_bytes: {type: integer}, context: {type: integer}, requests: {type: integer}, tokens_per_second: {type: number}}
         failures:
           type: array
           items:

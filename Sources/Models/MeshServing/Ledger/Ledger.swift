@@ -1,7 +1,7 @@
 /// Which replicas exist, where they run, and what they reserve. This is replicated state and a stored format.
 ///
 /// The reservations on a device never exceed its memory, whatever changes are proposed. Times are in milliseconds
-/// since 1970.
+/// since 1970. Pins, needs, UUIDs and replicas without devices wait for `MeshVersion.reliableActors`.
 struct Ledger: Codable, Hashable, Sendable {
     struct Replica: Codable, Hashable, Sendable {
         var id = 0
@@ -24,7 +24,13 @@ struct Ledger: Codable, Hashable, Sendable {
         var isKept: Bool?
         /// It fetches its files, and gets its devices with `Change.assign`.
         var awaitsDevices: Bool?
+        /// Set once it has its files.
+        var need: GPUNeed?
+        var assignedAt: UInt64?
+        /// Of those of its devices that have one.
+        var uuids: [String]?
 
+        var isUnassigned: Bool { self.awaitsDevices == true }
         var isReady: Bool { self.readyAt != nil && !self.isStopping }
         var isStarting: Bool { self.readyAt == nil && !self.isStopping }
     }
@@ -43,9 +49,19 @@ struct Ledger: Codable, Hashable, Sendable {
         var retryAt: UInt64 { self.at + min(1_000 << UInt64(min(self.count - 1, 10)), 300_000) }
     }
 
+    /// The least memory with which a revision can start, as one of its replicas last reported it.
+    struct KnownNeed: Codable, Hashable, Sendable {
+        var revision: String
+        var bytes: Int
+        var at: UInt64
+    }
+
     enum Change: Codable, Hashable, Sendable {
         /// `capacities` has the total memory of each of the replica's devices.
         case reserve(replica: Replica, capacities: [Int])
+        case need(id: Int, need: GPUNeed)
+        case assign(id: Int, cards: [Card], bytes: Int)
+        case identify(id: Int, uuids: [String])
         case ready(id: Int)
         case keep(id: Int)
         /// Adds or replaces it. One without code is removed.
@@ -55,6 +71,8 @@ struct Ledger: Codable, Hashable, Sendable {
         case release(id: Int, failure: String?)
         /// The first pin of a source wins. A pin of another source replaces it.
         case pin(key: String, pin: WeightsPin)
+        /// The source has changed.
+        case unpin(key: String)
         /// The definition was deleted.
         case forget(key: String)
     }
@@ -76,14 +94,28 @@ struct Ledger: Codable, Hashable, Sendable {
     private(set) var earlier: [EarlierRevision]?
     /// By key.
     private(set) var pins: [String: WeightsPin]?
+    /// By key.
+    private(set) var needs: [String: KnownNeed]?
 
     /// The keys of which it has a history, until they are forgotten.
     var remembered: Set<String> {
         Set(self.started.keys).union(self.failures.map(\.key)).union((self.earlier ?? []).map(\.key))
-            .union((self.pins ?? [:]).keys)
+            .union((self.pins ?? [:]).keys).union((self.needs ?? [:]).keys)
     }
 
     func pin(of key: String) -> WeightsPin? { self.pins?[key] }
+
+    /// Nil if the pin belongs to an earlier source.
+    func pin(of deployment: Deployment) -> WeightsPin? {
+        self.pin(of: deployment.key).flatMap { deployment.model?.source == nil ? nil : $0 }
+    }
+
+    /// It expires like a failure unless a replica confirms it, since a local file or the engine may have been replaced.
+    func need(of deployment: Deployment, at now: UInt64) -> Int? {
+        guard let need = self.needs?[deployment.key], need.revision == deployment.revision else { return nil }
+        let isConfirmed = self.replicas(of: deployment.key).contains { $0.revision == need.revision && $0.need != nil }
+        return isConfirmed || now < need.at + Self.failureLife ? need.bytes : nil
+    }
 
     func earlier(of key: String) -> [EarlierRevision] { self.earlier?.filter { $0.key == key } ?? [] }
 
@@ -117,8 +149,16 @@ struct Ledger: Codable, Hashable, Sendable {
                     self.replicas(on: device, of: replica.node, boot: replica.boot).bytes <= capacity,
                     "the reservations on \(device) of \(replica.node) exceed its \(capacity) bytes")
             }
+        case .need(let id, let need):
+            guard self.record(need, of: id, at: now) else { return false }
+        case .assign(let id, let cards, let bytes):
+            guard self.assign(cards, bytes: bytes, to: id, at: now) else { return false }
+        case .identify(let id, let uuids):
+            guard let index = self.replicas.firstIndex(where: { $0.id == id && $0.uuids == nil }) else { return false }
+            self.replicas[index].uuids = uuids
         case .ready(let id):
-            guard let index = self.replicas.firstIndex(where: { $0.id == id && $0.isStarting }) else { return false }
+            guard let index = self.replicas.firstIndex(where: { $0.id == id && $0.isStarting && !$0.isUnassigned })
+            else { return false }
             self.replicas[index].readyAt = now
             let replica = self.replicas[index]
             if replica.isKept != true { self.started[replica.key] = replica.revision }
@@ -140,10 +180,13 @@ struct Ledger: Codable, Hashable, Sendable {
         case .pin(let key, let pin):
             guard self.pin(of: key)?.source != pin.source else { return false }
             self.pins = (self.pins ?? [:]).merging([key: pin]) { $1 }
+        case .unpin(let key):
+            guard self.pins?.removeValue(forKey: key) != nil else { return false }
         case .forget(let key):
             guard self.remembered.contains(key) else { return false }
             self.started[key] = nil
             self.pins?[key] = nil
+            self.needs?[key] = nil
             self.failures.removeAll { $0.key == key }
             self.earlier?.removeAll { $0.key == key }
         }
@@ -157,6 +200,34 @@ struct Ledger: Codable, Hashable, Sendable {
         if !earlier.code.isEmpty { after.append(earlier) }
         guard Set(after) != Set(before), after.count <= EarlierRevision.countMax else { return false }
         self.earlier = after
+        return true
+    }
+
+    private func unassignedIndex(of id: Int) -> Int? {
+        self.replicas.firstIndex { $0.id == id && $0.isUnassigned && !$0.isStopping }
+    }
+
+    private mutating func record(_ need: GPUNeed, of id: Int, at now: UInt64) -> Bool {
+        guard let index = self.unassignedIndex(of: id), self.replicas[index].need == nil else { return false }
+        self.replicas[index].need = need
+        let known = KnownNeed(revision: self.replicas[index].revision, bytes: need.least, at: now)
+        self.needs = (self.needs ?? [:]).merging([self.replicas[index].key: known]) { $1 }
+        return true
+    }
+
+    private mutating func assign(_ cards: [Card], bytes: Int, to id: Int, at now: UInt64) -> Bool {
+        guard let index = self.unassignedIndex(of: id) else { return false }
+        var replica = self.replicas[index]
+        let hasRoom = cards.allSatisfy {
+            bytes == 0 || bytes <= self.room(on: $0, of: replica.node, boot: replica.boot)
+        }
+        guard bytes >= 0, hasRoom, Set(cards.map(\.name)).count == cards.count else { return false }
+        replica.awaitsDevices = nil
+        replica.assignedAt = now
+        replica.devices = cards.map(\.name)
+        replica.uuids = cards.compactMap(\.uuid)
+        replica.bytes = bytes
+        self.replicas[index] = replica
         return true
     }
 

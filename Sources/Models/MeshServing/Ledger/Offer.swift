@@ -24,7 +24,7 @@ struct Offer {
     private let devices: [GPUDevice]
     private let key: String
 
-    init(_ site: Survey.Site, for deployment: Deployment, in ledger: Ledger, at now: UInt64) throws(Refusal) {
+    init(_ site: Survey.Site, for deployment: Deployment, failures: [Ledger.Failure], at now: UInt64) throws(Refusal) {
         if site.isGone, site.takesOnlyAskedWork { throw Refusal(reason: "it is switched off or asleep") }
         if site.isGone { throw Refusal(reason: site.state == .dead ? "it is dead" : "it has left") }
         let verdict = deployment.placement.requires?.evaluate(site.facts)
@@ -37,7 +37,6 @@ struct Offer {
         self.request = deployment.gpu ?? Deployment.GPURequest(bytes: 0, count: verdict?.device == nil ? 0 : 1)
         self.devices = try Self.devices(for: self.request, deployment.placement.requires, site.facts, report.devices)
 
-        let failures = ledger.failures(of: deployment, at: now)
         let failure = failures.first { $0.node == site.id }
         if let failure, let latest = failures.last {
             let retryAt = max(failure.retryAt, failure.hasStarted ? 0 : latest.at + Self.failurePause)
@@ -70,10 +69,18 @@ struct Offer {
         guard usable.count >= request.count, let largest = usable.map(\.total).max() else {
             throw Refusal(reason: "it has \(counted(usable.count, "suitable GPU")), \(request.count) needed")
         }
+        let sizes = SizeText(needed: request.bytes, available: usable.map(\.total))
         throw Refusal(
             reason: large.isEmpty
-                ? "its largest GPU has \(Human.bytes(largest)), \(Human.bytes(request.bytes)) needed"
-                : "it has \(counted(large.count, "GPU")) of \(Human.bytes(request.bytes)), \(request.count) needed")
+                ? "its largest GPU has \(sizes.text(largest)), \(sizes.needed) needed"
+                : "it has \(counted(large.count, "GPU")) of \(sizes.needed), \(request.count) needed")
+    }
+
+    /// With `memory: auto`, until a replica has reported its need.
+    var isSizeUnknown: Bool { self.request.isEstimated && self.request.bytes == 0 }
+
+    func largestRoom(in ledger: Ledger) -> Int {
+        self.devices.map { min(self.unreserved(on: $0, in: ledger), $0.free) }.max() ?? 0
     }
 
     /// The devices for the replica once those in `gone` have ended, or nil if there would be no room.
@@ -84,7 +91,8 @@ struct Offer {
             let holders = self.holders(of: device, in: ledger)
             let staying = holders.filter { !gone.contains($0.id) }
             let pending = countsStarting ? staying.filter(\.isStarting).bytes : 0
-            let room = min(device.total - staying.bytes, device.free + holders.bytes - staying.bytes - pending)
+            let free = device.free + holders.bytes - staying.bytes - pending
+            let room = min(self.unreserved(on: device, in: ledger, without: gone), free)
             guard room >= self.request.bytes || self.request.bytes == 0 else { return nil }
             return (device, staying.count { $0.key == self.key }, room)
         }
@@ -101,18 +109,26 @@ struct Offer {
 
     /// Why `choose` finds no room.
     func shortage(in ledger: Ledger) -> String {
+        let sizes = SizeText(
+            needed: self.request.bytes,
+            available: self.devices.flatMap { [$0.free, self.unreserved(on: $0, in: ledger)] })
         let devices = self.devices.prefix(8).map { device in
             let holders = self.holders(of: device, in: ledger)
-            let names = holders.isEmpty ? "" : " by " + holders.map(\.key).joined(separator: " and ")
-            return "\(device.name) has \(Human.bytes(device.free)) free of \(Human.bytes(device.total)), with "
-                + "\(Human.bytes(holders.bytes)) reserved\(names)"
+            let keys = holders.map { $0.key + ($0.node == self.site.id ? "" : " on another node of that machine") }
+            let names = holders.isEmpty ? "" : " by " + keys.joined(separator: " and ")
+            return "\(device.name) has \(sizes.text(device.free)) free of \(sizes.text(device.total)), with "
+                + "\(sizes.text(holders.bytes)) reserved\(names)"
         }
-        return "\(Human.bytes(self.request.bytes)) needed on \(counted(self.request.count, "GPU")), but "
+        return "\(sizes.needed) needed on \(counted(self.request.count, "GPU")), but "
             + devices.joined(separator: ", and ")
     }
 
     private func holders(of device: GPUDevice, in ledger: Ledger) -> [Ledger.Replica] {
-        ledger.replicas(on: device.name, of: self.site.id, boot: self.site.boot)
+        ledger.replicas(on: Card(device), of: self.site.id, boot: self.site.boot)
+    }
+
+    private func unreserved(on device: GPUDevice, in ledger: Ledger, without gone: Set<Int> = []) -> Int {
+        ledger.room(on: Card(device), of: self.site.id, boot: self.site.boot, without: gone)
     }
 }
 

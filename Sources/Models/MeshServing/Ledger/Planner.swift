@@ -22,12 +22,16 @@ struct Planner: Sendable {
     mutating func plan(_ deployments: [Deployment], _ ledger: Ledger, _ survey: Survey) -> Plan {
         var round = Round(ledger: ledger, survey: survey)
         self.releaseLost(in: &round)
+        round.identifyCards()
         let keys = Set(deployments.map(\.key))
         for replica in round.ledger.replicas where !keys.contains(replica.key) {
             round.stop(replica, "its definition was deleted")
         }
         for key in ledger.remembered.subtracting(keys).sorted() {
             round.apply(.forget(key: key))
+        }
+        for deployment in deployments where ledger.pin(of: deployment) == nil {
+            round.apply(.unpin(key: deployment.key))
         }
         self.histories = self.histories.filter { keys.contains($0.key) }
         for deployment in deployments { round.goals[deployment.key] = self.goal(of: deployment, in: round) }
@@ -38,7 +42,10 @@ struct Planner: Sendable {
         }
         for goal in order { round.rememberEarlier(of: goal.deployment) }
         for goal in order { round.shrink(goal) }
-        for goal in order { round.grow(goal.deployment.key) }
+        for goal in order {
+            round.assign(goal.deployment.key)
+            round.grow(goal.deployment.key)
+        }
         round.restartEarlier()
         round.releaseKept()
         for key in round.evicted { self.histories[key]?.neededAt = round.live(key).map { _ in survey.now } }
@@ -79,7 +86,8 @@ struct Planner: Sendable {
             history.neededAt[0] = max(first, now - min(idleFor, now))
         }
         history.neededAt.removeAll { now >= $0 + scaling.cooldown.milliseconds }
-        history.starvingSince = live < max(scaling.min, min(needed, 1)) ? history.starvingSince ?? now : nil
+        let assigned = round.assigned(key).count
+        history.starvingSince = assigned < max(scaling.min, min(needed, 1)) ? history.starvingSince ?? now : nil
         self.histories[key] = history
         return Round.Goal(
             deployment: deployment, needed: needed, wanted: history.neededAt.count,

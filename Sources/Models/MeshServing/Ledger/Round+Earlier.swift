@@ -58,9 +58,8 @@ extension Round {
             guard let devices = offer.choose(in: self.ledger) else { continue }
             let replica = Ledger.Replica(
                 key: earlier.key, revision: earlier.revision, node: offer.site.id, boot: offer.site.boot,
-                devices: devices.map(\.name), bytes: offer.request.bytes,
                 reason: "it was started again for the open runs of its version", isKept: true)
-            guard self.apply(.reserve(replica: replica, capacities: devices.map(\.total))) else {
+            guard self.reserve(replica, bytes: offer.request.bytes, on: devices) else {
                 return "the mesh has \(Ledger.replicasMax) replicas, which is its limit"
             }
             return offer.hasFailed ? failure : nil

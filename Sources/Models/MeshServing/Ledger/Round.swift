@@ -14,11 +14,6 @@ struct Round {
         var starvingSince: UInt64?
     }
 
-    /// A replica is not evicted before it has been ready for this long, and for as long as it took to start.
-    static let residenceMin: UInt64 = 5_000
-    /// After this wait a deployment may evict a busy one, which has then had at least as long.
-    static let turnLength: UInt64 = 30_000
-
     private(set) var ledger: Ledger
     let survey: Survey
     var goals: [String: Goal] = [:]
@@ -32,12 +27,15 @@ struct Round {
 
     init(ledger: Ledger, survey: Survey) {
         self.ledger = ledger
-        self.survey = survey
+        self.survey = survey.sharingReadings()
     }
 
     func live(_ key: String) -> [Ledger.Replica] {
         self.ledger.replicas(of: key).filter { !$0.isStopping && $0.isKept != true }
     }
+
+    /// The live replicas, without those that still wait for their devices.
+    func assigned(_ key: String) -> [Ledger.Replica] { self.live(key).filter { !$0.isUnassigned } }
 
     @discardableResult
     mutating func apply(_ change: Ledger.Change) -> Bool {
@@ -72,7 +70,8 @@ struct Round {
                 self.stop(replica, reason)
             }
         }
-        current = current.filter(\.isReady) + current.filter(\.isStarting)
+        let starting = current.filter(\.isStarting)
+        current = current.filter(\.isReady) + starting.filter { !$0.isUnassigned } + starting.filter(\.isUnassigned)
         for replica in current.dropFirst(goal.wanted) { self.stop(replica, "it is no longer needed") }
         let missing = max(0, goal.wanted - current.count(where: \.isReady))
         for (replica, reason) in outgoing.dropLast(missing) { self.retire(replica, of: deployment, reason) }
@@ -101,21 +100,30 @@ struct Round {
     /// The best offer comes first.
     func offers(for deployment: Deployment) -> (offers: [Offer], refusals: [(node: String, refusal: Offer.Refusal)]) {
         var (offers, refusals): ([Offer], [(node: String, refusal: Offer.Refusal)]) = ([], [])
+        let sized = self.sized(deployment)
+        let failures = self.ledger.failures(of: deployment, at: self.survey.now)
         for site in self.survey.sites where site.state != .left || site.takesOnlyAskedWork {
             do throws(Offer.Refusal) {
-                offers.append(try Offer(site, for: deployment, in: self.ledger, at: self.survey.now))
+                offers.append(try Offer(site, for: sized, failures: failures, at: self.survey.now))
             } catch {
                 refusals.append((site.facts.name, error))
             }
         }
         self.spareLenders(&offers, &refusals)
         let hosted = Dictionary(grouping: self.ledger.replicas.filter { !$0.isStopping }, by: \.node)
-        func rank(_ offer: Offer) -> (Int, Int, Int, Int, String) {
+        let files = Set(self.ledger.pin(of: deployment).map { Array($0.checksums.values) } ?? [])
+        func rank(_ offer: Offer) -> [Int] {
             let others = hosted[offer.site.id] ?? []
             let twins = others.count { $0.key == deployment.key && $0.revision == deployment.revision }
-            return (offer.hasFailed ? 1 : 0, -offer.preference, twins, others.count, offer.site.id)
+            let missing = files.subtracting(offer.site.report?.cached ?? []).count
+            // A model of unknown size is most likely to fit where the most room is.
+            let room = offer.isSizeUnknown ? offer.largestRoom(in: self.ledger) : 0
+            return [offer.hasFailed ? 1 : 0, -offer.preference, twins, missing, -room, others.count]
         }
-        return (offers.sorted { rank($0) < rank($1) }, refusals)
+        let ranked = offers.map { (offer: $0, rank: rank($0)) }.sorted {
+            $0.rank == $1.rank ? $0.offer.site.id < $1.offer.site.id : $0.rank.lexicographicallyPrecedes($1.rank)
+        }
+        return (ranked.map(\.offer), refusals)
     }
 
     /// Why no replica can be placed at once, or nil if one can.
@@ -129,7 +137,7 @@ struct Round {
                 else {
                     return true
                 }
-                return self.live(replica.key).count > goal.deployment.scaling.min
+                return self.assigned(replica.key).count > goal.deployment.scaling.min
             }
             return offer.choose(in: self.ledger, without: Set(movable.map(\.id)), countsStarting: false) != nil
         }
@@ -142,44 +150,67 @@ struct Round {
             isLasting: !willFit && refusals.allSatisfy(\.refusal.isLasting))
     }
 
+    mutating func recordObstacle(for deployment: Deployment) {
+        self.plan.obstacles[deployment.key] = self.obstacle(for: deployment)
+    }
+
+    func isClaimed(_ site: Survey.Site) -> Bool { self.claimed.contains(site.id) }
+
     func unclaimedOffers(for deployment: Deployment) -> [Offer] {
-        self.offers(for: deployment).offers.filter { $0.request.bytes == 0 || !self.claimed.contains($0.site.id) }
+        self.offers(for: deployment).offers.filter { $0.request.bytes == 0 || !self.isClaimed($0.site) }
+    }
+
+    func replica(of deployment: Deployment, at offer: Offer, among count: Int) -> Ledger.Replica {
+        let preference = deployment.placement.prefers.isEmpty ? "" : ", with preference \(offer.preference)"
+        return Ledger.Replica(
+            key: deployment.key, revision: deployment.revision, node: offer.site.id, boot: offer.site.boot,
+            reason: "the best of \(counted(count, "qualifying node"))\(preference)")
+    }
+
+    /// Adds a replica with `bytes` on each of the devices. Returns false if the ledger is full.
+    mutating func reserve(_ replica: Ledger.Replica, bytes: Int = 0, on devices: [GPUDevice]) -> Bool {
+        var replica = replica
+        if self.survey.assignsDevices, bytes > 0 {
+            // Only `assign` counts the replicas of other nodes.
+            replica.awaitsDevices = true
+            if self.apply(.reserve(replica: replica, capacities: [])) {
+                return self.apply(.assign(id: self.ledger.version, cards: devices.map { Card($0) }, bytes: bytes))
+            }
+        } else {
+            replica.devices = devices.map(\.name)
+            replica.bytes = bytes
+            if self.apply(.reserve(replica: replica, capacities: devices.map(\.total))) { return true }
+        }
+        self.plan.obstacles[replica.key] = Obstacle(
+            revision: replica.revision, reason: "the mesh has \(Ledger.replicasMax) replicas, which is its limit",
+            isLasting: true)
+        return false
     }
 
     /// Returns whether a replica was added.
     private mutating func place(_ goal: Goal) -> Bool {
         let deployment = goal.deployment
         let offers = self.unclaimedOffers(for: deployment)
+        if self.survey.assignsDevices, deployment.gpu != nil { return self.placeWithoutDevices(goal, among: offers) }
         for offer in offers {
             guard let devices = offer.choose(in: self.ledger) else { continue }
-            let preference = deployment.placement.prefers.isEmpty ? "" : ", with preference \(offer.preference)"
-            let replica = Ledger.Replica(
-                key: deployment.key, revision: deployment.revision, node: offer.site.id, boot: offer.site.boot,
-                devices: devices.map(\.name), bytes: offer.request.bytes,
-                reason: "the best of \(counted(offers.count, "qualifying node"))\(preference)")
-            if self.apply(.reserve(replica: replica, capacities: devices.map(\.total))) { return true }
-            self.plan.obstacles[deployment.key] = Obstacle(
-                revision: deployment.revision,
-                reason: "the mesh has \(Ledger.replicasMax) replicas, which is its limit",
-                isLasting: true)
-            return false
+            let replica = self.replica(of: deployment, at: offer, among: offers.count)
+            return self.reserve(replica, bytes: offer.request.bytes, on: devices)
         }
-        self.plan.obstacles[deployment.key] = self.obstacle(for: deployment)
-        self.makeRoom(for: goal, among: offers)
+        self.recordObstacle(for: deployment)
+        if let best = self.cheapestEviction(for: goal, among: offers) {
+            self.evict(best.victims, for: goal, at: best.offer.site)
+        }
         return false
     }
 
-    // MARK: Evicting
-
-    private mutating func makeRoom(for goal: Goal, among offers: [Offer]) {
-        let options = offers.compactMap { offer in
-            self.victims(for: goal, at: offer).map { (offer: offer, victims: $0) }
-        }
-        guard let best = options.min(by: { $0.victims.count < $1.victims.count }) else { return }
-        self.claimed.insert(best.offer.site.id)
-        for victim in best.victims {
+    /// Stops the victims, and keeps later goals of this round from taking the room.
+    mutating func evict(_ victims: [Ledger.Replica], for goal: Goal, at site: Survey.Site) {
+        self.claimed.formUnion(self.survey.nodes(sharingCardsWith: site))
+        for victim in victims {
             guard victim.key != goal.deployment.key else {
-                self.stop(victim, "its definition changed, and the new replica needs its memory")
+                let cause = self.reasonToReplace(victim, of: goal.deployment) ?? "it was replaced"
+                self.stop(victim, "\(cause), and the new replica needs its memory")
                 continue
             }
             self.stop(victim, "it makes room for \(goal.deployment.key)")
@@ -187,46 +218,5 @@ struct Round {
             let remaining = self.live(victim.key).count
             self.goals[victim.key]?.wanted = remaining
         }
-    }
-
-    /// The replicas to stop so that the goal fits. Empty if those that are stopping suffice, and nil if nothing does.
-    private func victims(for goal: Goal, at offer: Offer) -> [Ledger.Replica]? {
-        let holders = offer.holders(in: self.ledger)
-        let stopping = holders.filter(\.isStopping)
-        func suffice(_ victims: [Ledger.Replica]) -> Bool {
-            offer.choose(in: self.ledger, without: Set((stopping + victims).map(\.id))) != nil
-        }
-        // Its own outdated replicas go first, and then the least recently used.
-        func rank(_ replica: Ledger.Replica) -> (UInt64, Int) {
-            (replica.key == goal.deployment.key ? 0 : self.goals[replica.key]?.lastNeeded ?? 0, replica.id)
-        }
-        var victims: [Ledger.Replica] = []
-        for replica in holders.filter(\.isReady).sorted(by: { rank($0) < rank($1) }) where !suffice(victims) {
-            if self.mayEvict(replica, for: goal, after: victims) { victims.append(replica) }
-        }
-        guard suffice(victims) else { return nil }
-        for spared in victims.reversed() {
-            let others = victims.filter { $0.id != spared.id }
-            if suffice(others) { victims = others }
-        }
-        return victims
-    }
-
-    private func mayEvict(_ replica: Ledger.Replica, for goal: Goal, after victims: [Ledger.Replica]) -> Bool {
-        if replica.isKept == true { return goal.starvingSince != nil }
-        if replica.key == goal.deployment.key {
-            // One at a time, so that a broken revision does not take all replicas down.
-            return replica.revision != goal.deployment.revision && self.live(replica.key).count >= goal.wanted
-                && self.ledger.replicas(of: replica.key).allSatisfy(\.isReady)
-        }
-        guard let since = goal.starvingSince, let owner = self.goals[replica.key], let readyAt = replica.readyAt else {
-            return false
-        }
-        let now = self.survey.now
-        let startup = readyAt - min(readyAt, replica.createdAt)
-        let remaining = self.live(replica.key).count - victims.count { $0.key == replica.key } - 1
-        guard now >= readyAt + max(Self.residenceMin, startup) else { return false }
-        if remaining >= owner.needed { return true }
-        return remaining >= owner.deployment.scaling.min && now >= max(since, readyAt) + Self.turnLength
     }
 }

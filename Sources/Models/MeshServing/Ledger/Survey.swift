@@ -70,8 +70,6 @@ struct NodeReport: Codable, Sendable {
         var isRetired: Bool?
         /// See `EarlierRevision.definition`.
         var definition: String?
-        /// What it needs, once it has its files and waits for its devices.
-        var need: GPUNeed?
         var fit: EngineFit?
     }
 
@@ -99,6 +97,11 @@ struct Survey: Sendable {
         var takesOnlyAskedWork = false
 
         var isGone: Bool { self.state == .dead || self.state == .left }
+
+        /// From gossip, if the member did not answer.
+        var devices: [GPUDevice] {
+            self.report?.devices ?? GPUDevice.all(in: self.facts.capabilities.map { Label($0, $1) })
+        }
     }
 
     var now: UInt64
@@ -106,8 +109,34 @@ struct Survey: Sendable {
     var demand: [String: Demand] = [:]
     /// Every member understands `Ledger.Change.keep`.
     var keepsReplicas = false
+    /// Every member understands `Ledger.Change.assign`, pins and UUIDs.
+    var assignsDevices = false
     /// Counted after the reports were made. Nil in most rounds.
     var openRuns: [AgentCode: Int]?
 
     func site(_ id: String) -> Site? { self.sites.first { $0.id == id } }
+
+    /// The ids of the nodes that have one of the site's cards, and its own.
+    func nodes(sharingCardsWith site: Site) -> [String] {
+        let uuids = Set(self.assignsDevices ? site.devices.compactMap(\.uuid) : [])
+        return [site.id] + self.sites.filter { !uuids.isDisjoint(with: $0.devices.compactMap(\.uuid)) }.map(\.id)
+    }
+
+    /// Gives each card the most free memory that any node reports for it.
+    ///
+    /// When a replica ends, only its own node reads the card at once. Another would take that memory for foreign use.
+    func sharingReadings() -> Survey {
+        guard self.assignsDevices else { return self }
+        let readings = self.sites.flatMap { $0.report?.devices ?? [] }.compactMap { device in
+            device.uuid.map { ($0, device.free) }
+        }
+        let free = Dictionary(readings) { max($0, $1) }
+        var survey = self
+        for (index, site) in self.sites.enumerated() {
+            for (number, device) in (site.report?.devices ?? []).enumerated() {
+                survey.sites[index].report?.devices[number].free = device.uuid.flatMap { free[$0] } ?? device.free
+            }
+        }
+        return survey
+    }
 }

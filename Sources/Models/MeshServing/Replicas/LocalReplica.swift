@@ -40,6 +40,9 @@ final class LocalReplica: Sendable {
     /// Its entry in the ledger, which has the devices and the bytes once they are assigned.
     var entry: Ledger.Replica { self.state.withLock { $0.entry } }
 
+    /// What it needs, once it has its files.
+    var need: GPUNeed? { self.state.withLock { $0.need } }
+
     var fit: EngineFit? {
         get { self.state.withLock { $0.fit } }
         set { self.state.withLock { $0.fit = newValue } }
@@ -65,7 +68,7 @@ final class LocalReplica: Sendable {
                 progress: $0.progress, requests: $0.requests,
                 tokensPerSecond: $0.tokens > 0 && $0.seconds > 0 ? $0.tokens / $0.seconds : nil, code: code.served,
                 isRetired: code.isRetired, definition: code.namesReplica ? self.deployment.json : nil,
-                need: $0.need, fit: $0.fit)
+                fit: $0.fit)
         }
     }
 
@@ -73,23 +76,31 @@ final class LocalReplica: Sendable {
     ///
     /// The planner ends the wait: it assigns devices or stops the replica. The caller cancels it after a stop.
     func untilAssigned(_ need: GPUNeed) async throws {
-        guard self.entry.awaitsDevices == true else { return }
+        self.request(need)
+        while true {
+            let version = self.changed.version
+            guard self.entry.isUnassigned else { return }
+            try await self.changed.wait(after: version)
+        }
+    }
+
+    /// The supervisor passes the need on to the ledger.
+    func request(_ need: GPUNeed) {
+        guard self.entry.isUnassigned else { return }
         self.state.withLock { state in
             state.need = need
             state.progress = "waiting for a GPU"
         }
         self.onNeed()
-        while true {
-            let version = self.changed.version
-            guard self.entry.awaitsDevices == true else { return }
-            try await self.changed.wait(after: version)
-        }
     }
 
     /// Takes over the devices that the ledger has assigned.
     func follow(_ entry: Ledger.Replica) {
-        guard self.entry.awaitsDevices == true, entry.awaitsDevices != true else { return }
-        self.state.withLock { $0.entry = entry }
+        guard self.entry.isUnassigned, !entry.isUnassigned else { return }
+        self.state.withLock { state in
+            state.entry = entry
+            state.progress = "starting"
+        }
         self.changed.fire()
     }
 

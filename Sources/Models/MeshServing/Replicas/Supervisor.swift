@@ -11,9 +11,12 @@ final class Supervisor: Sendable {
 
     private let node: String
     private let boot: UInt64
+    private let onNeed: @Sendable () -> Void
     private let state = Mutex(State())
 
-    init(node: String, boot: UInt64) {
+    /// `onNeed` is called when a replica begins to wait for its devices.
+    init(node: String, boot: UInt64, onNeed: @escaping @Sendable () -> Void = {}) {
+        self.onNeed = onNeed
         self.node = node
         self.boot = boot
     }
@@ -45,7 +48,14 @@ final class Supervisor: Sendable {
         var (starts, reports): ([LocalReplica], [Ledger.Change]) = ([], [])
         for entry in entries {
             if let replica = self[entry.id] {
-                if entry.isStopping { replica.stop() }
+                if entry.isStopping {
+                    replica.stop()
+                } else if occupied.isDisjoint(with: entry.devices) {
+                    replica.follow(entry)
+                }
+                if entry.isUnassigned, entry.need == nil, let need = replica.need {
+                    reports.append(.need(id: entry.id, need: need))
+                }
                 switch replica.phase {
                 case .ready where entry.isStarting: reports.append(.ready(id: entry.id))
                 case .ended(let failure): reports.append(.release(id: entry.id, failure: failure))
@@ -58,7 +68,7 @@ final class Supervisor: Sendable {
                     ? ledger.earlier(of: entry).flatMap({ Deployment($0) }) : deployment(entry.key),
                 deployment.revision == entry.revision
             {
-                let replica = LocalReplica(entry, of: deployment)
+                let replica = LocalReplica(entry, of: deployment, onNeed: self.onNeed)
                 self.state.withLock { state in
                     guard !state.isClosed else { return }
                     state.replicas[entry.id] = replica
