@@ -56,6 +56,8 @@ public struct NodeConfiguration: Sendable {
     public var capabilities: [Label] = []
     /// Which driver's library tells about GPUs.
     public var nvml = NVMLSetting.automatic
+    /// Which program lists the GPUs of other vendors. Nil leaves it to `nvml`.
+    public var lister: ListerSetting?
     /// The number of replicas of each partition, if this node begins a mesh.
     public var replicas = MeshSettings().replicas
     /// The node lends its hardware, and asks for no vote and no replica.

@@ -187,6 +187,11 @@ public struct Setting: Sendable {
             "nvml", "auto|none|PATH",
             "NVIDIA management library, for GPUs. Default auto: the library of the loaded driver.", \.nvml
         ) { try NVMLSetting(parsing: $0) },
+        .optional(
+            "gpu-lister", "auto|none|PATH",
+            "The llama-server that lists other vendors' GPUs. Default auto: the one in PATH; none with --nvml none.",
+            \.lister
+        ) { try ListerSetting(parsing: $0) },
         .value(
             "replicas", "1|3|5",
             """

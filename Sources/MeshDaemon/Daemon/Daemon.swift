@@ -180,7 +180,8 @@ package struct Daemon: Sendable {
         self.boots = MetBoots(storage: self.storage)
         self.network = MeshNetwork(network, admission: self.boots, logger: Logger(label: "network"))
         self.memory = MemberMemory(directory: directory, network: self.network, state: self.state, logger: self.logger)
-        self.probe = HardwareProbe(dataDirectory: directory.path, nvml: configuration.nvml)
+        self.probe = HardwareProbe(
+            dataDirectory: directory.path, nvml: configuration.nvml, lister: configuration.lister)
         let machine = LocalMachine(
             dataDirectory: URL(filePath: directory.path).absoluteURL.path, boot: mesh.boot.epoch,
             guardian: self.guardian,

@@ -88,6 +88,7 @@ extension GPUReading {
         for device in self.devices {
             let key = "gpu.\(device.index)"
             if let model = device.model { facts.append(Fact(key: "\(key).model", value: .text(clean(model)))) }
+            if let backend = device.backend { facts.append(Fact(key: "\(key).backend", value: .text(clean(backend)))) }
             facts += device.memory?.facts(key) ?? []
             if device.isUnified { facts.append(Fact(key: "\(key).memory.unified", value: .text("on"))) }
             if let isSplit = device.isSplit {

@@ -20,6 +20,11 @@ struct GPUReading: Hashable, Codable, Sendable {
         /// nil: the GPU cannot be split.
         var isSplit: Bool?
         var instances: [Instance] = []
+        /// Such as `cuda` or `vulkan`.
+        var backend: String?
+        var pciAddress: String?
+        /// Such as `Vulkan1`, for a device that only the lister knows.
+        var listedName: String?
     }
 
     /// A part of a GPU with memory and processors of its own (Multi-Instance GPU).
@@ -61,4 +66,6 @@ struct GPUReading: Hashable, Codable, Sendable {
 struct GPUAnswer: Hashable, Codable, Sendable {
     var reading: GPUReading?
     var failure: String?
+    /// Why the lister's devices are missing.
+    var listerFailure: String?
 }

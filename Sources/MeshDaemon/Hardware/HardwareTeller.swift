@@ -32,6 +32,7 @@ struct HardwareTeller: Sendable {
             self.labels = self.damper.settle(reading.host.facts + (gpus?.facts ?? []), members: members, at: now)
             self.failures = reading.host.failures.merging(gpus?.failures ?? [:]) { $1 }
             if let failure = reading.gpus?.failure { self.failures["gpu"] = failure }
+            self.failures["gpu.lister"] = reading.gpus?.listerFailure
             return true
         }
     }

@@ -98,6 +98,7 @@ internal import Glibc
         result.model = try ask("model") { () throws(Failure) in try unsafe self.text("nvmlDeviceGetName", of: device) }
         result.uuid = try ask("uuid") { () throws(Failure) in try unsafe self.text("nvmlDeviceGetUUID", of: device) }
         result.memory = try ask("memory") { () throws(Failure) in try unsafe self.memory(of: device) }
+        result.pciAddress = unsafe self.pciAddress(of: device)
         result.utilization = try ask("utilization") { () throws(Failure) in try unsafe self.utilization(of: device) }
         result.celsius = try ask("temperature") { () throws(Failure) in try unsafe self.temperature(of: device) }
         result.isSplit = try ask("mig") { () throws(Failure) in try unsafe self.isSplit(device) }
@@ -140,6 +141,19 @@ internal import Glibc
         let status = unsafe unsafeBitCast(symbol, to: nvml_memory_function.self)(device, &memory)
         guard try self.isGiven(name, status) else { return nil }
         return GPUReading.Memory(totalBytes: memory.total, freeBytes: min(memory.free, memory.total))
+    }
+
+    /// As llama.cpp writes it. It only tells equal cards apart, so a driver that gives none has not failed.
+    private func pciAddress(of device: nvml_device) -> String? {
+        guard let symbol = unsafe dlsym(self.library, "nvmlDeviceGetPciInfo_v3") else { return nil }
+        var pci = nvml_pci()
+        // The header's function type is checked against NVIDIA's by a test.
+        guard unsafe unsafeBitCast(symbol, to: nvml_pci_function.self)(device, &pci) == nvml_success else { return nil }
+        func hex(_ number: UInt32, digits: Int) -> String {
+            let text = String(number, radix: 16)
+            return String(repeating: "0", count: max(0, digits - text.count)) + text
+        }
+        return "\(hex(pci.domain, digits: 4)):\(hex(pci.bus, digits: 2)):\(hex(pci.device, digits: 2)).0"
     }
 
     /// The API reference gives this meaning to "not supported".

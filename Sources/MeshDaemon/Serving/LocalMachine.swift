@@ -20,15 +20,37 @@ struct LocalMachine: ServingHost {
     var diskRoom: Int? { DiskRoom(of: self.dataDirectory)?.forCaches }
 
     var gpus: [GPUDevice] {
-        guard case .reading(let latest) = self.probe.latest(at: .now()), let reading = latest.gpus?.reading else {
-            return GPUDevice.all(in: self.declared)
-        }
-        return GPUDevice.all(in: self.declared + (reading.facts + reading.instanceUUIDs).map(\.label))
+        let answer =
+            if case .reading(let latest) = self.probe.latest(at: .now()) { latest.gpus } else { GPUAnswer?.none }
+        // A declared limit must not bring a lost card back.
+        let lost = self.probe.inventory.lostNames
+        return (answer?.reading ?? GPUReading()).placeable(declared: self.declared).filter { !lost.contains($0.name) }
     }
+
+    var lostGPUs: Set<String> { self.probe.inventory.lost }
 
     func readGPUs() async { await self.probe.readAgain() }
 
     func members() async -> [Member] { await self.network.members() }
+}
+
+extension GPUReading {
+    /// The devices that work can be given to. The operator's capabilities override what placement sees of them.
+    func placeable(declared: [Label]) -> [GPUDevice] {
+        let read = (self.facts + self.instanceUUIDs).map(\.label)
+        let totals = Dictionary(GPUDevice.all(in: read).map { ($0.name, $0.total) }) { first, _ in first }
+        return GPUDevice.all(in: declared + read).map { device in
+            var device = device
+            let card = self.devices.first { (device.name + ".").hasPrefix("gpu.\($0.index).") }
+            let keys = [device.name + ".model", device.name + ".memory.total"]
+            device.isDeclared = declared.contains { keys.contains($0.key) } ? true : nil
+            device.driverTotal = totals[device.name].flatMap { $0 > 0 ? $0 : nil }
+            device.model = card?.model ?? device.model
+            device.pciAddress = card?.pciAddress
+            device.listedName = card?.listedName
+            return device
+        }
+    }
 }
 
 /// Shows an actor's program only the GPU that meets its requirement.

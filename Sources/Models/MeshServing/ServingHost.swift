@@ -11,6 +11,8 @@ public protocol ServingHost: Sendable {
     var diskRoom: Int? { get }
     /// From the latest reading.
     var gpus: [GPUDevice] { get }
+    /// The UUIDs of the devices that two successful readings in a row have lacked.
+    var lostGPUs: Set<String> { get }
 
     /// Returns when `gpus` comes from a reading that began after the call, or when the driver does not answer.
     func readGPUs() async

@@ -14,6 +14,8 @@ struct CapabilitiesCommand: DataDirectoryCommand {
     @Argument(help: "Show only this member, with every key.") var member: String?
     @Flag(help: "Inspect this machine; no daemon is needed.") var probe = false
     @Option(help: ArgumentHelp("With --probe: the same as for 'start'.", valueName: "auto|none|PATH")) var nvml: String?
+    @Option(help: ArgumentHelp("With --probe: the same as for 'start'.", valueName: "auto|none|PATH"))
+    var gpuLister: String?
 
     private struct Nodes: Decodable { var nodes: [CapabilitiesView] }
 
@@ -22,6 +24,7 @@ struct CapabilitiesCommand: DataDirectoryCommand {
             throw ValidationError("--probe inspects only this machine: omit the member")
         }
         guard self.probe || self.nvml == nil else { throw ValidationError("--nvml requires --probe") }
+        guard self.probe || self.gpuLister == nil else { throw ValidationError("--gpu-lister requires --probe") }
     }
 
     func run() async throws {
@@ -41,7 +44,9 @@ struct CapabilitiesCommand: DataDirectoryCommand {
     private func showThisMachine() throws {
         let environment = ProcessInfo.processInfo.environment
         let setting = try NVMLSetting(parsing: self.nvml ?? environment["MESHNODE_NVML"] ?? "auto")
-        let probed = MachineReading(dataDirectory: dataDirectoryPath(named: self.namedDirectory), nvml: setting)
+        let lister = try (self.gpuLister ?? environment["MESHNODE_GPU_LISTER"]).map { try ListerSetting(parsing: $0) }
+        let probed = MachineReading(
+            dataDirectory: dataDirectoryPath(named: self.namedDirectory), nvml: setting, lister: lister)
         try self.output.show(probed) {
             printLine(CapabilitiesText.all(probed.capabilities, width: Terminal.width))
             for (what, reason) in probed.failures.sorted(by: { $0.key < $1.key }) {

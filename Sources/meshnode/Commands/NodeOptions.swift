@@ -42,6 +42,7 @@ struct NodeOptions: ParsableArguments {
     @Option(help: .of("tag")) var tag: [String] = []
     @Option(help: .of("capability")) var capability: [String] = []
     @Option(help: .of("nvml")) var nvml: String?
+    @Option(help: .of("gpu-lister")) var gpuLister: String?
     @Option(help: .of("replicas")) var replicas: String?
     @Flag(help: .of("no-replicas")) var noReplicas = false
     @Option(help: .of("memory")) var memory: String?
@@ -65,7 +66,8 @@ struct NodeOptions: ParsableArguments {
             "a2a-names": self.a2aNames, "max-connections": self.maxConnections, "max-runs": self.maxRuns,
             "max-backlog": self.maxBacklog, "run-retention": self.runRetention,
             "session-retention": self.sessionRetention, "profile": self.profile,
-            "zone": self.zone, "nvml": self.nvml, "replicas": self.replicas, "memory": self.memory,
+            "zone": self.zone, "nvml": self.nvml, "gpu-lister": self.gpuLister,
+            "replicas": self.replicas, "memory": self.memory,
             "definitions": self.definitions, "log-format": self.logFormat, "log-level": self.logLevel,
             "token-file": self.tokenFile, "token": self.token, "no-replicas": self.noReplicas ? "true" : nil,
         ]

@@ -38,6 +38,17 @@ struct nvml_utilization {
     uint32_t memory;
 };
 
+/// `nvmlPciInfo_t`.
+struct nvml_pci {
+    char busIdLegacy[16];
+    uint32_t domain;
+    uint32_t bus;
+    uint32_t device;
+    uint32_t pciDeviceId;
+    uint32_t pciSubSystemId;
+    char busId[32];
+};
+
 /// nvmlInit_v2, nvmlShutdown
 typedef nvml_return (*nvml_no_argument_function)(void);
 /// nvmlErrorString
@@ -54,6 +65,8 @@ typedef nvml_return (*nvml_handle_function)(uint32_t index, nvml_device *device)
 typedef nvml_return (*nvml_device_text_function)(nvml_device device, char *text, uint32_t length);
 /// nvmlDeviceGetMemoryInfo
 typedef nvml_return (*nvml_memory_function)(nvml_device device, struct nvml_memory *memory);
+/// nvmlDeviceGetPciInfo_v3
+typedef nvml_return (*nvml_pci_function)(nvml_device device, struct nvml_pci *pci);
 /// nvmlDeviceGetUtilizationRates
 typedef nvml_return (*nvml_utilization_function)(nvml_device device, struct nvml_utilization *utilization);
 /// nvmlDeviceGetTemperature

@@ -1,44 +1,5 @@
 internal import MeshCapabilities
-internal import MeshDocuments
-public import MeshMembership
-
-/// A GPU, or a MIG instance of one, as its driver reports it.
-public struct GPUDevice: Codable, Hashable, Sendable {
-    /// Such as `gpu.0` or `gpu.1.mig.2`.
-    public var name: String
-    public var uuid: String?
-    public var total: Int
-    public var free: Int
-
-    var isInstance: Bool { self.name.contains(".mig.") }
-
-    /// The devices that work can be given to. A split GPU is represented by its instances.
-    public static func all(in capabilities: [Label]) -> [GPUDevice] {
-        let values = Dictionary(capabilities.map { ($0.key, $0.value) }) { first, _ in first }
-        func bytes(_ key: String) -> Int? { values[key].flatMap { try? ByteCountText(parsing: $0).bytes } }
-        return Set(values.keys.compactMap(self.name)).filter { values[$0 + ".mig"] != "on" }.sorted().map { name in
-            let total = bytes(name + ".memory.total") ?? 0
-            return GPUDevice(
-                name: name, uuid: values[name + ".uuid"], total: total, free: bytes(name + ".memory.free") ?? total)
-        }
-    }
-
-    /// The variables that show a program these devices and no others.
-    public static func environment(for devices: [GPUDevice]) -> [String: String] {
-        let uuids = devices.compactMap(\.uuid)
-        guard uuids.count < devices.count else { return ["CUDA_VISIBLE_DEVICES": uuids.joined(separator: ",")] }
-        // A device that an operator declared may have no UUID. CUDA counts as the driver does only in bus order.
-        let indexes = devices.map { $0.name.split(separator: ".")[1] }
-        return ["CUDA_VISIBLE_DEVICES": indexes.joined(separator: ","), "CUDA_DEVICE_ORDER": "PCI_BUS_ID"]
-    }
-
-    /// The device that a capability such as `gpu.0.memory.free` describes.
-    static func name(inKey key: String) -> String? {
-        let parts = key.split(separator: ".")
-        guard parts.count > 2, parts[0] == "gpu", Int(parts[1]) != nil else { return nil }
-        return parts.prefix(parts.count > 4 && parts[2] == "mig" ? 4 : 2).joined(separator: ".")
-    }
-}
+internal import MeshMembership
 
 /// The work that waits for a deployment, or is in progress.
 struct Demand: Codable, Hashable, Sendable {

@@ -28,6 +28,7 @@ final class LocalReplica: Sendable {
     /// Its period is how often the runner looks at the process.
     let changed = Signal(period: .milliseconds(200))
     let code = Mutex(ReplicaCode())
+    let faults = EngineFaults()
     private let state: Mutex<State>
     private let onNeed: @Sendable () -> Void
 

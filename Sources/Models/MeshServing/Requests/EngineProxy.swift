@@ -29,13 +29,16 @@ struct EngineProxy: Sendable {
         case failed
     }
 
+    /// A request waits so long for the test of a suspect engine, which usually passes after a caller's bad requests.
+    private static let testWait = Duration.seconds(1)
+
     let supervisor: Supervisor
     let http: HTTPClient
 
     func serve(_ request: [UInt8], _ pipe: Pipe) async {
         let line = request.prefix { $0 != 0x0A }
         guard let call = try? JSON.decode(Call.self, from: line), let replica = self.supervisor[call.replica],
-            let port = replica.beginRequest()
+            await replica.faults.isCleared(within: Self.testWait), let port = replica.beginRequest()
         else {
             try? await pipe.send([Tag.refused.rawValue])
             return
@@ -51,12 +54,7 @@ struct EngineProxy: Sendable {
         do {
             var body = Array(request.dropFirst(line.count + 1))
             if body.isEmpty { body = try await pipe.receive() ?? [] }
-            var post = HTTPClientRequest(url: "http://127.0.0.1:\(port)\(call.path)")
-            post.method = .POST
-            post.headers = ["Content-Type": call.contentType ?? "application/json"]
-            if let trace = call.traceparent { post.headers.add(name: "traceparent", value: trace) }
-            post.body = .bytes(ByteBuffer(bytes: body))
-            let response = try await self.http.execute(post, deadline: .distantFuture)
+            let response = try await self.post(call, body: body, to: port, faults: replica.faults)
             let type = response.headers.first(name: "content-type") ?? "application/json"
             // The head waits for the first bytes, because the caller can try another replica until it has them.
             var head: [UInt8]? = [Tag.head.rawValue] + "\(response.status.code) \(type)".utf8
@@ -72,6 +70,27 @@ struct EngineProxy: Sendable {
             try await pipe.send([Tag.end.rawValue])
         } catch {
             try? await pipe.send([Tag.failed.rawValue] + NetworkFailure(error, hiding: nil).message.utf8)
+        }
+    }
+
+    private func post(_ call: Call, body: [UInt8], to port: Int, faults: EngineFaults) async throws
+        -> HTTPClientResponse
+    {
+        let type = call.contentType ?? "application/json"
+        var post = HTTPClientRequest(url: "http://127.0.0.1:\(port)\(call.path)")
+        post.method = .POST
+        post.headers = ["Content-Type": type]
+        if let trace = call.traceparent { post.headers.add(name: "traceparent", value: trace) }
+        post.body = .bytes(ByteBuffer(bytes: body))
+        let began = ContinuousClock.now
+        do {
+            let response = try await self.http.execute(post, deadline: .distantFuture)
+            let sample = EngineFaults.Sample(path: call.path, contentType: type, body: body, duration: .now - began)
+            faults.record(status: Int(response.status.code), of: sample)
+            return response
+        } catch {
+            if !Task.isCancelled { faults.recordFailure() }
+            throw error
         }
     }
 }

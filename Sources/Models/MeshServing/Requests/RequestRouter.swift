@@ -86,7 +86,11 @@ final class RequestRouter: Sendable {
         }
         var attempt = Attempt(model: model, body: body, began: began)
         while true {
-            let replica = try await self.acquire(for: &attempt)
+            let replica: Ledger.Replica
+            do { replica = try await self.acquire(for: &attempt) } catch {
+                guard let answer = attempt.lastAnswer, !Task.isCancelled else { throw error }
+                return try await read(answer.response)
+            }
             defer { self.release(replica) }
             do {
                 return try await self.send(path, body: body, contentType: contentType, to: replica) { response in
@@ -94,12 +98,18 @@ final class RequestRouter: Sendable {
                         .record(duration: .now - began)
                     try await read(response)
                 }
+            } catch let answer as FailedAnswer {
+                attempt.lastAnswer = answer
+                attempt.failedOn.insert(replica.id)
+                attempt.engineFailures += 1
+                if attempt.engineFailures >= Self.engineFailuresMax { return try await read(answer.response) }
             } catch let miss as Miss {
                 try Task.checkCancellation()
                 attempt.missedAt[replica.id] = .now
                 attempt.lastMiss = miss.reason
                 attempt.engineFailures += miss.reachedEngine ? 1 : 0
                 guard attempt.engineFailures < Self.engineFailuresMax else {
+                    if let answer = attempt.lastAnswer { return try await read(answer.response) }
                     throw MeshError(
                         .unavailable,
                         "model '\(model)' failed this request \(attempt.engineFailures) times: \(miss.reason)",
@@ -120,6 +130,9 @@ final class RequestRouter: Sendable {
         var missedAt: [Int: ContinuousClock.Instant] = [:]
         var lastMiss: String?
         var engineFailures = 0
+        /// The replicas that gave a `FailedAnswer`. The request may be the cause, so none of them gets it again.
+        var failedOn: Set<Int> = []
+        var lastAnswer: FailedAnswer?
     }
 
     private func acquire(for attempt: inout Attempt) async throws -> Ledger.Replica {
@@ -136,7 +149,9 @@ final class RequestRouter: Sendable {
         while true {
             let version = self.changed.version
             let (deployment, options) = try self.catalog.model(model)
-            let replicas = self.ledger.current.replicas(of: key)
+            let failedOn = attempt.failedOn
+            let replicas = self.ledger.current.replicas(of: key).filter { !failedOn.contains($0.id) }
+            if let answer = attempt.lastAnswer, !replicas.contains(where: \.isReady) { throw answer }
             let isLate = ContinuousClock.now > attempt.began + options.queueTimeout
             if !isLate,
                 let replica = self.take(among: replicas, limit: options.concurrencyMax, ticket: ticket, for: &attempt)
@@ -261,7 +276,13 @@ final class RequestRouter: Sendable {
                         retryAfter: .seconds(1))
                 }
             }
-            try await read(response)
+            guard EngineFaults.isFault(status: status) else { return try await read(response) }
+            let answer: FailedAnswer
+            do { answer = try await FailedAnswer(reading: response) } catch {
+                throw Miss(reason: "the engine on \(name) answered \(status) and was lost", reachedEngine: true)
+            }
+            if answer.isWhole { throw answer }
+            try await read(answer.response)
         }
     }
 }

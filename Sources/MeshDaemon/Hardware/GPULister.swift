@@ -1,0 +1,79 @@
+internal import MeshCore
+internal import MeshTransport
+internal import Synchronization
+
+/// Runs the lister now and then. Each run has its own thread, so a lister that hangs delays nothing else.
+final class GPULister: Sendable {
+    private static let period = Duration.seconds(60)
+    /// When a device has disappeared, the next run confirms it.
+    private static let confirmationPause = Duration.seconds(2)
+
+    struct Latest: Sendable {
+        /// Nil before the first run, and on a machine without the program.
+        var listing: DeviceListing?
+        /// Counts the runs that have ended.
+        var number = 0
+    }
+
+    private struct State {
+        var latest = Latest()
+        var begun = 0
+        var dueAt: Instant?
+        var isRunning = false
+        var isStopped = false
+    }
+
+    private let setting: ListerSetting
+    private let state = Mutex(State())
+
+    init(_ setting: ListerSetting) { self.setting = setting }
+
+    var latest: Latest { self.state.withLock { $0.latest } }
+
+    /// Makes a run due at once, and returns the number that `latest` will have after it.
+    func request() -> Int {
+        self.state.withLock { state in
+            state.dueAt = nil
+            return state.begun + 1
+        }
+    }
+
+    func stop() { self.state.withLock { $0.isStopped = true } }
+
+    /// Starts a run if one is due and the last one's process is gone. Only one thread may call it.
+    func runIfDue(onEnd: @escaping @Sendable () -> Void) {
+        let isDue = self.state.withLock { state in
+            guard !state.isRunning, state.dueAt.map({ Instant.now() >= $0 }) ?? true else { return false }
+            (state.begun, state.dueAt, state.isRunning) = (state.begun + 1, Instant.now() + Self.period, true)
+            return true
+        }
+        guard isDue else { return }
+        let program = self.setting.find()
+        if let program, tryStartThread({ self.run(program, onEnd: onEnd) }) { return }
+        self.publish(program == nil ? nil : DeviceListing(SpawnFailure(reason: "the node is out of threads")))
+        self.state.withLock { $0.isRunning = false }
+    }
+
+    private func run(_ program: String, onEnd: () -> Void) {
+        do throws(SpawnFailure) {
+            let process = try ListerProcess(program)
+            self.publish(process.read { self.state.withLock { $0.isStopped } })
+            process.reap()
+        } catch {
+            self.publish(DeviceListing(error))
+        }
+        self.state.withLock { $0.isRunning = false }
+        onEnd()
+    }
+
+    private func publish(_ listing: DeviceListing?) {
+        self.state.withLock { state in
+            if case .devices(let before)? = state.latest.listing, case .devices(let now)? = listing,
+                now.count < before.count, state.dueAt != nil
+            {
+                state.dueAt = Instant.now() + Self.confirmationPause
+            }
+            state.latest = Latest(listing: listing, number: state.begun)
+        }
+    }
+}

@@ -1,0 +1,96 @@
+internal import FoundationEssentials
+internal import Glibc
+internal import MeshAPI
+internal import MeshServing
+
+/// The result of one run of `llama-server --list-devices`.
+enum DeviceListing: Hashable, Sendable {
+    case devices([EngineDevice])
+    case failure(String)
+}
+
+/// One run of `llama-server --list-devices`, in a process group of its own.
+package struct ListerProcess {
+    /// The lister wakes every GPU of the machine, as NVML does for its first answer.
+    static let timeout = GPUReader.firstAnswerMax
+    private static let outputBytesMax = 256 << 10
+
+    let id: pid_t
+    private let program: String
+    private let socket: Int32
+
+    init(_ program: String) throws(SpawnFailure) {
+        var ends: [Int32] = [-1, -1]
+        // The array has room for both descriptors, and strerror's text is copied at once.
+        guard unsafe socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else {
+            throw SpawnFailure(reason: unsafe String(cString: strerror(errno)))
+        }
+        defer { close(ends[1]) }
+        // LLAMA_ARG_RPC would add the devices of other machines, and a wrong LLAMA_ARG_DEVICE would end the lister.
+        let environment = ProcessInfo.processInfo.environment
+            .filter { !$0.key.hasPrefix("MESHNODE_") && !$0.key.hasPrefix("LLAMA_ARG_") }
+        do {
+            self.id = try spawn(
+                ["meshnode", "read-gpus", "--lister=" + program], environment.map { "\($0.key)=\($0.value)" },
+                standardInputOutput: ends[1])
+        } catch {
+            close(ends[0])
+            throw error
+        }
+        self.program = program
+        self.socket = ends[0]
+    }
+
+    /// In the child: becomes the lister, with none of the daemon's files and with an alarm that survives the daemon.
+    package static func become(_ program: String) -> Never {
+        closefrom(STDERR_FILENO + 1)
+        dup2(STDOUT_FILENO, STDERR_FILENO)
+        alarm(UInt32(Self.timeout / .seconds(1)) + 1)
+        // The copies are never freed, because the process is replaced or exits.
+        let arguments: [UnsafeMutablePointer<CChar>?] = unsafe [strdup(program), strdup("--list-devices"), nil]
+        unsafe execv(program, arguments)
+        say(unsafe String(cString: strerror(errno)))
+        exit(127)
+    }
+
+    /// Blocks for at most `timeout`, or until `isStopped`. Afterwards the process is killed, and `reap` must follow.
+    func read(until isStopped: () -> Bool = { false }) -> DeviceListing {
+        defer {
+            kill(-self.id, SIGKILL)
+            close(self.socket)
+        }
+        let deadline = ContinuousClock.now + Self.timeout
+        var output: [UInt8] = []
+        var chunk = [UInt8](repeating: 0, count: 16 << 10)
+        while true {
+            guard ContinuousClock.now < deadline, !isStopped() else {
+                return self.failure("did not end within \(Self.timeout)")
+            }
+            var waiting = pollfd(fd: self.socket, events: Int16(POLLIN), revents: 0)
+            // Both pointers are to local values, and last for the call.
+            guard unsafe poll(&waiting, 1, 100) > 0 else { continue }
+            let count = unsafe chunk.withUnsafeMutableBytes { unsafe recv(self.socket, $0.baseAddress, $0.count, 0) }
+            if count < 0, errno == EINTR { continue }
+            guard count > 0 else { break }
+            output = Array((output + chunk[..<count]).suffix(Self.outputBytesMax))
+        }
+        let text = String(decoding: output, as: UTF8.self)
+        // Some drivers crash as their process exits, so the heading counts and not the exit status.
+        guard text.contains("Available devices:") else {
+            let last = text.split(whereSeparator: \.isNewline).last.map { printable(String($0.suffix(200))) }
+            return self.failure("printed no list: \(last ?? "no output")")
+        }
+        return .devices(EngineDevice.all(inListing: text))
+    }
+
+    /// Blocks until the process is gone. One that hangs in a driver may never be.
+    func reap() { while waitpid(self.id, nil, 0) < 0, errno == EINTR {} }
+
+    private func failure(_ what: String) -> DeviceListing {
+        .failure("'\(self.program) --list-devices' \(what); repair it, or set --gpu-lister to another one or to none")
+    }
+}
+
+extension DeviceListing {
+    init(_ failure: SpawnFailure) { self = .failure("the GPU lister cannot be started: \(failure.reason)") }
+}
