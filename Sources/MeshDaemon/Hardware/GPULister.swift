@@ -20,6 +20,7 @@ final class GPULister: Sendable {
         var begun = 0
         var dueAt: Instant?
         var isRunning = false
+        var process: ListerProcess?
         var isStopped = false
     }
 
@@ -38,7 +39,13 @@ final class GPULister: Sendable {
         }
     }
 
-    func stop() { self.state.withLock { $0.isStopped = true } }
+    /// Kills a lister that is running, so that it does not outlive the node.
+    func stop() {
+        self.state.withLock { state in
+            state.isStopped = true
+            state.process?.end()
+        }
+    }
 
     /// Starts a run if one is due and the last one's process is gone. Only one thread may call it.
     func runIfDue(onEnd: @escaping @Sendable () -> Void) {
@@ -57,7 +64,12 @@ final class GPULister: Sendable {
     private func run(_ program: String, onEnd: () -> Void) {
         do throws(SpawnFailure) {
             let process = try ListerProcess(program)
-            self.publish(process.read { self.state.withLock { $0.isStopped } })
+            self.state.withLock { state in
+                state.process = process
+                if state.isStopped { process.end() }
+            }
+            self.publish(process.read())
+            self.state.withLock { $0.process = nil }
             process.reap()
         } catch {
             self.publish(DeviceListing(error))

@@ -10,12 +10,12 @@ enum DeviceListing: Hashable, Sendable {
 }
 
 /// One run of `llama-server --list-devices`, in a process group of its own.
-package struct ListerProcess {
+package struct ListerProcess: Sendable {
     /// The lister wakes every GPU of the machine, as NVML does for its first answer.
     static let timeout = GPUReader.firstAnswerMax
     private static let outputBytesMax = 256 << 10
 
-    let id: pid_t
+    private let id: pid_t
     private let program: String
     private let socket: Int32
 
@@ -45,6 +45,10 @@ package struct ListerProcess {
     package static func become(_ program: String) -> Never {
         closefrom(STDERR_FILENO + 1)
         dup2(STDOUT_FILENO, STDERR_FILENO)
+        // Dispatch's threads block signals, and the lister would inherit that. The pointers are to a local value.
+        var signals = sigset_t()
+        unsafe sigemptyset(&signals)
+        unsafe pthread_sigmask(SIG_SETMASK, &signals, nil)
         alarm(UInt32(Self.timeout / .seconds(1)) + 1)
         // The copies are never freed, because the process is replaced or exits.
         let arguments: [UnsafeMutablePointer<CChar>?] = unsafe [strdup(program), strdup("--list-devices"), nil]
@@ -53,17 +57,17 @@ package struct ListerProcess {
         exit(127)
     }
 
-    /// Blocks for at most `timeout`, or until `isStopped`. Afterwards the process is killed, and `reap` must follow.
-    func read(until isStopped: () -> Bool = { false }) -> DeviceListing {
+    /// Blocks for at most `timeout`. Afterwards the process is killed, and `reap` must follow.
+    func read() -> DeviceListing {
         defer {
-            kill(-self.id, SIGKILL)
+            self.end()
             close(self.socket)
         }
         let deadline = ContinuousClock.now + Self.timeout
         var output: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 16 << 10)
         while true {
-            guard ContinuousClock.now < deadline, !isStopped() else {
+            guard ContinuousClock.now < deadline else {
                 return self.failure("did not end within \(Self.timeout)")
             }
             var waiting = pollfd(fd: self.socket, events: Int16(POLLIN), revents: 0)
@@ -82,6 +86,9 @@ package struct ListerProcess {
         }
         return .devices(EngineDevice.all(inListing: text))
     }
+
+    /// Kills its process group. It must not be called after `reap`.
+    func end() { kill(-self.id, SIGKILL) }
 
     /// Blocks until the process is gone. One that hangs in a driver may never be.
     func reap() { while waitpid(self.id, nil, 0) < 0, errno == EINTR {} }
