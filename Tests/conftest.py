@@ -70,6 +70,8 @@ def pytest_configure(config):
         return
     if program := os.environ.get("MESHNODE"):
         os.environ["MESHNODE"] = os.path.abspath(program)
+    # A node would ask this machine's llama-server for GPUs. A test that wants a lister says so.
+    os.environ["MESHNODE_GPU_LISTER"] = "none"
     descriptor, lock = tempfile.mkstemp(prefix="meshnode-tests-")
     os.close(descriptor)
     os.environ["MESHNODE_TEST_LOCK"] = os.environ[RUN_MARK] = lock

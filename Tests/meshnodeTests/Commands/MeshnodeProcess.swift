@@ -83,7 +83,8 @@ struct MeshnodeProcess {
         process.executableURL = self.binary
         process.arguments = arguments
         process.environment = ProcessInfo.processInfo.environment
-            .filter { !$0.key.hasPrefix("MESHNODE_") }.merging(environment) { $1 }
+            .filter { !$0.key.hasPrefix("MESHNODE_") }.merging(["MESHNODE_GPU_LISTER": "none"]) { $1 }
+            .merging(environment) { $1 }
         process.standardInput = FileHandle.nullDevice
         process.standardOutput = try self.file(logs.appending(path: "out"))
         process.standardError = try self.file(logs.appending(path: "err"))

@@ -121,7 +121,7 @@ class GPUCase(MeshCase):
         if not hasattr(machine, "directory"):
             machine.install(self.mesh.folder / f"machine-{name}")
         environment = {"GPU_RIG": str(machine.directory), "PATH": f"{machine.directory}/bin:{os.environ['PATH']}"}
-        environment |= {"HF_ENDPOINT": self.hub.url, "HF_TOKEN": "hf_test"}
+        environment |= {"HF_ENDPOINT": self.hub.url, "HF_TOKEN": "hf_test", "MESHNODE_GPU_LISTER": "auto"}
         start = self.mesh.join if self.nodes else self.mesh.create
         self.nodes[name] = start(name, "--nvml", str(self.library), *machine.flags, environment=environment)
         self.node = self.mesh.nodes[0]
