@@ -14,6 +14,7 @@ template <class Theirs, class Ours> constexpr bool alike<Theirs *, Ours *> = ali
 template <> inline constexpr bool alike<nvmlDevice_st, nvml_device_opaque> = true;
 template <> inline constexpr bool alike<nvmlMemory_t, nvml_memory> = true;
 template <> inline constexpr bool alike<nvmlUtilization_t, nvml_utilization> = true;
+template <> inline constexpr bool alike<nvmlPciInfo_t, nvml_pci> = true;
 
 template <class R, class... Theirs, class S, class... Ours>
 constexpr bool alike<R(Theirs...), S(Ours...)> = alike<R, S> && (alike<Theirs, Ours> && ...);
