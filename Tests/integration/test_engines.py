@@ -31,7 +31,10 @@ class Ollama(ServingCase):
         # Ollama does not recognize this file's chat template.
         modelfile = self.mesh.folder / "Modelfile"
         modelfile.write_text(f"FROM {file}\n{(real_model.PROGRAMS / 'smollm2.Modelfile').read_text()}")
-        self.deploy("small", engine="ollama", program=program, source=str(modelfile), gpu={"memory": "8GiB"})
+        # The real engine does not see the stand-in GPUs.
+        self.deploy("unseen", engine="ollama", program=program, source=str(file), gpu={"memory": "8GiB"})
+        self.assert_unavailable("unseen", "Ollama loaded the model on the CPU")
+        self.deploy("small", engine="ollama", program=program, source=str(modelfile), requires='name != "alpha"')
         self.assert_answers_and_survives_its_node("small")
 
 

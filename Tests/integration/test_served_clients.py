@@ -30,8 +30,8 @@ class RealEngine(ServingCase):
         self.file = real_model.model_file(real_model.SMALL)
 
     def serve(self, name: str, source: str, *arguments: str, **spec: Any) -> None:
-        args, gpu = ["--threads", "1", "--ctx-size", "1024", *arguments], {"memory": "1GiB"}
-        self.deploy(name, engine="llama.cpp", program=self.program, source=source, args=args, gpu=gpu, **spec)
+        args, requires = ["--threads", "1", "--ctx-size", "1024", *arguments], 'name == "beta"'
+        self.deploy(name, engine="llama.cpp", program=self.program, source=source, args=args, requires=requires, **spec)
         self.assertEqual([replica["node"] for replica in self.wait_ready(name)], ["beta"])
 
     def tokens(self, model: str, requests: int) -> tuple[int, int]:

@@ -54,12 +54,14 @@ class ThreeNodes(ServingCase):
         if program is None:
             self.skipTest("NOT TESTED HERE: neither llama-server nor a conda client is in PATH")
         engine = {"engine": "llama.cpp", "program": program, "args": ["--threads", "1", "--ctx-size", "1024"]}
+        # The real engine does not see the stand-in GPUs.
+        engine["requires"] = 'name != "alpha"'
         corrupt = self.mesh.folder / "corrupt.gguf"
         corrupt.write_text("not a model")
-        self.deploy("broken", **engine, source=str(corrupt), gpu=GPU, replicas={"min": 0, "cooldown": "1s"})
+        self.deploy("broken", **engine, source=str(corrupt), replicas={"min": 0, "cooldown": "1s"})
         self.assert_unavailable("broken", "beta: the engine ended", "gamma: the engine ended", "corrupt.gguf")
 
-        self.deploy("small", **engine, source=str(real_model.model_file(real_model.SMALL)), gpu=GPU)
+        self.deploy("small", **engine, source=str(real_model.model_file(real_model.SMALL)))
         primary = {"provider": "mesh", "model": "small", "parameters": {"temperature": 0, "max_tokens": 16}}
         agent = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": "guide"}}
         agent_client.apply([self.node], "guide", json.dumps({**agent, "spec": {"model": {"primary": primary}}}))

@@ -82,6 +82,7 @@ package enum MeshFeature: String {
     case ticketAnnouncements, ticketExpiry
     case actorSteps = "runs that call actors"
     case cardSkills = "agents with a list in spec.skills"
+    case estimatedMemory = "models with 'gpu.memory: auto'"
 
     /// The `MeshVersion` from which every member understands the feature.
     fileprivate var version: UInt16 {
@@ -105,6 +106,7 @@ package enum MeshFeature: String {
             .expectedFiles, .contentClassifiers, .sessionRules, .changedGuidance, .otherOwners, .markedVariables:
             MeshVersion.sixthRunFormat
         case .derivedKeys, .continuedUndo, .rankedSteps, .actorSteps, .cardSkills: MeshVersion.reliableActors
+        case .estimatedMemory: MeshVersion.reliableActors
         case .ticketAnnouncements, .ticketExpiry: MeshVersion.reliableActors
         }
     }

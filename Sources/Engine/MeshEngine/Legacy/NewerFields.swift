@@ -169,6 +169,11 @@ extension MeshClient {
         if !self.supports(.cardSkills), definitions.contains(where: { NewerFields.hasCardSkills($0.json ?? .null) }) {
             try await self.awaitSupport(of: .cardSkills)
         }
+        if !self.supports(.estimatedMemory),
+            definitions.contains(where: { $0.json?["spec"]?["gpu"]?["memory"]?.string == "auto" })
+        {
+            try await self.awaitSupport(of: .estimatedMemory)
+        }
         if !self.supports(.forgeChannels), definitions.contains(where: \.hasForgeChannel) {
             try await self.awaitSupport(of: .forgeChannels)
         }

@@ -51,6 +51,13 @@ struct Deployment: Sendable {
 
     var key: String { self.kind.key(of: self.name) }
 
+    /// Other programs expect CUDA, and get a GPU of another vendor only if they require it or an operator declared it.
+    var usesAnyVendor: Bool { self.model?.engine == .llamaCpp || self.model?.engine == .ollama }
+
+    static let unreservedLayersWarning =
+        "spec.args or spec.env put layers on a GPU, but the model reserves none, so it may take the memory of "
+        + "other models; add 'gpu: {memory: auto}'"
+
     /// What `apply` says about a model that will start, but not do all that it should.
     var warnings: [String] {
         guard let model else { return [] }
@@ -59,6 +66,12 @@ struct Deployment: Sendable {
                 "vLLM will refuse requests with tools, because the model's format for them is not known; "
                     + "add [--tool-call-parser, NAME] to spec.args"
             ]
+        }
+        // A requirement may give the model a GPU, which only its replica knows.
+        if model.engine == .llamaCpp, self.gpu == nil, self.placement.requires == nil,
+            LlamaSettings(arguments: model.arguments, variables: self.environment).asksForGPU
+        {
+            return [Self.unreservedLayersWarning]
         }
         guard let revision = model.revision, model.engine == nil,
             !self.command.contains(where: { $0.contains("{revision}") || $0.contains(revision) })
@@ -102,7 +115,7 @@ extension Deployment: Decodable {
         if let directory, !directory.hasPrefix("/") || directory.contains("\0") {
             throw spec.error("directory", "must be an absolute path")
         }
-        self.gpu = try spec.section("gpu").map(Self.gpu)
+        self.gpu = try spec.section("gpu").map { [engine = self.model?.engine] in try Self.gpu($0, for: engine) }
         if self.gpu != nil, self.environment["CUDA_VISIBLE_DEVICES"] != nil {
             throw spec.error(
                 "env", "sets CUDA_VISIBLE_DEVICES, but the mesh chooses the GPU",
@@ -115,11 +128,20 @@ extension Deployment: Decodable {
         for key in ["requires", "prefers"] { _ = try spec.has(key) }
     }
 
-    private static func gpu(_ fields: FieldReader) throws -> GPURequest {
-        guard let size = try? ByteCountText(parsing: try fields.required("memory")), size.bytes > 0 else {
-            throw fields.error("memory", "must be a size", hint: "write the memory on each GPU, such as 512MiB or 8GiB")
+    private static func gpu(_ fields: FieldReader, for engine: ModelOptions.Engine?) throws -> GPURequest {
+        let memory: String = try fields.required("memory")
+        let count = try fields.integer("count", in: 1...16) ?? 1
+        let hint = "write the memory on each GPU, such as 512MiB or 8GiB"
+        if memory == "auto" {
+            guard engine == .llamaCpp else {
+                throw fields.error("memory", "can be 'auto' only with the engine llama.cpp", hint: hint)
+            }
+            return GPURequest(bytes: 0, count: count, isEstimated: true)
         }
-        return GPURequest(bytes: size.bytes, count: try fields.integer("count", in: 1...16) ?? 1)
+        guard let size = try? ByteCountText(parsing: memory), size.bytes > 0 else {
+            throw fields.error("memory", "must be a size", hint: hint + (engine == .llamaCpp ? ", or 'auto'" : ""))
+        }
+        return GPURequest(bytes: size.bytes, count: count)
     }
 
     private static func scaling(_ fields: FieldReader) throws -> Scaling {

@@ -35,7 +35,12 @@ struct Offer {
         if report.isPaused == true, deployment.kind == .worker { throw Refusal(reason: "the mesh is paused") }
         // A requirement about a GPU gets that GPU, even if no memory is reserved.
         self.request = deployment.gpu ?? Deployment.GPURequest(bytes: 0, count: verdict?.device == nil ? 0 : 1)
-        self.devices = try Self.devices(for: self.request, deployment.placement.requires, site.facts, report.devices)
+        let usable = report.devices.filter { deployment.usesAnyVendor || verdict?.device != nil || $0.isCUDAOrDeclared }
+        if self.request.count > 0, usable.isEmpty, !report.devices.isEmpty {
+            throw Refusal(
+                reason: "it has no NVIDIA GPU; name another in spec.requires, such as gpu.backend == \"vulkan\"")
+        }
+        self.devices = try Self.devices(for: self.request, deployment.placement.requires, site.facts, usable)
 
         let failure = failures.first { $0.node == site.id }
         if let failure, let latest = failures.last {
@@ -134,7 +139,7 @@ struct Offer {
 
 extension MemberFacts {
     /// The same member, as if it had no other device.
-    fileprivate func only(_ device: GPUDevice) -> MemberFacts {
+    func only(_ device: GPUDevice) -> MemberFacts {
         let kept = self.capabilities.filter { key, _ in
             GPUDevice.name(inKey: key).map { (device.name + ".").hasPrefix($0 + ".") } ?? true
         }

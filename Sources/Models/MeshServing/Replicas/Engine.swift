@@ -16,6 +16,8 @@ struct Engine {
         var sparePort: Int
         var source = ""
         var tokenizer = ""
+        /// The pinned commit of a repository that the engine downloads itself.
+        var commit: String?
         var devices: [GPUDevice] = []
         /// Where engines may keep files.
         var directory: String
@@ -38,15 +40,17 @@ extension Engine {
         let count = "\(max(1, given.devices.count))"
         // vLLM and TGI take most of a device unless they are told their share of it.
         let share = deployment.gpu.flatMap { gpu in
-            given.devices.map(\.total).max().map { "\(Double(max(1, gpu.bytes / max(1, $0 / 1000))) / 1000)" }
+            given.devices.map { $0.driverTotal ?? $0.total }.max()
+                .map { "\(Double(max(1, gpu.bytes / max(1, $0 / 1000))) / 1000)" }
         }
+        let revision = given.commit ?? options.revision
         switch options.engine {
         case nil:
             self.init(
                 command: deployment.command.map {
                     $0.replacing("{port}", with: port).replacing("{name}", with: name)
                         .replacing("{source}", with: given.source)
-                        .replacing("{revision}", with: options.revision ?? "main")
+                        .replacing("{revision}", with: revision ?? "main")
                 })
         case .llamaCpp:
             self.init(command: [
@@ -100,7 +104,7 @@ extension Engine {
             self = Self.ollama(name, embeds: options.servesEmbeddings, given)
             self.preparations += options.aliases.map { .run(["cp", name, $0]) }
         }
-        if let revision = options.revision, options.engine != nil, !options.hasArgument("--revision") {
+        if let revision, options.engine != nil, !options.hasArgument("--revision") {
             self.command += ["--revision", revision]
         }
         // PyTorch looks up the user's name, and crashes if a container's user id has none.

@@ -22,8 +22,6 @@ struct ReplicaFailure: Error {
 struct ReplicaRunner: Sendable {
     private struct Stopped: Error {}
 
-    private static let healthInterval = Duration.seconds(5)
-    private static let missedChecksMax = 6
     /// After SIGTERM, for an engine that has no requests.
     private static let exitTimeout = Duration.seconds(5)
 
@@ -39,6 +37,7 @@ struct ReplicaRunner: Sendable {
     let onChange: @Sendable () -> Void
 
     private var deployment: Deployment { self.replica.deployment }
+    private var claim: GPUClaim { GPUClaim(replica: self.replica, host: self.host) }
 
     func run() async {
         self.logger.info("starting a replica")
@@ -59,40 +58,14 @@ struct ReplicaRunner: Sendable {
     }
 
     private func start() async throws {
-        guard let options = self.deployment.model else {
-            let own = [
-                "MESHNODE_DATA": self.host.dataDirectory, "MESHNODE_WORKER": self.deployment.name,
-                "MESHNODE_REPLICA": String(self.replica.entry.id),
-            ]
-            let devices = try await self.devices()
-            let visible = devices.isEmpty ? [:] : GPUDevice.environment(for: devices)
-            let defined = self.exec(self.deployment.command, visible, forced: own)
-            self.replica.progress = "installing"
-            let exec = try await self.unlessInterrupted { try await DeployedPrograms.prepared(defined) }
-            return try await self.supervise(exec, port: nil) { try await self.untilAttached() }
-        }
+        guard let options = self.deployment.model else { return try await self.startWorker() }
         let paths = try await self.unlessInterrupted { try await self.files.fetch(options, for: self.replica) }
         let resources = Engine.Resources(
-            port: try await Self.freePort(), sparePort: try await Self.freePort(), source: paths.source,
-            tokenizer: paths.tokenizer, devices: try await self.devices(), directory: self.files.directory)
-        let engine = Engine(self.deployment, options, resources)
-        for (path, contents) in engine.files { try ModelFiles.write(contents, to: path) }
-        // A model without a reservation sees no GPU.
-        let defaults = engine.defaults.filter { ProcessInfo.processInfo.environment[$0.key] == nil }
-            .merging(GPUDevice.environment(for: resources.devices)) { $1 }
-        let exec = self.exec(engine.command, defaults, forced: engine.environment)
-        let address = "http://127.0.0.1:\(resources.port)"
+            port: 0, sparePort: 0, source: paths.source, tokenizer: paths.tokenizer, commit: paths.commit,
+            directory: self.files.directory)
         do {
-            try await self.ports.closing(
-                options.engine == .tgi ? [resources.port, resources.sparePort] : [resources.port]
-            ) {
-                try await self.supervise(exec, port: resources.port, health: address + engine.health) {
-                    while await !self.isHealthy(address + engine.health) {
-                        try await Task.sleep(for: .milliseconds(100))
-                    }
-                    for preparation in engine.preparations { try await self.prepare(preparation, exec, at: address) }
-                }
-            }
+            let binding = try await self.unlessInterrupted { try await self.bind(options, resources) }
+            try await self.startEngine(options, resources, binding)
         } catch let failure as ReplicaFailure where self.replica.phase == .starting {
             var wasCorrupt = false
             for part in options.source?.parts ?? [] where await self.files.removeIfCorrupt(part) { wasCorrupt = true }
@@ -101,20 +74,67 @@ struct ReplicaRunner: Sendable {
         }
     }
 
-    /// The reserved devices, if the driver agrees that they have the memory.
-    private func devices() async throws -> [GPUDevice] {
-        let entry = self.replica.entry
-        guard !entry.devices.isEmpty else { return [] }
-        await self.host.readGPUs()
-        let all = self.host.gpus
-        return try entry.devices.map { name in
-            guard let device = all.first(where: { $0.name == name }) else {
-                throw ReplicaFailure("the driver no longer reports \(name)")
+    private func startWorker() async throws {
+        let own = [
+            "MESHNODE_DATA": self.host.dataDirectory, "MESHNODE_WORKER": self.deployment.name,
+            "MESHNODE_REPLICA": String(self.replica.entry.id),
+        ]
+        let defined = self.exec(self.deployment.command, [:], forced: own)
+        self.replica.progress = "installing"
+        var exec = try await self.unlessInterrupted { try await DeployedPrograms.prepared(defined) }
+        let binding = try await self.unlessInterrupted { try await EngineBinding.plain(self.claim) }
+        if !binding.devices.isEmpty {
+            let added = binding.variables.filter { self.deployment.environment[$0.key] == nil }
+            exec.environment = (exec.environment.filter { added[$0.key] == nil } + added.map { Label($0, $1) }).sorted()
+        }
+        let watch = self.watch(binding.devices, address: nil, health: nil)
+        try await self.supervise(exec, port: nil, watch: watch) { try await self.untilAttached() }
+    }
+
+    private func bind(_ options: ModelOptions, _ resources: Engine.Resources) async throws -> EngineBinding {
+        switch options.engine {
+        case .llamaCpp:
+            let binder = LlamaBinder(claim: self.claim, options: options, model: resources.source) {
+                self.launch(options, resources, $0).exec
             }
-            guard device.free >= entry.bytes else {
-                throw ReplicaFailure("\(name) has \(Human.bytes(device.free)) free, \(Human.bytes(entry.bytes)) needed")
+            return try await binder.bind()
+        case .vllm: return try await EngineBinding.sharing(self.claim, "--gpu-memory-utilization", in: options)
+        case .tgi: return try await EngineBinding.sharing(self.claim, "--cuda-memory-fraction", in: options)
+        case .ollama: return try await EngineBinding.ollama(self.claim)
+        case .onnx, nil: return try await EngineBinding.plain(self.claim)
+        }
+    }
+
+    private func launch(_ options: ModelOptions, _ resources: Engine.Resources, _ binding: EngineBinding)
+        -> (engine: Engine, exec: ActorDefinition.Exec)
+    {
+        var resources = resources
+        resources.devices = binding.devices
+        let engine = Engine(self.deployment, options, resources)
+        let defaults = engine.defaults.filter { ProcessInfo.processInfo.environment[$0.key] == nil }
+            .merging(binding.variables) { $1 }
+        return (engine, self.exec(engine.command + binding.arguments, defaults, forced: engine.environment))
+    }
+
+    private func startEngine(_ options: ModelOptions, _ resources: Engine.Resources, _ binding: EngineBinding)
+        async throws
+    {
+        // The ports are chosen last, because others may take them while the replica waits for a GPU.
+        var resources = resources
+        resources.port = try await Self.freePort()
+        resources.sparePort = try await Self.freePort()
+        let (port, sparePort) = (resources.port, resources.sparePort)
+        let (engine, exec) = self.launch(options, resources, binding)
+        for (path, contents) in engine.files { try ModelFiles.write(contents, to: path) }
+        self.replica.fit = binding.fit
+        let address = "http://127.0.0.1:\(port)"
+        let watch = self.watch(binding.devices, address: address, health: engine.health)
+        try await self.ports.closing(options.engine == .tgi ? [port, sparePort] : [port]) {
+            try await self.supervise(exec, port: port, watch: watch) {
+                while await !watch.isHealthy() { try await Task.sleep(for: .milliseconds(100)) }
+                for preparation in engine.preparations { try await self.prepare(preparation, exec, at: address) }
+                self.replica.fit = try await self.confirmed(binding.fit, by: options.engine, at: address)
             }
-            return device
         }
     }
 
@@ -135,7 +155,7 @@ struct ReplicaRunner: Sendable {
     // MARK: The process
 
     private func supervise(
-        _ exec: ActorDefinition.Exec, port: Int?, health: String? = nil,
+        _ exec: ActorDefinition.Exec, port: Int?, watch: EngineWatch,
         untilReady: @escaping @Sendable () async throws -> Void
     ) async throws {
         if self.replica.stopBy != nil { throw Stopped() }
@@ -150,7 +170,7 @@ struct ReplicaRunner: Sendable {
                     self.replica.phase = .ready(port: port)
                     self.logger.info("a replica is ready")
                     self.onChange()
-                    try await self.unlessInterrupted(program) { try await self.watch(health) }
+                    try await self.unlessInterrupted(program) { try await watch.run() }
                 } catch let failure as ReplicaFailure {
                     self.replica.stop()
                     return failure.reason + Self.quote(await program.kill())
@@ -224,20 +244,32 @@ struct ReplicaRunner: Sendable {
         }
     }
 
-    /// Throws when an engine has stopped answering.
-    private func watch(_ health: String?) async throws {
-        var missed = 0
-        while missed < Self.missedChecksMax {
-            try await Task.sleep(for: Self.healthInterval)
-            if let health { missed = await self.isHealthy(health) ? 0 : missed + 1 }
-        }
-        throw ReplicaFailure("the engine failed \(missed) health checks in a row")
+    private func watch(_ devices: [GPUDevice], address: String?, health: String?) -> EngineWatch {
+        EngineWatch(
+            replica: self.replica, host: self.host, http: self.http, address: address, health: health, devices: devices)
     }
 
-    private func isHealthy(_ url: String) async -> Bool {
+    /// Adds what the engine says about the model that it has loaded.
+    private func confirmed(_ fit: EngineFit, by engine: ModelOptions.Engine?, at address: String) async throws
+        -> EngineFit
+    {
+        var fit = fit
+        if engine == .llamaCpp, let properties = await self.document(at: address + "/props") {
+            fit.read(llamaProperties: properties)
+        }
+        if engine == .ollama, let processes = await self.document(at: address + "/api/ps") {
+            try fit.read(ollamaProcesses: processes, needsGPU: self.deployment.gpu != nil)
+        }
+        for warning in fit.warnings {
+            self.logger.warning("a replica has a warning", metadata: ["reason": "\(warning)"])
+        }
+        return fit
+    }
+
+    private func document(at url: String) async -> JSONValue? {
         let response = try? await self.http.execute(HTTPClientRequest(url: url), timeout: .seconds(5))
-        _ = try? await response?.body.first(bytes: 4_096)
-        return response.map { 200..<300 ~= $0.status.code } ?? false
+        guard let bytes = try? await response?.body.first(bytes: 1 << 20) else { return nil }
+        return try? JSON.decode(JSONValue.self, from: bytes)
     }
 
     private func prepare(_ preparation: Engine.Preparation, _ exec: ActorDefinition.Exec, at address: String)

@@ -1,0 +1,58 @@
+internal import MeshAPI
+internal import MeshCapabilities
+internal import MeshCore
+internal import MeshMembership
+internal import MeshPlacement
+
+/// A starting replica's way to its GPUs: first those that it may get, and then those that the planner assigns.
+struct GPUClaim: Sendable {
+    let replica: LocalReplica
+    let host: any ServingHost
+
+    /// `gpu.memory`. It is 0 for `auto`, and without `gpu`.
+    var writtenBytes: Int { self.replica.deployment.gpu?.bytes ?? 0 }
+
+    /// The devices of this node that the replica may get.
+    func candidates() async -> [GPUDevice] {
+        let entry = self.replica.entry
+        let all = self.host.gpus
+        guard entry.awaitsDevices == true else { return all.filter { entry.devices.contains($0.name) } }
+        let member = await self.host.members().first { $0.description.id.description == entry.node }
+        return all.filter { self.isSuitable($0, of: member) }
+    }
+
+    /// The memory of the largest device that the replica may get on any member.
+    func largestInMesh() async -> Int {
+        let elsewhere = await self.host.members().filter { $0.state == .alive }.flatMap { member in
+            GPUDevice.all(in: member.capabilities).filter { self.isSuitable($0, of: member) }
+        }
+        return (await self.candidates() + elsewhere).map(\.total).max() ?? 0
+    }
+
+    /// Waits for the planner, and returns the devices if the driver agrees that they have the memory.
+    func acquire(_ need: GPUNeed? = nil) async throws -> [GPUDevice] {
+        try await self.replica.untilAssigned(need ?? GPUNeed(least: self.writtenBytes, wanted: self.writtenBytes))
+        let entry = self.replica.entry
+        guard !entry.devices.isEmpty else { return [] }
+        await self.host.readGPUs()
+        let all = self.host.gpus
+        return try entry.devices.map { name in
+            guard let device = all.first(where: { $0.name == name }) else {
+                throw ReplicaFailure("the driver no longer reports \(name)")
+            }
+            guard device.free >= entry.bytes else {
+                throw ReplicaFailure("\(name) has \(Human.bytes(device.free)) free, \(Human.bytes(entry.bytes)) needed")
+            }
+            return device
+        }
+    }
+
+    /// The memory that an engine must leave free on `device` to stay within the reservation.
+    func margin(on device: GPUDevice) -> Int { max(0, device.free - self.replica.entry.bytes) + Estimate.driverBytes }
+
+    private func isSuitable(_ device: GPUDevice, of member: Member?) -> Bool {
+        guard device.total >= self.writtenBytes else { return false }
+        guard let member, let requirement = self.replica.deployment.placement.requires else { return true }
+        return requirement.evaluate(MemberFacts(member).only(device)).qualifies
+    }
+}

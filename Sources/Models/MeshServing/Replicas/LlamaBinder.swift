@@ -1,0 +1,193 @@
+internal import MeshAPI
+internal import MeshPlacement
+
+/// Gets GPUs for llama.cpp by its own estimate, and binds it to them and to a context that fits the reservation.
+///
+/// It binds with variables and not with options, so that old builds ignore them and the definition's `args` win.
+struct LlamaBinder: Sendable {
+    let claim: GPUClaim
+    let options: ModelOptions
+    /// The path of the GGUF file.
+    let model: String
+    /// The server as it would run with this binding.
+    let server: @Sendable (EngineBinding) -> ActorDefinition.Exec
+
+    private var deployment: Deployment { self.claim.replica.deployment }
+    private var isEstimated: Bool { self.deployment.gpu?.isEstimated == true }
+    /// Without the mesh's own options and variables.
+    private var defined: LlamaSettings {
+        LlamaSettings(arguments: self.options.arguments, variables: self.deployment.environment)
+    }
+
+    func bind() async throws -> EngineBinding {
+        guard self.deployment.gpu != nil else { return try await self.withoutReservation() }
+        self.claim.replica.progress = "estimating"
+        let canBeRaised = self.claim.replica.entry.awaitsDevices == true
+        let trial = try await self.trial()
+        let tools = self.tools(trial)
+        let settings = tools.settings
+        // With a written size, each of the requests that divide the context keeps the usual number of tokens.
+        var search = ContextSearch(fixed: settings.context, parts: self.isEstimated ? 1 : settings.contextParts) {
+            try await tools.estimate(model: self.model, context: $0)
+        }
+        if self.isEstimated { return try await self.byEstimate(&search) }
+        let written = self.claim.writtenBytes
+        guard !settings.fitsLayers, !settings.staysOnCPU else { return try await self.byMargin(because: nil) }
+        let need: GPUNeed
+        do {
+            let usual = try await search.usual()
+            let least = try await search.largest(within: written)
+            need = GPUNeed(least: max(written, least.bytes), wanted: max(written, least.bytes, usual.bytes))
+        } catch let failure as ReplicaFailure {
+            return try await self.byMargin(because: failure.reason)
+        }
+        var binding = try await self.bound(to: self.claim.acquire(need))
+        let reserved = self.claim.replica.entry.bytes
+        // While a member is older, the ledger has only the written size, and the context must not shrink for that.
+        let exceeds = !canBeRaised && binding.devices.allSatisfy { $0.free >= need.wanted }
+        let chosen = try await search.largest(within: exceeds ? need.wanted : reserved)
+        binding.use(chosen, isSet: settings.context != nil)
+        if chosen.bytes > written {
+            binding.fit.warnings.append(
+                "the engine needs \(Human.bytes(chosen.bytes)) for \(chosen.contextText), which is more than "
+                    + "spec.gpu.memory" + (reserved > written ? ", so the reservation was raised" : "")
+                    + "; raise the size, write 'auto', or put a smaller --ctx-size into spec.args")
+        }
+        if chosen.bytes < need.wanted, need.wanted > written { binding.warnOfSmallContext(chosen, need.wanted) }
+        return binding
+    }
+
+    // MARK: Memory
+
+    private func byEstimate(_ search: inout ContextSearch) async throws -> EngineBinding {
+        let usual: Estimate
+        do { usual = try await search.usual() } catch let failure as ReplicaFailure {
+            throw ReplicaFailure(
+                "\(failure.reason); 'gpu.memory: auto' needs its estimate, but a written size does not")
+        }
+        let largest = await self.claim.largestInMesh()
+        let chosen = usual.bytes <= largest ? usual : try await search.largest(within: largest)
+        var binding = try await self.bound(to: self.claim.acquire(GPUNeed(least: chosen.bytes, wanted: chosen.bytes)))
+        binding.use(chosen, isSet: self.tools(binding).settings.context != nil)
+        if chosen != usual { binding.warnOfSmallContext(chosen, usual.bytes) }
+        return binding
+    }
+
+    /// Lets the engine fit itself. That is less exact, because the margin is one of free memory, which others change.
+    private func byMargin(because reason: String?) async throws -> EngineBinding {
+        var binding = try await self.bound(to: self.claim.acquire())
+        let margins = binding.devices.map { "\(self.claim.margin(on: $0) >> 20)" }
+        binding.variables["LLAMA_ARG_FIT_TARGET"] = margins.joined(separator: ",")
+        if let reason { binding.fit.warnings.append("the engine may exceed its reservation, because \(reason)") }
+        return binding
+    }
+
+    // MARK: Devices
+
+    private func withoutReservation() async throws -> EngineBinding {
+        // A requirement about a GPU gets that GPU.
+        let devices = try await self.claim.acquire()
+        guard devices.isEmpty else { return try await self.bound(to: devices) }
+        var binding = EngineBinding(variables: GPUDevice.environment(for: []))
+        if self.defined.asksForGPU {
+            binding.fit.warnings = [Deployment.unreservedLayersWarning]
+        } else {
+            binding.variables["LLAMA_ARG_DEVICE"] = "none"
+            // A projector and a draft model choose their own devices.
+            binding.variables[EngineBinding.vulkanVariable] = ""
+        }
+        return binding
+    }
+
+    /// A binding to devices like those that the replica will get. It fails before another model is evicted in vain.
+    private func trial() async throws -> EngineBinding {
+        let count = self.deployment.gpu?.count ?? 1
+        var candidates = await self.claim.candidates().sorted { $0.free > $1.free }
+        while true {
+            do { return try await self.bound(to: Array(candidates.prefix(count))) } catch let failure as ReplicaFailure
+            {
+                guard candidates.count > count else { throw failure }
+                candidates.removeFirst()
+            }
+        }
+    }
+
+    private func bound(to devices: [GPUDevice]) async throws -> EngineBinding {
+        guard !devices.isEmpty else { throw ReplicaFailure("the driver no longer reports a suitable GPU") }
+        var binding = EngineBinding(devices: devices)
+        if devices.allSatisfy(\.isSelectedByCUDA) { binding.variables = GPUDevice.environment(for: devices) }
+        let tools = self.tools(binding)
+        let program = tools.server.command[0]
+        guard let listed = try await tools.devices() else {
+            binding.fit.warnings.append(
+                "'\(program) --list-devices' fails, so the engine may use another GPU or the CPU; update llama.cpp")
+            return binding
+        }
+        var match = DeviceMatch(gpus: self.claim.host.gpus, listed: listed)
+        if !listed.isEmpty, match.needsAddresses(for: devices) {
+            match.addresses = try await tools.addresses(of: listed, model: self.model)
+            if match.addresses.isEmpty {
+                binding.fit.warnings.append(
+                    "equal GPUs are told apart only by their order, because \(LlamaTools.estimatorName) names no PCI "
+                        + "addresses; a build of llama.cpp with CUDA is bound exactly")
+            }
+        }
+        guard let found = match.devices(for: devices) else { throw Self.unseen(devices, by: program, listing: listed) }
+        let names = found.map(\.name).joined(separator: ",")
+        binding.variables["LLAMA_ARG_DEVICE"] = names
+        // A projector and a draft model choose their own devices.
+        binding.variables["MTMD_BACKEND_DEVICE"] = found[0].name
+        if tools.settings.draft != nil, !tools.settings.hasDraftDevices {
+            binding.arguments = ["--device-draft", names]
+        }
+        // By default the layers are divided by free memory, but the reservation is the same on each device.
+        if found.count > 1 {
+            binding.variables["LLAMA_ARG_TENSOR_SPLIT"] = found.map { _ in "1" }.joined(separator: ",")
+        }
+        if self.tools(binding).settings.staysOnCPU {
+            binding.fit.warnings.append("spec.args or spec.env keep the model on the CPU, although it has a GPU")
+        } else if let own = self.defined.devices, Set(own.split(separator: ",")) != Set(names.split(separator: ",")) {
+            binding.fit.warnings.append(
+                "spec.args or spec.env put the model on \(printable(own)), but its reservation is on \(names); "
+                    + "remove that setting, and select a GPU with spec.requires")
+        }
+        return binding
+    }
+
+    private static func unseen(_ devices: [GPUDevice], by program: String, listing: [EngineDevice]) -> ReplicaFailure {
+        let wanted = devices.map { device in device.model.map { "\(device.name) (\($0))" } ?? device.name }
+        let seen = listing.map { "\($0.name) (\($0.description))" }.joined(separator: ", ")
+        return ReplicaFailure(
+            printable(
+                "\(program) sees no GPU that matches \(wanted.joined(separator: " and ")); it lists: "
+                    + (seen.isEmpty ? "only the CPU" : seen)
+                    + "; install a build of llama.cpp for that GPU, or remove spec.gpu to use the CPU"))
+    }
+
+    private func tools(_ binding: EngineBinding) -> LlamaTools {
+        LlamaTools(server: self.server(binding), guardian: self.claim.host.guardian)
+    }
+}
+
+extension EngineBinding {
+    /// - Parameter isSet: the engine's options or variables already have a context.
+    fileprivate mutating func use(_ estimate: Estimate, isSet: Bool) {
+        self.fit.estimatedBytes = estimate.bytes
+        self.fit.context = estimate.context
+        // The engine's own fit would change the context again, by the memory that is free at that moment.
+        self.variables["LLAMA_ARG_FIT"] = "off"
+        if !isSet, let context = estimate.context { self.variables["LLAMA_ARG_CTX_SIZE"] = "\(context)" }
+    }
+
+    fileprivate mutating func warnOfSmallContext(_ estimate: Estimate, _ wantedBytes: Int) {
+        self.fit.warnings.append(
+            "the engine has only \(estimate.contextText), because no GPU had room for the "
+                + "\(Human.bytes(wantedBytes)) that the usual context needs; longer prompts are refused")
+    }
+}
+
+extension Estimate {
+    fileprivate var contextText: String {
+        self.context.map { "a context of \($0) tokens" } ?? "the model's whole context"
+    }
+}
