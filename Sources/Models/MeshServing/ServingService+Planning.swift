@@ -16,11 +16,13 @@ extension ServingService {
 
     var report: NodeReport {
         self.rollouts.learnCode(of: self.supervisor.replicas)
+        let pinned = Set((self.ledger.current.pins ?? [:]).values.flatMap(\.checksums.values))
         return NodeReport(
             boot: self.host.boot, definitions: Self.digest(of: self.catalog.all),
             isDraining: self.mesh.isDraining || self.supervisor.isClosed, isPaused: self.mesh.isPaused ? true : nil,
             devices: self.host.gpus, demand: self.router.demand,
-            replicas: Dictionary(uniqueKeysWithValues: self.supervisor.replicas.map { ($0.entry.id, $0.activity) }))
+            replicas: Dictionary(uniqueKeysWithValues: self.supervisor.replicas.map { ($0.entry.id, $0.activity) }),
+            cached: self.files.cachedChecksums(among: pinned))
     }
 
     func keepPlanning() async {
@@ -79,6 +81,7 @@ extension ServingService {
         var survey = Survey(
             now: wallClock(), sites: sites.sorted { ($0.facts.name, $0.id) < ($1.facts.name, $1.id) })
         survey.keepsReplicas = self.mesh.meshVersion >= MeshVersion.fifthRunFormat
+        survey.assignsDevices = self.mesh.meshVersion >= MeshVersion.reliableActors
         for (key, demand) in sites.compactMap(\.report).flatMap(\.demand) {
             survey.demand[key, default: Demand()].add(demand)
         }

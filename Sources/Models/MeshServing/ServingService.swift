@@ -42,7 +42,7 @@ public final class ServingService: Sendable {
     private let ledgerDue: Signal
     private let queueBegan: Signal
     private let pipes: PipeService
-    private let files: ModelFiles
+    let files: ModelFiles
     /// Engines listen on this machine, so no proxy applies.
     private let engines = HTTPClient(
         eventLoopGroupProvider: .singleton, configuration: ServingService.configuration(silenceMax: .minutes(30)))

@@ -103,7 +103,7 @@ import Testing
         self.mesh.add("n2", cards: ["B": 24])
         self.mesh.survey.sites[1].report?.cached = ["first"]
         self.mesh.deployments = [try model("a", "source: 'hf://acme/a/a.gguf', gpu: {memory: 8GiB}")]
-        let source = "hf://acme/a@main/a.gguf"
+        let source = try #require(HubSources(self.mesh.deployments[0])).name
         for name in ["first", "second"] {
             let pin = WeightsPin(source: source, commit: name, checksums: ["a.gguf": name])
             self.mesh.apply(.pin(key: "model/a", pin: pin))
@@ -111,7 +111,7 @@ import Testing
         self.mesh.serve()
         #expect(self.mesh.summary == ["a@n2:gpu.0 ready"])
         #expect(self.mesh.ledger.pin(of: "model/a")?.commit == "first")
-        self.mesh.deployments = [try model("a", "gpu: {memory: 8GiB}")]
+        self.mesh.deployments = [try model("a", "source: 'hf://acme/a/b.gguf', gpu: {memory: 8GiB}")]
         self.mesh.plan()
         #expect(self.mesh.ledger.pin(of: "model/a") == nil)
     }

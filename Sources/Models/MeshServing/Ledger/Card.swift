@@ -13,7 +13,7 @@ extension Card {
     init(_ device: GPUDevice) {
         self.init(
             name: device.name, uuid: device.uuid, nodeLimit: device.total,
-            limit: device.total)
+            limit: max(device.total, device.driverTotal ?? 0))
     }
 }
 

@@ -107,7 +107,7 @@ struct Ledger: Codable, Hashable, Sendable {
 
     /// Nil if the pin belongs to an earlier source.
     func pin(of deployment: Deployment) -> WeightsPin? {
-        self.pin(of: deployment.key).flatMap { deployment.model?.source == nil ? nil : $0 }
+        self.pin(of: deployment.key).flatMap { $0.source == HubSources(deployment)?.name ? $0 : nil }
     }
 
     /// It expires like a failure unless a replica confirms it, since a local file or the engine may have been replaced.
