@@ -91,6 +91,7 @@ export MESHNODE_BIOME="$MESHNODE_CACHE/biome/bin/biome"
 export MESHNODE_PYRIGHT="$MESHNODE_CACHE/pyright" # bin/pyright, and the bin/node that it needs
 export MESHNODE_TYPESCRIPT="$MESHNODE_CACHE/typescript" # bin/node, bin/npm and TypeScript's compiler
 export MESHNODE_TEST_GITEA="${MESHNODE_TEST_GITEA:-$MESHNODE_CACHE/gitea/bin/gitea}"
+export MESHNODE_TEST_LLAMA="$MESHNODE_CACHE/llama" # llama.cpp, and Mesa's software Vulkan device
 export MESHNODE_OLDER_CLIENTS="$MESHNODE_CACHE/older-clients/bin/python3"
 
 tsc() { "$MESHNODE_TYPESCRIPT/bin/node" "$MESHNODE_TYPESCRIPT/lib/node_modules/typescript/bin/tsc" "$@"; }

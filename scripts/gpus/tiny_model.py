@@ -2,7 +2,7 @@
 
 Its attention and feed-forward weights are zero, so the next token depends only on the last one. The embedding maps each
 word of the reply to a dimension of its own, and the output matrix maps that dimension to the next word.
-The format is described in docs/gguf.md of the ggml project.
+The ggml project specifies the format.
 """
 
 import struct

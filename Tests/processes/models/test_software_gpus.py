@@ -1,0 +1,49 @@
+"""scripts/check-gpus with the real llama.cpp, on two software Vulkan devices that no node declares."""
+
+import os
+import subprocess
+import unittest
+from pathlib import Path
+
+from support import ROOT
+
+LLAMA = Path(os.environ.get("MESHNODE_TEST_LLAMA", "/nonexistent"))
+
+
+# CI must run the tests.
+@unittest.skipUnless(
+    (LLAMA / "bin/llama-server").exists() or os.environ.get("CI"),
+    "NOT TESTED HERE: there is no llama.cpp (scripts/setup installs it with micromamba)",
+)
+class SoftwareGPUs(unittest.TestCase):
+    def check(self, status: int, devices: str) -> str:
+        """llama.cpp skips a software device unless it is named, and makes two devices of one that is named twice."""
+        environment = {
+            "PATH": f"{LLAMA}/bin:{os.environ['PATH']}",
+            "GGML_VK_VISIBLE_DEVICES": devices,
+            # These hide the machine's physical GPUs.
+            "VK_DRIVER_FILES": str(LLAMA / "share/vulkan/icd.d"),
+            "CUDA_VISIBLE_DEVICES": "",
+        }
+        command = [ROOT / "scripts/check-gpus"]
+        result = subprocess.run(command, env=os.environ | environment, capture_output=True, text=True, timeout=900)
+        output = result.stdout + result.stderr
+        self.assertEqual(result.returncode, status, output)
+        self.assertNotIn("Traceback", output)
+        return output
+
+    def test_a_model_answers_from_its_device_and_survives_its_node_without_the_hub(self) -> None:
+        output = self.check(0, "0,0")
+        self.assertRegex(output, r"with the hub down, (left|right) got the file")
+        self.assertRegex(output, r"was killed, and (left|right) answered")
+        for index in 0, 1:
+            self.assertRegex(output, rf"reserved gpu\.{index} \(llvmpipe.*buffers on \['Vulkan{index}'\]")
+        self.assertIn("buffers on no GPU", output)
+        self.assertIn("every check passed", output)
+
+    def test_the_check_fails_if_the_engine_has_no_gpu(self) -> None:
+        self.assertIn("failed: llama-server lists no GPU", self.check(1, ""))
+
+
+if __name__ == "__main__":
+    unittest.main()
