@@ -32,9 +32,11 @@ class CheckGPUs(unittest.TestCase):
         """Returns the output. `driver` and `smi` are settings of fake_nvml."""
         (self.folder / "driver").write_text(f"full-uuids 1 {driver}")
         (self.folder / "smi").write_text(smi or driver)
+        # With llama.cpp the script would go on to the machine's real GPUs.
+        directories = [each for each in os.get_exec_path() if not Path(each, "llama-server").exists()]
         environment = {
             **{name: value for name, value in os.environ.items() if name != "CUDA_VISIBLE_DEVICES"},
-            "PATH": f"{self.folder}:{os.environ['PATH']}",
+            "PATH": os.pathsep.join([str(self.folder), *directories]),
             "LD_LIBRARY_PATH": f"{self.folder}:{os.environ.get('LD_LIBRARY_PATH', '')}".rstrip(":"),
             "FAKE_NVML": str(self.folder / "driver"),
             "FAKE_SMI": str(self.folder / "smi"),

@@ -77,7 +77,9 @@ class LlamaCluster(Cluster):
             if view.get("failures"):
                 raise Failure(f"a replica of the model {name} failed: {view['failures'][0]['reason']}")
             found = view.get("replicas", [])
-            return found if [each["state"] for each in found] == ["ready"] * count else []
+            # A node reports its replica's context apart from its state.
+            are_ready = all(each["state"] == "ready" and ("context" in each or not each["devices"]) for each in found)
+            return found if are_ready and len(found) == count else []
 
         try:
             return list(wait_until(f"the model {name} has {count} ready", replicas, poll=0.2))
@@ -101,7 +103,7 @@ class LlamaCluster(Cluster):
         is_bound = len(log.devices) == 1 and model in log.devices[0] and [*log.allocated] == log.devices[0].split()[:1]
         expect(is_bound, f"{node} reserved {gpu} ({model}); the engine has buffers on {sorted(log.allocated)}")
         taken, reserved = sum(log.allocated.values()), replica["reserved_bytes"] >> 20
-        estimated = replica["estimated_bytes"] >> 20
+        estimated = replica.get("estimated_bytes", 0) >> 20
         expect(taken <= estimated <= reserved, f"it took {taken:.0f} MiB; {estimated} estimated, {reserved} reserved")
         is_shown = log.context == replica["context"] < CONTEXT
         expect(is_shown, f"its context has {log.context} tokens of {CONTEXT}; the mesh shows {replica['context']}")
