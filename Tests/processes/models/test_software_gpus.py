@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import tempfile
 import unittest
 from pathlib import Path
 
@@ -16,10 +17,10 @@ LLAMA = Path(os.environ.get("MESHNODE_TEST_LLAMA", "/nonexistent"))
     "NOT TESTED HERE: there is no llama.cpp (scripts/setup installs it with micromamba)",
 )
 class SoftwareGPUs(unittest.TestCase):
-    def check(self, status: int, devices: str) -> str:
+    def check(self, status: int, devices: str, programs: Path = LLAMA / "bin") -> str:
         """llama.cpp skips a software device unless it is named, and makes two devices of one that is named twice."""
         environment = {
-            "PATH": f"{LLAMA}/bin:{os.environ['PATH']}",
+            "PATH": f"{programs}:{os.environ['PATH']}",
             "GGML_VK_VISIBLE_DEVICES": devices,
             # These hide the machine's physical GPUs.
             "VK_DRIVER_FILES": str(LLAMA / "share/vulkan/icd.d"),
@@ -43,6 +44,13 @@ class SoftwareGPUs(unittest.TestCase):
 
     def test_the_check_fails_if_the_engine_has_no_gpu(self) -> None:
         self.assertIn("failed: llama-server lists no GPU", self.check(1, ""))
+
+    def test_the_check_fails_if_the_engine_answers_from_the_cpu(self) -> None:
+        programs = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (programs / "llama-fit-params").symlink_to(LLAMA / "bin/llama-fit-params")
+        (programs / "llama-server").write_text(f'#!/bin/sh\nexec "{LLAMA}/bin/llama-server" "$@" --device none\n')
+        (programs / "llama-server").chmod(0o755)
+        self.assertRegex(self.check(1, "0", programs), r"failed: .* reserved gpu\.0 .*buffers on \[\]")
 
 
 if __name__ == "__main__":
