@@ -41,7 +41,8 @@ struct GPUClaim: Sendable {
                 throw ReplicaFailure("the driver no longer reports \(name)")
             }
             guard device.free >= entry.bytes else {
-                throw ReplicaFailure("\(name) has \(Human.bytes(device.free)) free, \(Human.bytes(entry.bytes)) needed")
+                let sizes = SizeText(needed: entry.bytes, available: [device.free])
+                throw ReplicaFailure("\(name) has \(sizes.text(device.free)) free, \(sizes.needed) needed")
             }
             return device
         }

@@ -40,9 +40,9 @@ final class PartialFile {
     func expect(size: Int) throws {
         if self.size > size { try self.restart() }
         guard let room = self.host.diskRoom, size - self.size > room else { return }
+        let sizes = SizeText(needed: size - self.size, available: [room])
         throw ReplicaFailure(
-            "the disk is too full: \(Human.bytes(size - self.size)) needed, and the data directory has room "
-                + "for \(Human.bytes(room))")
+            "the disk is too full: \(sizes.needed) needed, and the data directory has room for \(sizes.text(room))")
     }
 
     func append(_ bytes: [UInt8]) async throws {
