@@ -7,6 +7,15 @@ import Testing
 @testable import MeshServing
 
 @Suite struct LedgerTests {
+    @Test func theLastReadyReplicaIsNotSpare() {
+        var ledger = Ledger()
+        let replica = Ledger.Replica(key: "model/a", revision: "1", node: "n0", boot: 1)
+        for _ in 1...3 { ledger.apply(.reserve(replica: replica, capacities: []), at: 0) }
+        for id in 1...2 { ledger.apply(.ready(id: id), at: 0) }
+        for id in 1...2 { ledger.apply(.stopIfSpare(id: id, reason: ""), at: 0) }
+        #expect(ledger.replicas.map(\.isStopping) == [true, false, false])
+    }
+
     /// Real supervisors and the real actor, with two planners that act on old copies of the ledger. Engines and nodes
     /// crash, living nodes are declared dead, and commands are lost, late and repeated.
     @Test("neither the ledger nor the processes overbook a device", arguments: 0..<16 as Range<UInt64>)

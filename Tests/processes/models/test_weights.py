@@ -133,6 +133,59 @@ class Weights(WeightsCase):
         paths = [self.mesh.folder / line.split()[0] for line in self.started.read_text().splitlines()]
         self.assertTrue([path.read_bytes() for path in paths] == contents)
 
+    def test_an_unpinned_replica_serves_until_a_pinned_one_is_ready(self):
+        self.hub.push({})
+        self.hub.outage = 503, {}
+        loaded = self.mesh.folder / "loaded"
+        script = f'[ "$0" = main ] && exec "$@"; exec "$@" {loaded}'
+        command = ["sh", "-c", script, "{revision}", *ENGINE]
+        self.serve(2, file="", command=command)
+        unpinned = {each["id"] for each in self.wait_ready("chat", 2)}
+        self.hub.outage = None
+        self.serve(3, file="", command=command)
+
+        def left(view):
+            return [each["state"] for each in view["replicas"] if each["id"] in unpinned]
+
+        view = self.wait_view("chat", "an unpinned replica has gone", lambda view: len(left(view)) < 2)
+        self.assertEqual(left(view), ["ready"])
+        loaded.touch()
+        self.wait_view("chat", "the other one has gone", lambda view: not left(view))
+
+    def test_a_file_that_is_moved_over_a_download_is_not_served(self):
+        other = self.mesh.folder / "other.gguf"
+        other.write_bytes(b"other weights")
+        first = self.push()["m.gguf"]
+        self.serve(on="alpha")
+        self.wait_on("alpha")
+        other.replace(self.cache("alpha"))
+        self.serve(on="alpha", command=ENGINE)
+        self.wait_ready("chat")
+        self.assertTrue(self.cache("alpha").read_bytes() == first)
+
+    def test_a_pinned_file_that_nobody_has_names_the_pin_and_the_way_out(self):
+        self.hub.outage = 503, {}
+        path = self.cache("alpha")
+        path.parent.mkdir(parents=True)
+        path.write_bytes(b"first")
+        self.serve(on="alpha")
+        self.wait_on("alpha")
+        path.write_bytes(b"second")
+        self.serve(on="alpha", command=ENGINE)
+        view = self.wait_view("chat", "the new replica fails", lambda view: view["failures"])
+        for part in hashlib.sha256(b"first").hexdigest(), "delete the model", "main/m.gguf is not used":
+            self.assertIn(part, str(view["failures"]))
+
+    def test_a_pinned_commit_that_the_hub_has_lost_is_named(self):
+        commit = self.hub.push({"m.gguf": b"lost commit"})
+        self.serve(on="alpha")
+        self.wait_on("alpha")
+        self.cache("alpha").unlink()
+        self.hub.outage = 404, {}
+        self.serve(on="beta")
+        view = self.wait_view("chat", "the new replica fails", lambda view: view["failures"])
+        self.assertRegex(str(view["failures"]), f"404.*pinned to the commit {commit}.*delete the model")
+
     def test_a_rate_limit_is_waited_out(self):
         self.push()
         self.hub.refusals = [(429, {"RateLimit": '"resolvers";r=0;t=1'})]

@@ -67,6 +67,8 @@ struct Ledger: Codable, Hashable, Sendable {
         /// Adds or replaces it. One without code is removed.
         case remember(earlier: EarlierRevision)
         case stop(id: Int, reason: String)
+        /// Stops it only if another replica of its deployment is ready. Nodes cannot check that without a race.
+        case stopIfSpare(id: Int, reason: String)
         /// The process is gone. With `failure`, nobody had asked it to end.
         case release(id: Int, failure: String?)
         /// The first pin of a source wins. A pin of another source replaces it.
@@ -174,6 +176,11 @@ struct Ledger: Codable, Hashable, Sendable {
             guard let index = self.replicas.firstIndex(where: { $0.id == id && !$0.isStopping }) else { return false }
             self.replicas[index].isStopping = true
             self.replicas[index].reason = reason
+        case .stopIfSpare(let id, let reason):
+            guard let key = self.replicas.first(where: { $0.id == id })?.key,
+                self.replicas(of: key).contains(where: { $0.isReady && $0.id != id })
+            else { return false }
+            return self.apply(.stop(id: id, reason: reason), at: now)
         case .release(let id, let failure):
             guard let index = self.replicas.firstIndex(where: { $0.id == id }) else { return false }
             self.recordEnd(of: self.replicas.remove(at: index), failure: failure, at: now)

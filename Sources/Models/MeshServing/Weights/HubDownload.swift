@@ -16,7 +16,7 @@ struct HubDownload {
     /// Completes the part, verifies it if `expected` is known, and returns its SHA-256.
     func run(into part: PartialFile, expected: String?, progress: (String) -> Void) async throws -> String {
         progress("downloading")
-        let head = try await self.hub.request(.HEAD, self.file, at: self.commit)
+        let head = try await self.head(pinned: expected)
         if let expected, let offered = head.sha256, offered != expected {
             throw ReplicaFailure(
                 "the hub's file has the SHA-256 \(offered), and no member has the pinned one, \(expected); "
@@ -35,6 +35,17 @@ struct HubDownload {
         // The first bytes may have come from another version, or from a member's damaged copy.
         if isResumed { return try await self.run(into: part, expected: expected, progress: progress) }
         throw ReplicaFailure("the file is corrupt: its SHA-256 is \(actual)" + (expected.map { ", not \($0)" } ?? ""))
+    }
+
+    private func head(pinned checksum: String?) async throws -> Hub.Answer {
+        do { return try await self.hub.request(.HEAD, self.file, at: self.commit) } catch let failure as ReplicaFailure
+        {
+            guard let checksum else { throw failure }
+            let pin = self.commit.map { "the commit \($0)" } ?? "the SHA-256 \(checksum)"
+            throw ReplicaFailure(
+                "\(failure.reason). The model is pinned to \(pin), and no member has that file; "
+                    + "to serve other weights, delete the model and apply it again")
+        }
     }
 
     private func complete(_ part: PartialFile, size: Int?, progress: (String) -> Void) async throws {

@@ -17,7 +17,7 @@ final class PeerFiles: MeshService {
     }
 
     private enum Question: Codable {
-        case state(subject: String)
+        case state(subject: String, asker: String)
         /// The answer is the bytes, and empty if they cannot be read.
         case read(checksum: String, offset: Int, count: Int)
         case cachedPin(key: String)
@@ -31,17 +31,20 @@ final class PeerFiles: MeshService {
 
     private static let questionTimeout = Duration.seconds(5)
     private static let readTimeout = Duration.seconds(20)
+    /// After so long a node works on a subject although another one claims it.
+    private static let claimTimeout = Duration.seconds(3_600)
 
     let name = "serving.weights"
     private let mesh: any MeshClient
     private let catalog: DeploymentCatalog
     private let cache: WeightsCache
-    private let claims = Mutex<Set<String>>([])
+    private let claims: Mutex<Claims>
 
     init(mesh: any MeshClient, catalog: DeploymentCatalog, cache: WeightsCache) {
         self.mesh = mesh
         self.catalog = catalog
         self.cache = cache
+        self.claims = Mutex(Claims(of: mesh.localNode))
     }
 
     // MARK: Asking
@@ -49,20 +52,22 @@ final class PeerFiles: MeshService {
     /// Waits until a member has the file whose checksum is `subject`, or until no other member works on the subject.
     /// In the second case it returns nil, and this node has the claim until `release`.
     ///
-    /// A node claims before it asks, so of two that ask at once, at least one sees the other and backs off. A claim
-    /// ends with its node, and its work has its own timeouts.
+    /// A claim ends with its node, and its work has its own timeouts.
     func holderOrClaim(_ subject: String, except failed: Set<NodeID> = [], progress: (String) -> Void) async throws
         -> Holder?
     {
+        let deadline = ContinuousClock.now + Self.claimTimeout
+        let question = Question.state(subject: subject, asker: self.mesh.localNode.description)
         while true {
-            if self.claims.withLock({ $0.insert(subject).inserted }) {
-                let states = await self.askOthers(.state(subject: subject), for: State.self)
+            if self.claims.withLock({ $0.begin(subject) }) {
+                let states = await self.askOthers(question, for: State.self)
                 let holders = states.compactMap { node, state in
                     state.size.map { Holder(node: node, name: self.mesh.name(of: node), size: $0) }
                 }
                 let holder = holders.filter { !failed.contains($0.node) }.randomElement()
                 let rival = states.first { $0.value.isClaimed }?.key
-                if holder == nil, rival == nil, !Task.isCancelled { return nil }
+                let mayWork = holder == nil && (rival == nil || ContinuousClock.now > deadline) && !Task.isCancelled
+                if mayWork, self.claims.withLock({ $0.hold(subject) }) { return nil }
                 self.release(subject)
                 if let holder { return holder }
                 if let rival { progress("waiting for the download on \(self.mesh.name(of: rival))") }
@@ -71,7 +76,7 @@ final class PeerFiles: MeshService {
         }
     }
 
-    func release(_ subject: String) { self.claims.withLock { _ = $0.remove(subject) } }
+    func release(_ subject: String) { self.claims.withLock { $0.release(subject) } }
 
     /// Nil if the member does not send all of the range.
     func read(_ range: Range<Int>, of checksum: String, from node: NodeID) async -> [UInt8]? {
@@ -112,9 +117,10 @@ final class PeerFiles: MeshService {
     func answer(_ request: [UInt8]) async -> [UInt8] {
         guard let question = try? JSON.decode(Question.self, from: request) else { return [] }
         switch question {
-        case .state(let subject):
+        case .state(let subject, let asker):
+            guard let node = NodeID(asker) else { return [] }
             // A download is cached before its claim ends, so in this order the asker sees one of the two.
-            let isClaimed = self.claims.withLock { $0.contains(subject) }
+            let isClaimed = self.claims.withLock { $0.defend(subject, against: node) }
             let size = try? await NIOThreadPool.singleton.runIfActive { try self.size(of: subject) }
             return JSON.encode(State(isClaimed: isClaimed, size: size))
         case .read(let checksum, let offset, let count):

@@ -1,3 +1,4 @@
+internal import FoundationEssentials
 internal import MeshCore
 internal import NIOHTTP1
 
@@ -81,7 +82,8 @@ struct ReplicaFetch {
         self.replica.progress = "waiting for another replica's download"
         try await self.cache.lock(path)
         defer { self.cache.unlock(path) }
-        if try await self.cache.checksum(at: path) != checksum, try !self.cache.link(file, checksum: checksum, to: path)
+        if try await self.cache.checksum(at: path) != checksum,
+            try await !self.cache.link(file, checksum: checksum, to: path)
         {
             try await self.naming(file) { try await self.download(file, at: commit, checksum: checksum, to: path) }
         }
@@ -114,7 +116,20 @@ struct ReplicaFetch {
 
     private func naming<Value>(_ file: ModelSource.HubFile, _ work: () async throws -> Value) async throws -> Value {
         do { return try await work() } catch let failure as ReplicaFailure {
-            throw ReplicaFailure("the download of hf://\(file.repository)/\(file.path) failed: \(failure.reason)")
+            let note = await self.noteOnCachedCopy(of: file)
+            throw ReplicaFailure(
+                "the download of hf://\(file.repository)/\(file.path) failed: \(failure.reason)\(note)")
         }
+    }
+
+    /// Says why a file that the user has put into the cache is not served.
+    private func noteOnCachedCopy(of file: ModelSource.HubFile) async -> String {
+        let path = self.cache.path(of: file)
+        if self.cache.isCopiedByHand(path) { return ". The file \(path) is not used, because it has another SHA-256" }
+        guard FileManager.default.fileExists(atPath: path), (try? await self.cache.checksum(at: path)) == nil else {
+            return ""
+        }
+        return ". The file \(path) has changed since its download; to serve it as it is, remove its .sha256 file, "
+            + "delete the model and apply it again"
     }
 }

@@ -1,4 +1,5 @@
 internal import FoundationEssentials
+internal import Glibc
 internal import Synchronization
 
 /// The files from Hugging Face on this node.
@@ -11,7 +12,7 @@ final class WeightsCache: Sendable {
     /// The checksums of the files that have been seen, by path. A file may have been removed since.
     private let known = Mutex<[String: String]>([:])
     /// The files that have been read in full, by path.
-    private let hashed = Mutex<[String: (modified: Date?, checksum: String)]>([:])
+    private let hashed = Mutex<[String: (changed: Duration?, checksum: String)]>([:])
     /// The paths that are being written or removed.
     private let locked = Mutex<Set<String>>([])
 
@@ -55,12 +56,22 @@ final class WeightsCache: Sendable {
         FileManager.default.fileExists(atPath: path) && self.recordedChecksum(at: path) == nil
     }
 
-    /// Nil if there is no such file.
+    /// Nil if there is no such file, or if it is a download whose content has changed.
     func checksum(at path: String) async throws -> String? {
-        guard self.isCopiedByHand(path) else { return self.recordedChecksum(at: path) }
+        guard self.isCopiedByHand(path) else { return try await self.confirmedChecksum(at: path) }
         let checksum = try await self.actualChecksum(at: path)
         self.known.withLock { $0[path] = checksum }
         return checksum
+    }
+
+    /// Reads a download again if it has changed since its checksum was written.
+    private func confirmedChecksum(at path: String) async throws -> String? {
+        guard let recorded = self.recordedChecksum(at: path) else { return nil }
+        let written = Self.times(of: path + ".sha256")?.modified
+        if let written, let changed = Self.times(of: path)?.changed, changed <= written { return recorded }
+        guard try await self.actualChecksum(at: path) == recorded else { return nil }
+        Self.confirm(path)
+        return recorded
     }
 
     /// The checksum that a download had when it was complete.
@@ -74,10 +85,10 @@ final class WeightsCache: Sendable {
 
     /// Reading a file can take minutes, so an unchanged one is read only once.
     func actualChecksum(at path: String) async throws -> String {
-        let modified = (try? FileManager.default.attributesOfItem(atPath: path))?[.modificationDate] as? Date
-        if let last = self.hashed.withLock({ $0[path] }), last.modified == modified { return last.checksum }
+        let changed = Self.times(of: path)?.changed
+        if let last = self.hashed.withLock({ $0[path] }), last.changed == changed { return last.checksum }
         let checksum = try await FileDigest.sha256(of: path)
-        self.hashed.withLock { $0[path] = (modified, checksum) }
+        self.hashed.withLock { $0[path] = (changed, checksum) }
         return checksum
     }
 
@@ -93,19 +104,21 @@ final class WeightsCache: Sendable {
         self.remove(path)
         try ModelFiles.write(Array(checksum.utf8), to: path + ".sha256")
         try FileManager.default.moveItem(atPath: complete, toPath: path)
+        Self.confirm(path)
         self.known.withLock { $0[path] = checksum }
     }
 
     /// Takes the file from another revision of its repository, if one has the same content.
-    func link(_ file: ModelSource.HubFile, checksum: String, to path: String) throws -> Bool {
+    func link(_ file: ModelSource.HubFile, checksum: String, to path: String) async throws -> Bool {
         let twin = self.paths(withChecksum: checksum).first {
             $0.hasPrefix("\(self.directory)\(file.repository)/") && $0.hasSuffix("/" + file.path)
         }
-        guard let twin else { return false }
+        guard let twin, try await self.checksum(at: twin) == checksum else { return false }
         try ModelFiles.makeParent(of: path)
         try? FileManager.default.removeItem(atPath: path + ".link")
         guard (try? FileManager.default.linkItem(atPath: twin, toPath: path + ".link")) != nil else { return false }
         try self.install(path + ".link", checksum: checksum, at: path)
+        Self.confirm(twin)
         try? FileManager.default.removeItem(atPath: path + ".part")
         return true
     }
@@ -145,6 +158,20 @@ final class WeightsCache: Sendable {
             found.append((modified, path))
         }
         return found.sorted(by: <).map(\.path)
+    }
+
+    /// `changed` is the inode's time. It also advances when a file is moved, linked, or copied with its old date.
+    private static func times(of path: String) -> (modified: Duration, changed: Duration)? {
+        func duration(_ time: timespec) -> Duration { .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec) }
+        var status = stat()
+        // Both pointers last for the call.
+        guard unsafe stat(path, &status) == 0 else { return nil }
+        return (duration(status.st_mtim), duration(status.st_ctim))
+    }
+
+    /// Records that a download has its checksum now. If that fails, the file is only read again.
+    private static func confirm(_ path: String) {
+        _ = unsafe utimes(path + ".sha256", nil)  // The path lasts for the call.
     }
 
     private static func text(at path: String) -> String? {

@@ -64,7 +64,7 @@ final class WeightsPins: Sendable {
             }
             let isPinned = own.checksums.isEmpty ? own.commit == pin.commit : own.checksums == pin.checksums
             guard !isPinned, ledger.replicas(of: entry.key).count(where: { $0.isReady }) > 1 else { return nil }
-            return .stop(id: entry.id, reason: "its weights are not the pinned ones")
+            return .stopIfSpare(id: entry.id, reason: "its weights are not the pinned ones")
         }
     }
 
