@@ -13,6 +13,8 @@ struct GPUInventory: Sendable {
     /// By UUID.
     private var numbers: [String: Int] = [:]
     private var absences: [String: Int] = [:]
+    /// Of the listed devices.
+    private var descriptions: [String: String] = [:]
     private var lastListing = 0
 
     /// - Parameter bootID: the same for all nodes of one machine.
@@ -24,11 +26,19 @@ struct GPUInventory: Sendable {
         self.init(bootID: id ?? UUID().uuidString)
     }
 
-    /// The UUIDs of the lost devices and instances.
-    var lost: Set<String> { Set(self.absences.filter { $0.value >= Self.absencesMax }.keys) }
+    /// The UUIDs of the devices and instances that are known to be lost.
+    ///
+    /// Equal listed cards move up when one disappears, so the UUID that is missing may be that of a healthy card.
+    var lost: Set<String> {
+        let missing = self.missing
+        let remaining = Set(self.descriptions.filter { !missing.contains($0.key) }.values)
+        return missing.filter { self.descriptions[$0].map(remaining.contains) != true }
+    }
 
-    /// The names of the lost devices, such as `gpu.0`.
-    var lostNames: Set<String> { Set(self.lost.compactMap { self.numbers[$0] }.map { "gpu.\($0)" }) }
+    /// The names that no device has any more, such as `gpu.0`.
+    var lostNames: Set<String> { Set(self.missing.compactMap { self.numbers[$0] }.map { "gpu.\($0)" }) }
+
+    private var missing: Set<String> { Set(self.absences.filter { $0.value >= Self.absencesMax }.keys) }
 
     /// - Parameter nvml: nil on a machine without NVIDIA's driver.
     mutating func join(_ nvml: GPUAnswer?, _ lister: GPULister.Latest) -> GPUAnswer? {
@@ -38,9 +48,13 @@ struct GPUInventory: Sendable {
             self.countAbsences(in: reading)
         }
         switch lister.listing {
-        case .devices(let all)?:
+        case .devices(let all)?, .unconfirmed(let all)?:
             let devices = self.listed(all, beside: nvml, named: answer.reading)
-            if lister.number != self.lastListing { self.countAbsences(of: devices.compactMap(\.uuid), isListed: true) }
+            let present = devices.compactMap(\.uuid)
+            if case .devices? = lister.listing, lister.number != self.lastListing {
+                self.countAbsences(of: present, isListed: true)
+            }
+            for uuid in present { self.absences[uuid] = 0 }
             self.lastListing = lister.number
             if !devices.isEmpty, answer.reading == nil { answer.reading = GPUReading() }
             answer.reading?.devices += devices
@@ -89,6 +103,7 @@ struct GPUInventory: Sendable {
             let rank = devices.count { $0.model == device.description }
             let digest = sipHash24("\(self.bootID) \(rank) \(device.description)".utf8, key: (0, 0))
             let uuid = GPUDevice.listedPrefix + String(digest, radix: 16)
+            self.descriptions[uuid] = device.description
             devices.append(
                 GPUReading.Device(
                     index: self.number(of: uuid, from: first), model: device.description, uuid: uuid,

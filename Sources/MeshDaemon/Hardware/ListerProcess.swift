@@ -6,6 +6,8 @@ internal import MeshServing
 /// The result of one run of `llama-server --list-devices`.
 enum DeviceListing: Hashable, Sendable {
     case devices([EngineDevice])
+    /// The lister crashed after it had named these devices, so there may be more.
+    case unconfirmed([EngineDevice])
     case failure(String)
 }
 
@@ -79,12 +81,27 @@ package struct ListerProcess: Sendable {
             output = Array((output + chunk[..<count]).suffix(Self.outputBytesMax))
         }
         let text = String(decoding: output, as: UTF8.self)
-        // Some drivers crash as their process exits, so the heading counts and not the exit status.
         guard text.contains("Available devices:") else {
             let last = text.split(whereSeparator: \.isNewline).last.map { printable(String($0.suffix(200))) }
             return self.failure("printed no list: \(last ?? "no output")")
         }
-        return .devices(EngineDevice.all(inListing: text))
+        let devices = EngineDevice.all(inListing: text)
+        if self.succeeds(by: deadline) { return .devices(devices) }
+        // Some drivers crash as their process exits, which must not hide the devices.
+        return devices.isEmpty ? self.failure("failed before it had listed a device") : .unconfirmed(devices)
+    }
+
+    /// Whether the process exits with 0. It is not reaped, so its id stays valid for `end`.
+    private func succeeds(by deadline: ContinuousClock.Instant) -> Bool {
+        repeat {
+            // A union with pointers, of which only numbers are read. The kernel writes to it only during the call.
+            var info = unsafe siginfo_t()
+            guard unsafe waitid(P_PID, id_t(self.id), &info, WEXITED | WNOHANG | WNOWAIT) == 0 else { return false }
+            // The status is the exit code or the number of the signal.
+            if unsafe info.si_signo == SIGCHLD { return unsafe info._sifields._sigchld.si_status == 0 }
+            usleep(2_000)
+        } while ContinuousClock.now < deadline
+        return false
     }
 
     /// Kills its process group. It must not be called after `reap`.

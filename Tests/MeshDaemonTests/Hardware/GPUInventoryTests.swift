@@ -66,6 +66,29 @@ struct GPUInventoryTests {
         #expect(inventory.lostNames == ["gpu.1"])
     }
 
+    @Test("no particular one of equal cards is lost while another is listed")
+    func equalCards() {
+        var inventory = GPUInventory(bootID: "a")
+        _ = inventory.join(nil, self.listing(1, "Vulkan0: Arc", "Vulkan1: Arc"))
+        for number in 2...3 { _ = inventory.join(nil, self.listing(number, "Vulkan0: Arc")) }
+        #expect(inventory.lost.isEmpty)
+        #expect(inventory.lostNames == ["gpu.1"])
+        for number in 4...5 { _ = inventory.join(nil, self.listing(number)) }
+        #expect(inventory.lost.count == 2)
+    }
+
+    @Test("the list of a lister that crashed counts, but proves no loss")
+    func crashes() {
+        var inventory = GPUInventory(bootID: "a")
+        _ = inventory.join(nil, self.listing(1, "Vulkan0: Arc", "Vulkan1: " + Self.radeon))
+        let first = EngineDevice.all(inListing: "  Vulkan0: Arc (8192 MiB, 8000 MiB free)")
+        for number in 2...3 {
+            let answer = inventory.join(nil, GPULister.Latest(listing: .unconfirmed(first), number: number))
+            #expect(self.names(answer) == ["0 Vulkan0"])
+        }
+        #expect(inventory.lost.isEmpty)
+    }
+
     @Test("a declaration limits placement, and leaves the driver's total and description")
     func declarations() throws {
         var inventory = GPUInventory(bootID: "a")

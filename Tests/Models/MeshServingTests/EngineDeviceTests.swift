@@ -35,7 +35,19 @@ import Testing
         let request = EngineFaults.Sample(path: "/v1/embeddings", body: [])
         for status in [500, 500, 200, 503, 501, 400, 500] { faults.record(status: status, of: request) }
         #expect(!faults.isSuspect)
-        faults.recordFailure()
+        faults.recordFailure(at: request.path)
+        #expect(faults.isSuspect)
+    }
+
+    @Test func theBytesOfAnAnswerClearAnEngineUnlessItsAnswersBreakOff() {
+        let faults = EngineFaults()
+        for _ in 0..<3 { faults.recordFailure(at: "/v1/completions") }
+        faults.recordProgress()
+        #expect(!faults.isSuspect)
+        for _ in 0..<3 {
+            faults.recordBrokenAnswer(at: "/v1/completions")
+            faults.recordProgress()
+        }
         #expect(faults.isSuspect)
     }
 }

@@ -41,6 +41,14 @@ class Lister(MeshCase):
         for path, words in (program, "invalid argument"), (self.mesh.folder / "missing", "No such file"):
             self.assertRegex(self.probe("--gpu-lister", path)["failures"]["gpu.lister"], f"{words}.*--gpu-lister")
 
+    def test_a_lister_that_crashes_counts_only_if_it_has_named_a_device(self) -> None:
+        told = self.probe("--gpu-lister", self.lister(f"{LISTING}; kill -KILL $$"))
+        self.assertEqual((told["capabilities"]["gpu.0.model"], told["failures"]), (RADEON.name, {}))
+        for end in "kill -KILL $$", "exit 1":
+            told = self.probe("--gpu-lister", self.lister(f"echo 'Available devices:'; {end}"))
+            self.assertIn("failed before it had listed a device", told["failures"]["gpu.lister"])
+        self.assertEqual(self.probe("--gpu-lister", self.lister("echo 'Available devices:'"))["failures"], {})
+
     def test_a_lister_blocks_no_signal_so_that_its_alarm_can_end_it(self) -> None:
         program = self.mesh.folder / "llama-server"
         script = "import signal; print('blocked:', signal.pthread_sigmask(signal.SIG_BLOCK, []), signal.alarm(0) > 0)"

@@ -1,6 +1,7 @@
 internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshModels
+internal import MeshSupport
 internal import NIOCore
 internal import NIOHTTP1
 
@@ -83,7 +84,8 @@ struct EngineWatch: Sendable {
             let failure = await self.test(at: address)
             try Task.checkCancellation()
             guard let failure else { return faults.clear() }
-            if !isExcused {
+            // An answer to another request may have cleared it during the test.
+            if !isExcused, faults.isSuspect {
                 throw ReplicaFailure(
                     "the engine failed \(EngineFaults.countMax) requests in a row, and then a test request: \(failure)")
             }
@@ -94,19 +96,14 @@ struct EngineWatch: Sendable {
     /// Why the engine is broken. Nil if it works, or if no request is known that it must answer.
     private func test(at address: String) async -> String? {
         var failure: String?
-        // The model may be of a kind that cannot answer the preset's request, so the last success has the last word.
-        for sample in [Self.sample(for: self.replica.deployment), self.replica.faults.lastSuccess].compactMap(\.self) {
-            var request = HTTPClientRequest(url: address + sample.path)
-            request.method = .POST
-            request.headers = ["Content-Type": sample.contentType]
-            request.body = .bytes(ByteBuffer(bytes: sample.body))
+        for sample in self.replica.faults.tests(for: self.replica.deployment) {
             do {
-                let timeout = TimeAmount(Self.sampleTimeout + sample.duration * 2)
-                let response = try await self.http.execute(request, timeout: timeout)
-                let status = Int(response.status.code)
+                let timeout = Self.sampleTimeout + sample.duration * 2
+                let (status, words) = try await withTimeout(timeout) { try await self.send(sample, to: address) }
                 if 200..<300 ~= status { return nil }
-                let words = String(decoding: try await response.body.first(bytes: 300), as: UTF8.self)
                 failure = EngineFaults.isFault(status: status) ? "\(status) \(printable(words))" : nil
+            } catch is TimedOut {
+                failure = "its answer did not end in time"
             } catch {
                 failure = NetworkFailure(error, hiding: nil).message
             }
@@ -114,24 +111,18 @@ struct EngineWatch: Sendable {
         return failure
     }
 
-    /// A request for one token, one embedding or one score. Nil for a command, whose routes are not known.
-    static func sample(for deployment: Deployment) -> EngineFaults.Sample? {
-        guard let options = deployment.model, let engine = options.engine else { return nil }
-        func sample(_ path: String, _ body: JSONValue) -> EngineFaults.Sample {
-            .init(path: path, body: JSON.encode(body))
+    /// Returns the status, and the first words of an error. A 2xx answer is read to its end, because it may break off.
+    private func send(_ sample: EngineFaults.Sample, to address: String) async throws -> (Int, String) {
+        var request = HTTPClientRequest(url: address + sample.path)
+        request.method = .POST
+        request.headers = ["Content-Type": sample.contentType]
+        request.body = .bytes(ByteBuffer(bytes: sample.body))
+        let response = try await self.http.execute(request, deadline: .distantFuture)
+        let status = Int(response.status.code)
+        guard 200..<300 ~= status else {
+            return (status, String(decoding: try await response.body.first(bytes: 300), as: UTF8.self))
         }
-        let model = JSONValue.string(deployment.name)
-        if options.hasArgument("--rerank", "--reranking") || options.values(of: "--pooling").last == "rank" {
-            return sample("/v1/rerank", ["model": model, "query": "Hello", "documents": ["Hello"]])
-        }
-        if options.servesEmbeddings || options.tokenizer != nil || options.hasArgument("--embedding", "--embeddings") {
-            return sample("/v1/embeddings", ["model": model, "input": "Hello"])
-        }
-        // llama.cpp answers 500 if a chat template fails, which says nothing about its device.
-        if engine == .llamaCpp {
-            return sample("/v1/completions", ["model": model, "prompt": "Hello", "max_tokens": 1])
-        }
-        let messages: JSONValue = [["role": "user", "content": "Hello"]]
-        return sample("/v1/chat/completions", ["model": model, "messages": messages, "max_tokens": 1])
+        for try await _ in response.body {}
+        return (status, "")
     }
 }

@@ -54,11 +54,26 @@ struct EngineProxy: Sendable {
         do {
             var body = Array(request.dropFirst(line.count + 1))
             if body.isEmpty { body = try await pipe.receive() ?? [] }
-            let response = try await self.post(call, body: body, to: port, faults: replica.faults)
+            var sent = EngineFaults.Sample(
+                path: call.path, contentType: call.contentType ?? "application/json", body: body)
+            let posted = ContinuousClock.now
+            let response = try await self.post(sent, trace: call.traceparent, to: port, faults: replica.faults)
+            let status = Int(response.status.code)
+            let isAccepted = 200..<300 ~= status
+            if !isAccepted { replica.faults.record(status: status, of: sent) }
             let type = response.headers.first(name: "content-type") ?? "application/json"
             // The head waits for the first bytes, because the caller can try another replica until it has them.
-            var head: [UInt8]? = [Tag.head.rawValue] + "\(response.status.code) \(type)".utf8
-            for try await buffer in response.body {
+            var head: [UInt8]? = [Tag.head.rawValue] + "\(status) \(type)".utf8
+            var buffers = response.body.makeAsyncIterator()
+            while true {
+                // An error of the pipe is the caller's, so only this read counts against the engine.
+                let next: ByteBuffer?
+                do { next = try await buffers.next() } catch {
+                    if isAccepted, !Task.isCancelled { replica.faults.recordBrokenAnswer(at: call.path) }
+                    throw error
+                }
+                guard let buffer = next else { break }
+                if isAccepted { replica.faults.recordProgress() }
                 if let head = head.take() {
                     if type.hasPrefix("text/event-stream") || type.hasPrefix("application/x-ndjson") { began = .now }
                     try await pipe.send(head)
@@ -66,6 +81,8 @@ struct EngineProxy: Sendable {
                 counter.add(buffer.readableBytesView)
                 try await pipe.send([Tag.data.rawValue] + buffer.readableBytesView)
             }
+            sent.duration = .now - posted
+            if isAccepted { replica.faults.record(status: status, of: sent) }
             if let head { try await pipe.send(head) }
             try await pipe.send([Tag.end.rawValue])
         } catch {
@@ -73,23 +90,16 @@ struct EngineProxy: Sendable {
         }
     }
 
-    private func post(_ call: Call, body: [UInt8], to port: Int, faults: EngineFaults) async throws
+    private func post(_ request: EngineFaults.Sample, trace: String?, to port: Int, faults: EngineFaults) async throws
         -> HTTPClientResponse
     {
-        let type = call.contentType ?? "application/json"
-        var post = HTTPClientRequest(url: "http://127.0.0.1:\(port)\(call.path)")
+        var post = HTTPClientRequest(url: "http://127.0.0.1:\(port)\(request.path)")
         post.method = .POST
-        post.headers = ["Content-Type": type]
-        if let trace = call.traceparent { post.headers.add(name: "traceparent", value: trace) }
-        post.body = .bytes(ByteBuffer(bytes: body))
-        let began = ContinuousClock.now
-        do {
-            let response = try await self.http.execute(post, deadline: .distantFuture)
-            let sample = EngineFaults.Sample(path: call.path, contentType: type, body: body, duration: .now - began)
-            faults.record(status: Int(response.status.code), of: sample)
-            return response
-        } catch {
-            if !Task.isCancelled { faults.recordFailure() }
+        post.headers = ["Content-Type": request.contentType]
+        if let trace { post.headers.add(name: "traceparent", value: trace) }
+        post.body = .bytes(ByteBuffer(bytes: request.body))
+        do { return try await self.http.execute(post, deadline: .distantFuture) } catch {
+            if !Task.isCancelled { faults.recordFailure(at: request.path) }
             throw error
         }
     }
