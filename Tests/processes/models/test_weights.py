@@ -139,10 +139,10 @@ class Weights(WeightsCase):
         loaded = self.mesh.folder / "loaded"
         script = f'[ "$0" = main ] && exec "$@"; exec "$@" {loaded}'
         command = ["sh", "-c", script, "{revision}", *ENGINE]
-        self.serve(2, file="", command=command)
+        self.serve(2, file="", on="alpha", command=command)
         unpinned = {each["id"] for each in self.wait_ready("chat", 2)}
         self.hub.outage = None
-        self.serve(3, file="", command=command)
+        self.serve(3, file="", on="alpha", command=command)
 
         def left(view):
             return [each["state"] for each in view["replicas"] if each["id"] in unpinned]

@@ -4,7 +4,7 @@ usage: faulty_engine.py PORT DIRECTORY
 
 The file DIRECTORY/PID names its fault: `error` answers 500, `cut` breaks off each answer, and `embeddings` answers 500
 except at /v1/embeddings. A request with `provoke` gets a 500. One with `hold` streams while DIRECTORY/hold exists, and
-meanwhile requests for one token wait, as they do when all slots are taken.
+meanwhile test requests wait, as they do when all slots are taken: those for one token, and repeated ones.
 """
 
 import json
@@ -15,6 +15,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 FAULT, HOLD = Path(sys.argv[2], str(os.getpid())), Path(sys.argv[2], "hold")
+SEEN: set[bytes] = set()
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -28,8 +29,9 @@ class Handler(BaseHTTPRequestHandler):
         fault = FAULT.read_text() if FAULT.exists() else ""
         if b"provoke" in body or fault == "error" or (fault == "embeddings" and self.path != "/v1/embeddings"):
             return self.answer(500)
-        while json.loads(body).get("max_tokens") == 1 and HOLD.exists():
+        while HOLD.exists() and (json.loads(body).get("max_tokens") == 1 or body in SEEN):
             time.sleep(0.02)
+        SEEN.add(body)
         self.send_response(200)
         self.send_header("Content-Type", "text/event-stream")
         self.send_header("Transfer-Encoding", "chunked")
