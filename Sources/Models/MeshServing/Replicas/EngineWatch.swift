@@ -120,7 +120,8 @@ struct EngineWatch: Sendable {
         let response = try await self.http.execute(request, deadline: .distantFuture)
         let status = Int(response.status.code)
         guard 200..<300 ~= status else {
-            return (status, String(decoding: try await response.body.first(bytes: 300), as: UTF8.self))
+            let words = try await response.body.first(bytes: 300)
+            return (status, String(decoding: words, as: UTF8.self))
         }
         for try await _ in response.body {}
         return (status, "")
