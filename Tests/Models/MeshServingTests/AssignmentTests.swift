@@ -84,6 +84,20 @@ import Testing
         #expect(self.mesh.ledger.replicas.map(\.bytes) == [16 * gib, 6 * gib])
     }
 
+    @Test mutating func withAutoTheUsualContextIsWorthAnEviction() throws {
+        self.mesh.add("n1", cards: ["A": 24])
+        self.mesh.deployments = try ["a", "b"].map { try model($0, "gpu: {memory: 6GiB}, replicas: {min: 0}") }
+        self.mesh.deployments[1].gpu = Deployment.GPURequest(bytes: 0, isEstimated: true)
+        self.mesh.demand("model/a", 1)
+        self.mesh.serve(need: GPUNeed(least: 6 * gib, wanted: 16 * gib))
+        self.mesh.demand("model/a", 0)
+        self.mesh.plan(after: 60)
+        self.mesh.demand("model/b", 1)
+        self.mesh.serve(need: GPUNeed(least: 6 * gib, wanted: 16 * gib))
+        #expect(self.mesh.summary == ["b@n1:gpu.0 ready"])
+        #expect(self.mesh.ledger.replicas.map(\.bytes) == [16 * gib])
+    }
+
     @Test mutating func aNeedThatExceedsTheCardMovesTheReplicaOrIsRefused() throws {
         self.mesh.add("n1", cards: ["A": 12])
         self.mesh.add("n2", cards: ["B": 24])

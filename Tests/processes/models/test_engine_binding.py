@@ -69,6 +69,9 @@ class Memory(GPUCase):
 
     def test_without_the_estimator_a_margin_binds_and_auto_fails(self) -> None:
         self.start(Machine(RTX_4090, can_estimate=False))
+        self.deploy("small", gpu={"memory": "6GiB"})
+        self.assertEqual(self.engine("small")["context"], 32768)
+        self.assertIn("may exceed its reservation", self.explain("small"))
         self.deploy("chat", gpu={"memory": "8GiB"})
         self.assertLessEqual(self.engine("chat")["taken"], 8192)
         self.deploy("unknown", gpu={"memory": "auto"})

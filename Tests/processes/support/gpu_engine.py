@@ -102,7 +102,8 @@ def llama() -> tuple[list[Card], int, dict[str, Any]]:
     margin = int(option("FIT_TARGET", "1024", "-fitt", "--fit-target").split(",")[0])
     room = sum(free(card) - margin for card in devices.values()) - model["size"]
     if devices and not asked and option("FIT", "on", "-fit", "--fit") == "on":
-        context = min(context, max(4096, room * 1024 // model["cache"] // 256 * 256))
+        floor = int(option("FIT_CTX", "4096", "-fitc", "--fit-ctx"))
+        context = min(context, max(floor, room * 1024 // model["cache"] // 256 * 256))
     if PROGRAM == "llama-fit-params":
         print(f"-c {context} -ngl -1")
         sys.exit()

@@ -51,9 +51,6 @@ struct Deployment: Sendable {
 
     var key: String { self.kind.key(of: self.name) }
 
-    /// Other programs expect CUDA, and get a GPU of another vendor only if they require it or an operator declared it.
-    var usesAnyVendor: Bool { self.model?.engine == .llamaCpp || self.model?.engine == .ollama }
-
     static let unreservedLayersWarning =
         "spec.args or spec.env put layers on a GPU, but the model reserves none, so it may take the memory of "
         + "other models; add 'gpu: {memory: auto}'"

@@ -49,10 +49,12 @@ struct Ledger: Codable, Hashable, Sendable {
         var retryAt: UInt64 { self.at + min(1_000 << UInt64(min(self.count - 1, 10)), 300_000) }
     }
 
-    /// The least memory with which a revision can start, as one of its replicas last reported it.
+    /// What a revision needs on one node, as a replica there last reported it.
     struct KnownNeed: Codable, Hashable, Sendable {
         var revision: String
-        var bytes: Int
+        var node: String
+        var boot: UInt64
+        var need: GPUNeed
         var at: UInt64
     }
 
@@ -81,6 +83,7 @@ struct Ledger: Codable, Hashable, Sendable {
 
     static let replicasMax = 1_024
     private static let failuresMax = 128
+    private static let knownNeedsMax = 64
     private static let failureLife: UInt64 = 1_800_000
     /// The backoff starts again after a replica has been ready for this long.
     private static let stableAfter: UInt64 = 60_000
@@ -97,7 +100,7 @@ struct Ledger: Codable, Hashable, Sendable {
     /// By key.
     private(set) var pins: [String: WeightsPin]?
     /// By key.
-    private(set) var needs: [String: KnownNeed]?
+    private(set) var needs: [String: [KnownNeed]]?
 
     /// The keys of which it has a history, until they are forgotten.
     var remembered: Set<String> {
@@ -112,11 +115,15 @@ struct Ledger: Codable, Hashable, Sendable {
         self.pin(of: deployment.key).flatMap { $0.source == HubSources(deployment)?.name ? $0 : nil }
     }
 
-    /// It expires like a failure unless a replica confirms it, since a local file or the engine may have been replaced.
-    func need(of deployment: Deployment, at now: UInt64) -> Int? {
-        guard let need = self.needs?[deployment.key], need.revision == deployment.revision else { return nil }
-        let isConfirmed = self.replicas(of: deployment.key).contains { $0.revision == need.revision && $0.need != nil }
-        return isConfirmed || now < need.at + Self.failureLife ? need.bytes : nil
+    /// They expire like failures unless a replica confirms them, since a local file or the engine may have been replaced.
+    func knownNeeds(of deployment: Deployment, at now: UInt64) -> [KnownNeed] {
+        let confirming = self.replicas(of: deployment.key).filter {
+            $0.revision == deployment.revision && $0.need != nil
+        }
+        return (self.needs?[deployment.key] ?? []).filter { known in
+            known.revision == deployment.revision
+                && (now < known.at + Self.failureLife || confirming.contains { $0.node == known.node })
+        }
     }
 
     func earlier(of key: String) -> [EarlierRevision] { self.earlier?.filter { $0.key == key } ?? [] }
@@ -217,8 +224,12 @@ struct Ledger: Codable, Hashable, Sendable {
     private mutating func record(_ need: GPUNeed, of id: Int, at now: UInt64) -> Bool {
         guard let index = self.unassignedIndex(of: id), self.replicas[index].need == nil else { return false }
         self.replicas[index].need = need
-        let known = KnownNeed(revision: self.replicas[index].revision, bytes: need.least, at: now)
-        self.needs = (self.needs ?? [:]).merging([self.replicas[index].key: known]) { $1 }
+        let replica = self.replicas[index]
+        var known = (self.needs?[replica.key] ?? []).filter {
+            $0.revision == replica.revision && $0.node != replica.node
+        }
+        known.append(KnownNeed(revision: replica.revision, node: replica.node, boot: replica.boot, need: need, at: now))
+        self.needs = (self.needs ?? [:]).merging([replica.key: Array(known.suffix(Self.knownNeedsMax))]) { $1 }
         return true
     }
 

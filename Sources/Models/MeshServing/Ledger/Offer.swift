@@ -20,11 +20,15 @@ struct Offer {
     let preference: Int
     let hasFailed: Bool
     let request: Deployment.GPURequest
+    private let wantedBytes: Int
     /// Those that meet the requirement and are large enough.
     private let devices: [GPUDevice]
     private let key: String
 
-    init(_ site: Survey.Site, for deployment: Deployment, failures: [Ledger.Failure], at now: UInt64) throws(Refusal) {
+    /// - Parameter need: what a replica is known to need on this node.
+    init(_ site: Survey.Site, for deployment: Deployment, need: GPUNeed?, failures: [Ledger.Failure], at now: UInt64)
+        throws(Refusal)
+    {
         if site.isGone, site.takesOnlyAskedWork { throw Refusal(reason: "it is switched off or asleep") }
         if site.isGone { throw Refusal(reason: site.state == .dead ? "it is dead" : "it has left") }
         let verdict = deployment.placement.requires?.evaluate(site.facts)
@@ -34,13 +38,19 @@ struct Offer {
         // A worker's background tasks would begin at once.
         if report.isPaused == true, deployment.kind == .worker { throw Refusal(reason: "the mesh is paused") }
         // A requirement about a GPU gets that GPU, even if no memory is reserved.
-        self.request = deployment.gpu ?? Deployment.GPURequest(bytes: 0, count: verdict?.device == nil ? 0 : 1)
-        let usable = report.devices.filter { deployment.usesAnyVendor || verdict?.device != nil || $0.isCUDAOrDeclared }
-        if self.request.count > 0, usable.isEmpty, !report.devices.isEmpty {
+        var request = deployment.gpu ?? Deployment.GPURequest(bytes: 0, count: verdict?.device == nil ? 0 : 1)
+        request.bytes = max(request.bytes, need?.least ?? 0)
+        self.request = request
+        self.wantedBytes = need?.wanted ?? 0
+        if request.count > 0, !report.devices.isEmpty, !report.devices.contains(where: deployment.acceptsVendor) {
             throw Refusal(
                 reason: "it has no NVIDIA GPU; name another in spec.requires, such as gpu.backend == \"vulkan\"")
         }
-        self.devices = try Self.devices(for: self.request, deployment.placement.requires, site.facts, usable)
+        if request.count > 0, report.devices.isEmpty { throw Refusal(reason: "it has no GPU") }
+        let usable = report.devices.filter {
+            deployment.accepts($0, of: site.facts) && need?.unusable.contains($0.name) != true
+        }
+        self.devices = try Self.devices(for: request, among: usable)
 
         let failure = failures.first { $0.node == site.id }
         if let failure, let latest = failures.last {
@@ -60,15 +70,10 @@ struct Offer {
         }
     }
 
-    private static func devices(
-        for request: Deployment.GPURequest, _ requirement: Requirement?, _ facts: MemberFacts, _ all: [GPUDevice]
-    ) throws(Refusal) -> [GPUDevice] {
+    private static func devices(for request: Deployment.GPURequest, among usable: [GPUDevice]) throws(Refusal)
+        -> [GPUDevice]
+    {
         guard request.count > 0 else { return [] }
-        guard !all.isEmpty else { throw Refusal(reason: "it has no GPU") }
-        // CUDA cannot spread one process over several MIG instances.
-        let usable = all.filter { device in
-            (request.count == 1 || !device.isInstance) && requirement?.evaluate(facts.only(device)).qualifies != false
-        }
         let large = usable.filter { $0.total >= request.bytes }
         guard large.count < request.count else { return large }
         guard usable.count >= request.count, let largest = usable.map(\.total).max() else {
@@ -88,6 +93,11 @@ struct Offer {
         self.devices.map { min(self.unreserved(on: $0, in: ledger), $0.free) }.max() ?? 0
     }
 
+    /// Whether the engine would get a shorter context than the usual one.
+    func isTight(in ledger: Ledger) -> Bool {
+        self.wantedBytes > self.request.bytes && self.largestRoom(in: ledger) < self.wantedBytes
+    }
+
     /// The devices for the replica once those in `gone` have ended, or nil if there would be no room.
     ///
     /// - Parameter countsStarting: subtract starting replicas from the free memory, since they may not have taken theirs.
@@ -102,9 +112,12 @@ struct Offer {
             return (device, staying.count { $0.key == self.key }, room)
         }
         guard fitting.count >= self.request.count else { return nil }
-        // The tightest fit leaves the large gaps to large models.
-        return fitting.sorted { ($0.twins, $0.room, $0.device.name) < ($1.twins, $1.room, $1.device.name) }
-            .prefix(self.request.count).map(\.device)
+        // The tightest fit leaves the large gaps to large models. A GPU beside an NVIDIA card is often an integrated one.
+        return fitting.sorted {
+            ($0.device.isCUDAOrDeclared ? 0 : 1, $0.twins, $0.room, $0.device.name)
+                < ($1.device.isCUDAOrDeclared ? 0 : 1, $1.twins, $1.room, $1.device.name)
+        }
+        .prefix(self.request.count).map(\.device)
     }
 
     /// The replicas that reserve memory on any suitable device.

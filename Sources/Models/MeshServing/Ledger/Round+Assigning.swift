@@ -37,48 +37,66 @@ extension Round {
                 site.report != nil, site.boot == replica.boot, replica.revision == goal.deployment.revision
             else { continue }
             do throws(Offer.Refusal) {
-                let least = try self.offer(of: site, for: goal.deployment, bytes: need.least)
-                let wanted = try? self.offer(of: site, for: goal.deployment, bytes: max(need.least, need.wanted))
-                self.assign(replica, for: goal, least: least, wanted: wanted ?? least)
+                let least = try self.offer(of: site, for: goal.deployment, need: need)
+                let larger = need.sizes.dropLast().compactMap { bytes in
+                    let raised = GPUNeed(least: bytes, wanted: bytes, unusable: need.unusable)
+                    return try? self.offer(of: site, for: goal.deployment, need: raised)
+                }
+                self.assign(replica, for: goal, least: least, larger: larger)
             } catch {
                 self.stop(replica, error.reason)
             }
         }
     }
 
-    /// The deployment with the memory that its replicas have turned out to need.
-    func sized(_ deployment: Deployment) -> Deployment {
-        guard let written = deployment.gpu?.bytes, let known = self.ledger.need(of: deployment, at: self.survey.now)
-        else { return deployment }
-        var sized = deployment
-        sized.gpu?.bytes = max(written, known)
-        return sized
+    /// A need may depend on the node's cards, so it counts only on the node that reported it.
+    func knownNeed(of deployment: Deployment, at site: Survey.Site) -> GPUNeed? {
+        let known = self.ledger.knownNeeds(of: deployment, at: self.survey.now)
+        if let own = known.first(where: { $0.node == site.id && $0.boot == site.boot }) { return own.need }
+        // An estimate depends only on the model. Without it, every node would download a model that fits none.
+        guard deployment.gpu?.isEstimated == true, let smallest = known.min(by: { $0.need.least < $1.need.least })
+        else { return nil }
+        return GPUNeed(least: smallest.need.least, wanted: smallest.need.wanted)
     }
 
     /// The ledger as it will be if the replicas without devices get them. It guides placement, and reserves nothing.
     var expectedLedger: Ledger {
         var ledger = self.ledger
         for replica in self.ledger.replicas where replica.isUnassigned && !replica.isStopping {
-            guard let deployment = self.goals[replica.key].map({ self.sized($0.deployment) }),
-                let site = self.survey.site(replica.node), let bytes = replica.need?.least ?? deployment.gpu?.bytes,
-                let devices = (try? self.offer(of: site, for: deployment, bytes: bytes))?.choose(in: ledger)
+            guard let deployment = self.goals[replica.key]?.deployment, let site = self.survey.site(replica.node),
+                let offer = try? self.offer(
+                    of: site, for: deployment, need: replica.need ?? self.knownNeed(of: deployment, at: site)),
+                let devices = offer.choose(in: ledger)
             else { continue }
+            let bytes = offer.request.bytes
             ledger.apply(.assign(id: replica.id, cards: devices.map { Card($0) }, bytes: bytes), at: self.survey.now)
         }
         return ledger
     }
 
-    private mutating func assign(_ replica: Ledger.Replica, for goal: Goal, least: Offer, wanted: Offer) {
+    /// - Parameter larger: for the sizes above the least, the largest first.
+    private mutating func assign(_ replica: Ledger.Replica, for goal: Goal, least: Offer, larger: [Offer]) {
         if !self.isClaimed(least.site) {
-            if self.assign(replica, at: wanted) { return }
-            // With `least`, a new revision would keep a short context although the old one's memory is about to be free.
-            if let victims = self.victims(for: goal, at: wanted), victims.allSatisfy({ $0.key == replica.key }) {
-                return self.evict(victims, for: goal, at: wanted.site)
+            for offer in larger {
+                if self.assign(replica, at: offer) { return }
+                // A starting replica may count twice, which must not shorten this one's context for good.
+                if offer.choose(in: self.ledger, countsStarting: false) != nil { return }
+                // With `auto`, the usual context is part of the model's size, and so is worth an eviction.
+                if self.makeRoom(for: goal, at: offer, fromOthers: offer.request.isEstimated) { return }
             }
-            if self.assign(replica, at: least) { return }
+            if self.assign(replica, at: least) || self.makeRoom(for: goal, at: least, fromOthers: false) { return }
             self.resolveShortage(of: replica, for: goal, at: least)
         }
         self.recordObstacle(for: goal.deployment)
+    }
+
+    /// Returns whether the room is about to be free. A new revision may always take the memory of the old one.
+    private mutating func makeRoom(for goal: Goal, at offer: Offer, fromOthers: Bool) -> Bool {
+        guard let victims = self.victims(for: goal, at: offer),
+            fromOthers || victims.allSatisfy({ $0.key == goal.deployment.key })
+        else { return false }
+        self.evict(victims, for: goal, at: offer.site)
+        return true
     }
 
     private mutating func assign(_ replica: Ledger.Replica, at offer: Offer) -> Bool {
@@ -106,9 +124,8 @@ extension Round {
     }
 
     /// For a replica that is already placed, to which no backoff applies.
-    private func offer(of site: Survey.Site, for deployment: Deployment, bytes: Int) throws(Offer.Refusal) -> Offer {
-        var sized = deployment
-        sized.gpu?.bytes = bytes
-        return try Offer(site, for: sized, failures: [], at: self.survey.now)
+    private func offer(of site: Survey.Site, for deployment: Deployment, need: GPUNeed?) throws(Offer.Refusal) -> Offer
+    {
+        try Offer(site, for: deployment, need: need, failures: [], at: self.survey.now)
     }
 }

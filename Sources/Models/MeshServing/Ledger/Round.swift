@@ -100,11 +100,11 @@ struct Round {
     /// The best offer comes first.
     func offers(for deployment: Deployment) -> (offers: [Offer], refusals: [(node: String, refusal: Offer.Refusal)]) {
         var (offers, refusals): ([Offer], [(node: String, refusal: Offer.Refusal)]) = ([], [])
-        let sized = self.sized(deployment)
         let failures = self.ledger.failures(of: deployment, at: self.survey.now)
         for site in self.survey.sites where site.state != .left || site.takesOnlyAskedWork {
             do throws(Offer.Refusal) {
-                offers.append(try Offer(site, for: sized, failures: failures, at: self.survey.now))
+                let need = self.knownNeed(of: deployment, at: site)
+                offers.append(try Offer(site, for: deployment, need: need, failures: failures, at: self.survey.now))
             } catch {
                 refusals.append((site.facts.name, error))
             }
@@ -118,7 +118,8 @@ struct Round {
             let missing = files.subtracting(offer.site.report?.cached ?? []).count
             // A model of unknown size is most likely to fit where the most room is.
             let room = offer.isSizeUnknown ? offer.largestRoom(in: self.ledger) : 0
-            return [offer.hasFailed ? 1 : 0, -offer.preference, twins, missing, -room, others.count]
+            let tight = offer.isTight(in: self.ledger) ? 1 : 0
+            return [offer.hasFailed ? 1 : 0, -offer.preference, twins, tight, missing, -room, others.count]
         }
         let ranked = offers.map { (offer: $0, rank: rank($0)) }.sorted {
             $0.rank == $1.rank ? $0.offer.site.id < $1.offer.site.id : $0.rank.lexicographicallyPrecedes($1.rank)

@@ -30,7 +30,7 @@ extension Estimate {
 /// Finds the context that fits a reservation, by doubling or halving the usual one. Each size is estimated once.
 struct ContextSearch {
     static let usualTokens = 32_768
-    private static let tokensMin = 4_096
+    static let tokensMin = 4_096
     private static let tokensMax = 1 << 24
 
     private let start: Int
@@ -71,6 +71,17 @@ struct ContextSearch {
             (best, tokens) = (next, tokens * 2)
         }
         return best
+    }
+
+    /// The bytes at the usual context and at each half of it, down to the first that fits or else to the smallest.
+    mutating func sizes(downTo bytes: Int) async throws -> [Int] {
+        var sizes = [try await self.usual().bytes]
+        var tokens = self.start
+        while !self.isFixed, sizes[sizes.count - 1] > bytes, tokens > Self.tokensMin {
+            tokens = max(tokens / 2, Self.tokensMin)
+            sizes.append(try await self.limited(tokens).bytes)
+        }
+        return sizes
     }
 
     /// The tool does not print the model's limit, but a context has reached it if its cache is as large.

@@ -18,15 +18,8 @@ struct GPUClaim: Sendable {
         let all = self.host.gpus
         guard entry.awaitsDevices == true else { return all.filter { entry.devices.contains($0.name) } }
         let member = await self.host.members().first { $0.description.id.description == entry.node }
-        return all.filter { self.isSuitable($0, of: member) }
-    }
-
-    /// The memory of the largest device that the replica may get on any member.
-    func largestInMesh() async -> Int {
-        let elsewhere = await self.host.members().filter { $0.state == .alive }.flatMap { member in
-            GPUDevice.all(in: member.capabilities).filter { self.isSuitable($0, of: member) }
-        }
-        return (await self.candidates() + elsewhere).map(\.total).max() ?? 0
+        let facts = member.map { MemberFacts($0) }
+        return all.filter { $0.total >= self.writtenBytes && self.replica.deployment.accepts($0, of: facts) }
     }
 
     /// Waits for the planner, and returns the devices if the driver agrees that they have the memory.
@@ -50,10 +43,4 @@ struct GPUClaim: Sendable {
 
     /// The memory that an engine must leave free on `device` to stay within the reservation.
     func margin(on device: GPUDevice) -> Int { max(0, device.free - self.replica.entry.bytes) + Estimate.driverBytes }
-
-    private func isSuitable(_ device: GPUDevice, of member: Member?) -> Bool {
-        guard device.total >= self.writtenBytes else { return false }
-        guard let member, let requirement = self.replica.deployment.placement.requires else { return true }
-        return requirement.evaluate(MemberFacts(member).only(device)).qualifies
-    }
 }

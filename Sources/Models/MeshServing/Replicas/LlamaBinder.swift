@@ -5,6 +5,9 @@ internal import MeshPlacement
 ///
 /// It binds with variables and not with options, so that old builds ignore them and the definition's `args` win.
 struct LlamaBinder: Sendable {
+    /// An upper bound for the cache of one token. Common models take between 32 and 384 KiB.
+    private static let tokenBytesMax = 512 << 10
+
     let claim: GPUClaim
     let options: ModelOptions
     /// The path of the GGUF file.
@@ -23,23 +26,26 @@ struct LlamaBinder: Sendable {
         guard self.deployment.gpu != nil else { return try await self.withoutReservation() }
         self.claim.replica.progress = "estimating"
         let canBeRaised = self.claim.replica.entry.awaitsDevices == true
-        let trial = try await self.trial()
+        let (trial, unusable) = try await self.trial()
         let tools = self.tools(trial)
         let settings = tools.settings
         // With a written size, each of the requests that divide the context keeps the usual number of tokens.
         var search = ContextSearch(fixed: settings.context, parts: self.isEstimated ? 1 : settings.contextParts) {
             try await tools.estimate(model: self.model, context: $0)
         }
-        if self.isEstimated { return try await self.byEstimate(&search) }
+        if self.isEstimated { return try await self.byEstimate(&search, avoiding: unusable) }
         let written = self.claim.writtenBytes
-        guard !settings.fitsLayers, !settings.staysOnCPU else { return try await self.byMargin(because: nil) }
+        guard !settings.fitsLayers, !settings.staysOnCPU else {
+            return try await self.byMargin(because: nil, avoiding: unusable)
+        }
         let need: GPUNeed
         do {
-            let usual = try await search.usual()
-            let least = try await search.largest(within: written)
-            need = GPUNeed(least: max(written, least.bytes), wanted: max(written, least.bytes, usual.bytes))
+            let sizes = try await search.sizes(downTo: written)
+            // The driver's share is only a guess, and must not refuse a definition that was tuned to its card.
+            let least = max(written, sizes[sizes.count - 1] - Estimate.driverBytes)
+            need = GPUNeed(least: least, wanted: max(written, sizes[0]), between: sizes, unusable: unusable)
         } catch let failure as ReplicaFailure {
-            return try await self.byMargin(because: failure.reason)
+            return try await self.byMargin(because: failure.reason, avoiding: unusable)
         }
         var binding = try await self.bound(to: self.claim.acquire(need))
         let reserved = self.claim.replica.entry.bytes
@@ -59,26 +65,36 @@ struct LlamaBinder: Sendable {
 
     // MARK: Memory
 
-    private func byEstimate(_ search: inout ContextSearch) async throws -> EngineBinding {
+    private func byEstimate(_ search: inout ContextSearch, avoiding unusable: [String]) async throws -> EngineBinding {
         let usual: Estimate
         do { usual = try await search.usual() } catch let failure as ReplicaFailure {
             throw ReplicaFailure(
                 "\(failure.reason); 'gpu.memory: auto' needs its estimate, but a written size does not")
         }
-        let largest = await self.claim.largestInMesh()
-        let chosen = usual.bytes <= largest ? usual : try await search.largest(within: largest)
-        var binding = try await self.bound(to: self.claim.acquire(GPUNeed(least: chosen.bytes, wanted: chosen.bytes)))
+        let sizes = try await search.sizes(downTo: 0)
+        let need = GPUNeed(least: sizes[sizes.count - 1], wanted: usual.bytes, between: sizes, unusable: unusable)
+        var binding = try await self.bound(to: self.claim.acquire(need))
+        let reserved = self.claim.replica.entry.bytes
+        let chosen = usual.bytes <= reserved ? usual : try await search.largest(within: reserved)
         binding.use(chosen, isSet: self.tools(binding).settings.context != nil)
         if chosen != usual { binding.warnOfSmallContext(chosen, usual.bytes) }
         return binding
     }
 
     /// Lets the engine fit itself. That is less exact, because the margin is one of free memory, which others change.
-    private func byMargin(because reason: String?) async throws -> EngineBinding {
-        var binding = try await self.bound(to: self.claim.acquire())
+    private func byMargin(because reason: String?, avoiding unusable: [String]) async throws -> EngineBinding {
+        let written = self.claim.writtenBytes
+        let need = GPUNeed(least: written, wanted: written, unusable: unusable)
+        var binding = try await self.bound(to: self.claim.acquire(need))
         let margins = binding.devices.map { "\(self.claim.margin(on: $0) >> 20)" }
         binding.variables["LLAMA_ARG_FIT_TARGET"] = margins.joined(separator: ",")
-        if let reason { binding.fit.warnings.append("the engine may exceed its reservation, because \(reason)") }
+        guard let reason else { return binding }
+        binding.fit.warnings.append("the engine may exceed its reservation, because \(reason)")
+        // The margin must not shorten the usual context while the card has room. A floor that does not fit ends the engine.
+        let taken = max(written * binding.devices.count, self.tools(binding).size(of: self.model))
+        let spare = binding.devices.reduce(0) { $0 + $1.free - Estimate.driverBytes } - taken
+        let tokens = ContextSearch.tokensMin + max(0, spare) / Self.tokenBytesMax / 256 * 256
+        binding.variables["LLAMA_ARG_FIT_CTX"] = "\(min(tokens, ContextSearch.usualTokens))"
         return binding
     }
 
@@ -99,17 +115,26 @@ struct LlamaBinder: Sendable {
         return binding
     }
 
-    /// A binding to devices like those that the replica will get. It fails before another model is evicted in vain.
-    private func trial() async throws -> EngineBinding {
+    /// A binding to devices like those that the replica will get, and the names of those that the engine cannot use.
+    /// It fails before another model is evicted in vain.
+    private func trial() async throws -> (binding: EngineBinding, unusable: [String]) {
         let count = self.deployment.gpu?.count ?? 1
-        var candidates = await self.claim.candidates().sorted { $0.free > $1.free }
-        while true {
-            do { return try await self.bound(to: Array(candidates.prefix(count))) } catch let failure as ReplicaFailure
-            {
-                guard candidates.count > count else { throw failure }
-                candidates.removeFirst()
+        let candidates = await self.claim.candidates().sorted { $0.free > $1.free }
+        guard candidates.count > count else {
+            let binding = try await self.bound(to: candidates)
+            return (binding, [])
+        }
+        var (usable, unusable): ([GPUDevice], [String]) = ([], [])
+        for device in candidates {
+            do {
+                usable += try await self.bound(to: [device]).devices
+            } catch let failure as ReplicaFailure {
+                unusable.append(device.name)
+                guard candidates.count - unusable.count >= count else { throw failure }
             }
         }
+        let binding = try await self.bound(to: Array(usable.prefix(count)))
+        return (binding, unusable)
     }
 
     private func bound(to devices: [GPUDevice]) async throws -> EngineBinding {
@@ -120,7 +145,8 @@ struct LlamaBinder: Sendable {
         let program = tools.server.command[0]
         guard let listed = try await tools.devices() else {
             binding.fit.warnings.append(
-                "'\(program) --list-devices' fails, so the engine may use another GPU or the CPU; update llama.cpp")
+                "\(program) does not know --list-devices, so the engine may use another GPU or the CPU; update llama.cpp"
+            )
             return binding
         }
         var match = DeviceMatch(gpus: self.claim.host.gpus, listed: listed)

@@ -36,7 +36,10 @@ struct LlamaTools: Sendable {
         case .succeeded(let output):
             let text = String(decoding: output, as: UTF8.self)
             return text.contains("Available devices") ? EngineDevice.all(inListing: text) : nil
-        case .failed: return nil
+        case .failed(let status, let output):
+            // Old builds and wrappers refuse the option in any words, so the help decides.
+            guard try await self.helpNamesListing() || status.contains("signal") else { return nil }
+            throw ReplicaFailure("'\(self.server.command[0]) --list-devices' \(status): \(Self.lastLines(of: output))")
         case .notStarted(let reason):
             throw ReplicaFailure("\(reason); install it on that node, or correct spec.program")
         }
@@ -73,14 +76,22 @@ struct LlamaTools: Sendable {
             if let estimate = Estimate(printed: text, context: context, otherBytes: others) { return estimate }
             throw ReplicaFailure("\(Self.estimatorName) printed no estimate")
         case .failed(let status, let output):
-            let lines = String(decoding: output, as: UTF8.self).split(whereSeparator: \.isNewline).suffix(3)
-            let text = printable(String(lines.joined(separator: " | ").suffix(400)))
-            throw ReplicaFailure("\(Self.estimatorName) \(status) for \(model): \(text)")
+            throw ReplicaFailure("\(Self.estimatorName) \(status) for \(model): \(Self.lastLines(of: output))")
         case .notStarted(let reason): throw ReplicaFailure(reason)
         }
     }
 
-    private func size(of file: String) -> Int {
+    private func helpNamesListing() async throws -> Bool {
+        guard case .succeeded(let help) = try await self.run([self.server.command[0], "--help"]) else { return false }
+        return String(decoding: help, as: UTF8.self).contains("--list-devices")
+    }
+
+    private static func lastLines(of output: [UInt8]) -> String {
+        let lines = String(decoding: output, as: UTF8.self).split(whereSeparator: \.isNewline).suffix(3)
+        return printable(String(lines.joined(separator: " | ").suffix(400)))
+    }
+
+    func size(of file: String) -> Int {
         let path = file.hasPrefix("/") ? file : (self.server.directory ?? ".") + "/" + file
         let target = URL(fileURLWithPath: path).resolvingSymlinksInPath().path
         let size = (try? FileManager.default.attributesOfItem(atPath: target))?[.size]
