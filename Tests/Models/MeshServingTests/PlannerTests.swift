@@ -72,7 +72,8 @@ import Testing
         #expect(
             obstacle.reason
                 == "taken: 16.0GiB needed on 1 GPU, but gpu.0 has 4.00GiB free of 24.0GiB, with 0B reserved. "
-                + "cpu: it has no GPU. small: its largest GPU has 8.00GiB, 16.0GiB needed")
+                + "cpu: it has no GPU that NVIDIA's driver or a llama-server in its PATH lists. "
+                + "small: its largest GPU has 8.00GiB, 16.0GiB needed")
     }
 
     @Test func anIdleModelMakesRoomAfterItsResidenceAndDoesNotComeBack() throws {

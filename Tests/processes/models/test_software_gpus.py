@@ -6,6 +6,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
+from gpu_rig import RTX_4090, GPUCase, Machine
 from support import ROOT
 
 LLAMA = Path(os.environ.get("MESHNODE_TEST_LLAMA", "/nonexistent"))
@@ -51,6 +52,26 @@ class SoftwareGPUs(unittest.TestCase):
         (programs / "llama-server").write_text(f'#!/bin/sh\nexec "{LLAMA}/bin/llama-server" "$@" --device none\n')
         (programs / "llama-server").chmod(0o755)
         self.assertRegex(self.check(1, "0", programs), r"failed: .* reserved gpu\.0 .*buffers on \[\]")
+
+
+@unittest.skipUnless(
+    (LLAMA / "bin/llama-server").exists() or os.environ.get("CI"),
+    "NOT TESTED HERE: there is no llama.cpp (scripts/setup installs it with micromamba)",
+)
+class RealEstimator(GPUCase):
+    def test_a_failed_estimate_names_its_first_cause(self) -> None:
+        self.start(Machine(RTX_4090, build="Vulkan"))
+        # The stand-in lists the devices, and the real estimator beside it reads the file.
+        programs = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (programs / "llama-fit-params").symlink_to(LLAMA / "bin/llama-fit-params")
+        (programs / "llama-server").write_text('#!/bin/sh\nexec llama-server "$@"\n')
+        (programs / "llama-server").chmod(0o755)
+        self.file.write_text("<html>This is the page of a model, and not its file.</html>")
+        variables = {"GGML_VK_VISIBLE_DEVICES": "0", "VK_DRIVER_FILES": str(LLAMA / "share/vulkan/icd.d")}
+        self.deploy("chat", gpu={"memory": "auto"}, program=str(programs / "llama-server"), env=variables)
+        status, message = self.ask("chat")
+        self.assertEqual(status, 503)
+        self.assertIn("expected 'GGUF'", message)
 
 
 if __name__ == "__main__":

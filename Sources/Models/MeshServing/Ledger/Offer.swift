@@ -46,7 +46,9 @@ struct Offer {
             throw Refusal(
                 reason: "it has no NVIDIA GPU; name another in spec.requires, such as gpu.backend == \"vulkan\"")
         }
-        if request.count > 0, report.devices.isEmpty { throw Refusal(reason: "it has no GPU") }
+        if request.count > 0, report.devices.isEmpty {
+            throw Refusal(reason: "it has no GPU that NVIDIA's driver or a llama-server in its PATH lists")
+        }
         let usable = report.devices.filter {
             deployment.accepts($0, of: site.facts) && need?.unusable.contains($0.name) != true
         }

@@ -68,8 +68,7 @@ struct LlamaBinder: Sendable {
     private func byEstimate(_ search: inout ContextSearch, avoiding unusable: [String]) async throws -> EngineBinding {
         let usual: Estimate
         do { usual = try await search.usual() } catch let failure as ReplicaFailure {
-            throw ReplicaFailure(
-                "\(failure.reason); 'gpu.memory: auto' needs its estimate, but a written size does not")
+            throw ReplicaFailure("'gpu.memory: auto' needs the engine's estimate, but \(failure.reason)")
         }
         let sizes = try await search.sizes(downTo: 0)
         let need = GPUNeed(least: sizes[sizes.count - 1], wanted: usual.bytes, between: sizes, unusable: unusable)

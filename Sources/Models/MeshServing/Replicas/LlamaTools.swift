@@ -39,7 +39,7 @@ struct LlamaTools: Sendable {
         case .failed(let status, let output):
             // Old builds and wrappers refuse the option in any words, so the help decides.
             guard try await self.helpNamesListing() || status.contains("signal") else { return nil }
-            throw ReplicaFailure("'\(self.server.command[0]) --list-devices' \(status): \(Self.lastLines(of: output))")
+            throw ReplicaFailure("'\(self.server.command[0]) --list-devices' \(status): \(Self.cause(in: output))")
         case .notStarted(let reason):
             throw ReplicaFailure("\(reason); install it on that node, or correct spec.program")
         }
@@ -76,7 +76,7 @@ struct LlamaTools: Sendable {
             if let estimate = Estimate(printed: text, context: context, otherBytes: others) { return estimate }
             throw ReplicaFailure("\(Self.estimatorName) printed no estimate")
         case .failed(let status, let output):
-            throw ReplicaFailure("\(Self.estimatorName) \(status) for \(model): \(Self.lastLines(of: output))")
+            throw ReplicaFailure("\(Self.estimatorName) \(status) for \(model): \(Self.cause(in: output))")
         case .notStarted(let reason): throw ReplicaFailure(reason)
         }
     }
@@ -86,9 +86,11 @@ struct LlamaTools: Sendable {
         return String(decoding: help, as: UTF8.self).contains("--list-devices")
     }
 
-    private static func lastLines(of output: [UInt8]) -> String {
-        let lines = String(decoding: output, as: UTF8.self).split(whereSeparator: \.isNewline).suffix(3)
-        return printable(String(lines.joined(separator: " | ").suffix(400)))
+    /// The first error names the cause. Its consequences, or the usage of an option, follow it.
+    private static func cause(in output: [UInt8]) -> String {
+        let lines = String(decoding: output, as: UTF8.self).split(whereSeparator: \.isNewline)
+        let error = lines.first { $0.contains(" E ") || $0.hasPrefix("error") }
+        return printable(String((error.map { [$0] } ?? lines.suffix(3)).joined(separator: " | ").suffix(400)))
     }
 
     func size(of file: String) -> Int {
