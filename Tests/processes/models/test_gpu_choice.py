@@ -27,8 +27,8 @@ class Choice(GPUCase):
         self.start_listing(RADEON)
         for requires in "gpu.memory.total >= 8GiB", 'gpu.model != "Tesla T4"':
             self.deploy("chat", engine="vllm", gpu={"memory": "8GiB"}, requires=requires, replicas={"min": 0})
-            self.assertIn("it has no NVIDIA GPU", self.explain("chat"))
-        for requires in 'gpu.backend == "vulkan"', f'gpu.model in ["{RADEON.name}"]':
+            self.assertIn(f'such as gpu.model == "{RADEON.name}"', self.explain("chat"))
+        for requires in f'gpu.model == "{RADEON.name}"', f'gpu.model in ["{RADEON.name}"]':
             self.deploy("chat", engine="vllm", gpu={"memory": "8GiB"}, requires=requires, replicas={"min": 0})
             self.assertIn("it has room on gpu.0", self.explain("chat"))
 

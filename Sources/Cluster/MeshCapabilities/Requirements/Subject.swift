@@ -36,7 +36,6 @@ public enum Subject: Hashable, Sendable {
     private static let ofDevice: [(name: String, kind: Kind)] = [
         ("model", .text), ("uuid", .text), ("memory.total", .quantity(.bytes)), ("memory.free", .quantity(.bytes)),
         ("utilization", .quantity(.percent)), ("temperature", .quantity(.celsius)), ("mig", .text), ("profile", .text),
-        ("backend", .text),
     ]
 
     /// Names that stand for themselves.

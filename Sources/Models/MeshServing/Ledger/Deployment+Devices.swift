@@ -19,9 +19,9 @@ extension Deployment {
 }
 
 extension Requirement {
-    /// Whether it asks for the device's back end, model or UUID.
+    /// Whether it asks for the device's model or UUID.
     fileprivate func names(_ device: GPUDevice) -> Bool {
-        let identity = ["backend": device.backend, "model": device.model, "uuid": device.uuid].compactMapValues { $0 }
+        let identity = ["model": device.model, "uuid": device.uuid].compactMapValues { $0 }
         switch self {
         case .comparison(.device(let key), .equal, let value): return identity[key].map(Value.text) == value
         case .isOneOf(.device(let key), let values): return identity[key].map { values.contains(.text($0)) } ?? false

@@ -42,9 +42,11 @@ struct Offer {
         request.bytes = max(request.bytes, need?.least ?? 0)
         self.request = request
         self.wantedBytes = need?.wanted ?? 0
-        if request.count > 0, !report.devices.isEmpty, !report.devices.contains(where: deployment.acceptsVendor) {
-            throw Refusal(
-                reason: "it has no NVIDIA GPU; name another in spec.requires, such as gpu.backend == \"vulkan\"")
+        if request.count > 0, let first = report.devices.first,
+            !report.devices.contains(where: deployment.acceptsVendor)
+        {
+            let example = "gpu.model == \"\(first.model ?? "NAME")\""
+            throw Refusal(reason: "it has no NVIDIA GPU; name another in spec.requires, such as \(example)")
         }
         if request.count > 0, report.devices.isEmpty {
             throw Refusal(reason: "it has no GPU that NVIDIA's driver or a llama-server in its PATH lists")
