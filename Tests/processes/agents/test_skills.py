@@ -258,6 +258,8 @@ class Applying(SkillCase):
             ({**SKILLS, "skills/forms/link": Link("missing")}, {}, "neither a file nor a directory"),
             ({**SKILLS, "skills/forms/big": bytes(33 << 20)}, {}, "32 MiB"),
             (SKILLS, {"skills": ["./skills"]}, "spec.skills"),
+            (SKILLS, {"skills": ["skills/forms"]}, "lists a path"),
+            (SKILLS, {"skills": ["skills"]}, "lists a path"),
             (SKILLS, {"tools": [{"name": "skill", "type": "client"}]}, "rename that tool"),
         ]:
             with self.subTest(word):

@@ -55,7 +55,16 @@ extension AgentSpec: Decodable {
         self.tools = try Self.tools(in: spec, of: decoder)
         let skills = try spec.optional("skills", as: JSONValue.self)
         if skills?.array != nil || skills?.object != nil {
-            self.cardSkills = try spec.newer("skills") { try spec.optional("skills", as: [CardSkill].self) } ?? []
+            self.cardSkills =
+                try spec.newer("skills") {
+                    let names = (skills?.array ?? []).compactMap(\.string)
+                    if names.contains(where: { $0.contains("/") || $0.hasPrefix(".") || $0 == "skills" }) {
+                        throw spec.error(
+                            "skills", "lists a path, but a list only describes the agent on its A2A card",
+                            hint: "write one directory, as in 'skills: ./skills', or a card's entry as {name: NAME}")
+                    }
+                    return try spec.optional("skills", as: [CardSkill].self)
+                } ?? []
         } else {
             self.skills = try spec.optional("skills")
         }
