@@ -3,6 +3,7 @@ internal import MeshAPI
 internal import MeshMembership
 internal import MeshPlacement
 internal import MeshWorkers
+internal import SystemPackage
 
 /// Asks an installation of llama.cpp for its devices and its estimates, in the environment of a replica.
 struct LlamaTools: Sendable {
@@ -76,6 +77,11 @@ struct LlamaTools: Sendable {
             if let estimate = Estimate(printed: text, context: context, otherBytes: others) { return estimate }
             throw ReplicaFailure("\(Self.estimatorName) printed no estimate")
         case .failed(let status, let output):
+            // The estimator aborts if it cannot load the file, which can lose the lines of its log that say why.
+            if let magic = Self.magic(of: model), magic != "GGUF" {
+                throw ReplicaFailure(
+                    "\(model) is not a GGUF file: it begins with '\(printable(magic))', expected 'GGUF'")
+            }
             throw ReplicaFailure("\(Self.estimatorName) \(status) for \(model): \(Self.cause(in: output))")
         case .notStarted(let reason): throw ReplicaFailure(reason)
         }
@@ -84,6 +90,13 @@ struct LlamaTools: Sendable {
     private func helpNamesListing() async throws -> Bool {
         guard case .succeeded(let help) = try await self.run([self.server.command[0], "--help"]) else { return false }
         return String(decoding: help, as: UTF8.self).contains("--list-devices")
+    }
+
+    /// The first four bytes of the file, or nil if it cannot be read.
+    private static func magic(of path: String) -> String? {
+        guard let file = try? FileDescriptor.open(FilePath(path), .readOnly, options: .closeOnExec) else { return nil }
+        defer { try? file.close() }
+        return (try? file.bytes(at: 0, countMax: 4)).map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// The first error names the cause. Its consequences, or the usage of an option, follow it.
