@@ -15,12 +15,11 @@ ARG NODE_IMAGE=node:24-bookworm-slim
 ARG BINARY=build
 
 FROM ${BUILD_IMAGE} AS build
-RUN apt-get update -qq \
-    && apt-get install -y -qq --no-install-recommends librocksdb-dev libsodium-dev liblz4-dev libyaml-dev libpcre2-dev libedit-dev libssl-dev pkg-config \
-    && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
-RUN MESHNODE_STATIC=1 SWIFT_DETERMINISTIC_HASHING=1 swift build --build-system native --configuration release -debug-info-format none --product meshnode \
+# scripts/package and `scripts/test release` build the daemon with the same function.
+RUN scripts/setup --demo \
+    && bash -euc 'source scripts/common.sh; build_release --product meshnode' \
     && cluster/collect-binary .build/release/meshnode /image
 
 FROM scratch AS host
