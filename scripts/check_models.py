@@ -26,8 +26,9 @@ def suggested() -> set[str]:
 
 def main() -> None:
     known, mistakes = suggested(), []
-    files = subprocess.run(["git", "ls-files", *PLACES], cwd=ROOT, check=True, capture_output=True, text=True).stdout
-    for file in files.splitlines():
+    listing = ["git", "ls-files", "--cached", "--others", "--exclude-standard", *PLACES]
+    files = subprocess.run(listing, cwd=ROOT, check=True, capture_output=True, text=True).stdout
+    for file in (name for name in files.splitlines() if (ROOT / name).is_file()):
         for number, line in enumerate((ROOT / file).read_text(errors="replace").splitlines(), 1):
             others = {*HOSTED.findall(line), *OLLAMA.findall(line)} - known - FACTS.get(file, set())
             mistakes += [f"{file}:{number}: error: the model {name} is not in {LIST}" for name in sorted(others)]

@@ -12,6 +12,10 @@ from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parent / "lib"))
+
+from repository import files
+
 SOURCES = Path(__file__).resolve().parent.parent / "Sources"
 TYPESCRIPT = SOURCES.parent / "cluster/sdk/typescript/src"
 IMPORT = re.compile(r'(?m)^(?:import|export) (?:[^;]*?from )?"(.*)";')
@@ -25,7 +29,7 @@ TUPLE_TOKEN = re.compile(r"[][(){},]|\bawait\b")
 
 
 def problems() -> Iterator[str]:
-    for path in sorted((SOURCES / "Engine/MeshEngine").rglob("*.swift")):
+    for path in files(SOURCES / "Engine/MeshEngine", "*.swift"):
         name = path.relative_to(SOURCES)
         if "Legacy" not in name.parts and (found := FOREIGN.search(path.read_text())):
             yield f"{name} names {found[0]}; move that code to a module above the engine"
@@ -44,7 +48,7 @@ def not_for_browsers() -> Iterator[str]:
 def import_circles() -> Iterator[str]:
     graph = {
         path: [(path.parent / name).resolve() for name in IMPORT.findall(path.read_text())]
-        for path in TYPESCRIPT.rglob("*.ts")
+        for path in files(TYPESCRIPT, "*.ts")
     }
     try:
         TopologicalSorter(graph).prepare()
@@ -53,7 +57,7 @@ def import_circles() -> Iterator[str]:
 
 
 def tuples_that_await() -> Iterator[str]:
-    for path in sorted(SOURCES.rglob("*.swift")):
+    for path in files(SOURCES, "*.swift"):
         text = path.read_text()
         for start in re.finditer(r"(?:\breturn|\bin|[{:])\s+\(", text):
             depth, has_comma = 1, False
@@ -68,7 +72,7 @@ def tuples_that_await() -> Iterator[str]:
 
 
 def bare_functions(pattern: re.Pattern[str], place: str) -> Iterator[str]:
-    texts = {path: path.read_text() for path in sorted(SOURCES.rglob("*.swift"))}
+    texts = {path: path.read_text() for path in files(SOURCES, "*.swift")}
     aliases = {name for text in texts.values() for name in FUNCTION_ALIAS.findall(text)}
     for path, text in texts.items():
         for found in pattern.finditer(text):
@@ -87,18 +91,19 @@ def misplaced_functions() -> Iterator[str]:
 
 def imported_tests() -> Iterator[str]:
     for directory in "Tests", "cluster/sdk/python/tests":
-        for path in sorted((SOURCES.parent / directory).rglob("*.py")):
+        for path in files(SOURCES.parent / directory, "*.py"):
             if found := TEST_IMPORT.search(path.read_text()):
                 yield f"{path.relative_to(SOURCES.parent)} imports {found[1]}; move what they share to a support module"
 
 
 def misplaced_tests() -> Iterator[str]:
     processes = SOURCES.parent / "Tests/processes"
-    for path in sorted(processes.rglob("*.py")):
+    for path in files(processes, "*.py"):
         if path.parent == processes or (path.name.startswith("test_") and path.parent.parent != processes):
             yield f"{path.relative_to(SOURCES.parent)} belongs in one of the folders in docs/internals/testing.md"
+    modules = [path for path in files(processes, "*.py") if path.parent.parent == processes]
     # scripts/test, pytest and Tests/cpu-times.txt know a file by its name alone.
-    for name, count in Counter(path.name for path in processes.glob("*/*.py")).items():
+    for name, count in Counter(path.name for path in modules).items():
         if count > 1:
             yield f"{count} folders of Tests/processes have a file {name}; give each file its own name"
 

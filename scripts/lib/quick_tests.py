@@ -10,6 +10,8 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+import repository
+
 ROOT = Path(__file__).resolve().parents[2]
 LIST, GUARANTEES = "Tests/quick.txt", "docs/guides/guarantees.md"
 PROCESSES, PYTHON_SDK, TYPESCRIPT_SDK = "Tests/processes", "cluster/sdk/python/tests", "cluster/sdk/typescript/tests"
@@ -75,7 +77,11 @@ def places(name: str) -> list[str]:
         files = [*(ROOT / PROCESSES).glob(f"*/{name}"), ROOT / PYTHON_SDK / name, ROOT / TYPESCRIPT_SDK / name]
     elif name.endswith("Tests"):
         declaration = re.compile(rf"\bstruct {name}\b")
-        sources = ROOT.glob("Tests/**/*Tests/**/*.swift")
+        sources = [
+            file
+            for file in repository.files(ROOT / "Tests", "*.swift")
+            if "Tests/" in str(file.relative_to(ROOT / "Tests"))
+        ]
         files = [file for file in sources if file.stem == name or declaration.search(file.read_text())]
     elif found := [test for test in process_tests() if test.endswith(f"::{name}")]:
         return found

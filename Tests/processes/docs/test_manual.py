@@ -14,8 +14,9 @@ from support import PATIENCE, ROOT, Mesh, wait_until
 
 # isort: split
 from manual._reader import blocks_of, name_of
+from repository import files
 
-PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
+PAGES = [ROOT / "README.md", *files(ROOT / "docs", "*.md")]
 # Their blocks are files that the page's shell commands use.
 TESTED_AS_TYPED = {
     "guides_changing": "test_changing.py",
@@ -82,7 +83,7 @@ class Manual(AgentCase):
 
     def test_no_install_command_replaces_the_wheel_that_has_the_daemon(self):
         """pip replaces it when it is given the SDK's source or other wheel, or is told to upgrade or reinstall."""
-        sources = [*(ROOT / "cluster/sdk/python/meshnode").rglob("*.py"), *(ROOT / "cluster").rglob("README.md")]
+        sources = [*files(ROOT / "cluster/sdk/python/meshnode", "*.py"), *files(ROOT / "cluster", "README.md")]
         for file in PAGES + sources:
             text = file.read_text().replace("\\\n", " ")
             if file.name == "installing.md":
