@@ -89,6 +89,7 @@ private func lists(_ text: String) {
         require(PackageLists.pythonName(in: name) == name, "\(name) is not normalized")
     }
     _ = lines.map(PackageLists.namesProject)
+    _ = lines.flatMap(PackageLists.options)
     _ = PackageLists.pnpmPatterns(in: text)
     for settings in [RegistrySettings(npmrc: text), RegistrySettings(yarnrc: text), RegistrySettings(yaml: text)] {
         _ = settings?.urls.values.map { PackageLists.address(of: RegistrySettings.expand($0, with: ["A": "b"])) }

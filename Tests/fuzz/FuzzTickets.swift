@@ -3,7 +3,7 @@ import MeshAPI
 
 @testable import MeshChannels
 
-/// What people write on a ticket, what a model answers there, and a forge's JSON.
+/// What people write on a ticket, what a model answers there, and a forge's JSON and logs.
 @Sendable func fuzzTickets(_ bytes: [UInt8]) {
     var input = FuzzInput(bytes)
     let kind = input.byte() % 8
@@ -17,7 +17,7 @@ import MeshAPI
     case 5: command(text)
     case 6: forgeAnswer(rest)
     // A long text takes as much time as hundreds of short ones.
-    default: if bytes.reduce(0, &+) == 0 { repeated(rest) }
+    default: if bytes.reduce(0, &+) == 0 { repeated(rest) } else { jobLog(text) }
     }
 }
 
@@ -113,6 +113,15 @@ private func forgeAnswer(_ bytes: [UInt8]) {
     let input = TicketInput(ticket: "a/b#1", issue: issue, isByMember: false, messages: [], number: 1, othersCount: 0)
     let lines = input.text.split(whereSeparator: \.isNewline).dropFirst(2)
     require(lines.allSatisfy { $0.utf8.starts(with: "> ".utf8) }, "an outsider's text has left its quotation")
+}
+
+private func jobLog(_ log: String) {
+    let stepEnds: [Int?] = [nil, 1_767_537_134]
+    for stepEnd in stepEnds {
+        let excerpt = JobLog.excerpt(of: log, stepEnd: stepEnd)
+        require(excerpt.utf8.count <= 8_000, "an excerpt has \(excerpt.utf8.count) bytes")
+        require(!excerpt.utf8.contains(0x1B), "a terminal's escape has passed")
+    }
 }
 
 /// Repeats each part, so that the text is as long as a forge's may be.

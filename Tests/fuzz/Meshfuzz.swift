@@ -17,6 +17,9 @@ struct FuzzTarget: Sendable {
         FuzzTarget(name: "tickets", run: fuzzTickets),
         FuzzTarget(name: "sandboxes", run: fuzzSandboxes),
         FuzzTarget(name: "projects", run: fuzzProjects),
+        FuzzTarget(name: "packs", run: fuzzPacks),
+        FuzzTarget(name: "actors", run: fuzzActors),
+        FuzzTarget(name: "engines", run: fuzzEngines),
     ]
 
     /// libFuzzer starts itself again with its own arguments, so what to try is told by the environment.

@@ -1,0 +1,1 @@
+../../../Sources/MeshDaemon/Hardware/ListerSetting.swift
