@@ -3,6 +3,7 @@
 The cluster has its own processes, mounts and network, and no route out of it. Its cgroups lie below the test's own.
 """
 
+import errno
 import json
 import os
 import secrets
@@ -170,7 +171,7 @@ class Cluster:
             text=True,
         )
         if self.init.stdout.readline() != "ready\n":
-            skip("the cluster's mounts and bridge cannot be made; the lines above say why")
+            raise AssertionError("the cluster's mounts and bridge cannot be made; the lines above say why")
         self.pid = int(run("pgrep", "--parent", self.init.pid).stdout)
 
         token, key, certificate = secrets.token_hex(16), self.directory / "api.key", self.directory / "api.crt"
@@ -223,7 +224,9 @@ class Cluster:
             try:
                 group.mkdir()
             except OSError as error:
-                skip(f"no cgroup can be made: {error}")
+                if error.errno not in (errno.EACCES, errno.EPERM, errno.EROFS):
+                    raise
+                skip(f"there is no right to make a cgroup: {error}")
             self.cgroups.append(group)
             if "cpuset" in names.split(","):
                 for name in ("cpuset.cpus", "cpuset.mems"):

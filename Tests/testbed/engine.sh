@@ -1,11 +1,17 @@
 # A Docker engine and a base image that need no registry. Sourced by the scripts beside it, which set `root`, define
 # `skip REASON`, call `prepare_engine`, and call `stop_engine` when they exit.
+# Only a missing tool or right is a reason to skip. A step that has both and fails is a failure.
 source "$root/scripts/common.sh"
 export MESHNODE_RUN_IMAGE="meshnode-ci-base:bookworm"
 folder="$(mktemp -d /tmp/meshnode-ci.XXXXXX)"
 engine=""
 
 bounded() { timeout --kill-after=10 "$@"; }
+
+fail() {
+    echo "$0: $1" >&2
+    exit 1
+}
 
 can_build() { # DOCKER; false without BuildKit
     printf 'FROM scratch\nLABEL meshnode=ci\n' |
@@ -17,12 +23,14 @@ choose_client() {
     for each in "$(command -v docker || true)" /usr/bin/docker; do
         [[ -x "$each" ]] && can_build "$each" && export DOCKER="$each" && return
     done
-    return 1
+    ! grep -q 'buildx component is missing' "$folder/build.err" || skip "docker has no buildx here"
+    fail "docker cannot build an image: $(cat "$folder/build.err")"
 }
 
 start_engine() {
     ((EUID == 0)) || skip "no Docker engine answers, and only root could start one"
     command -v dockerd >/dev/null || skip "there is no dockerd here (scripts/setup --testbed installs it)"
+    unshare --net --mount true || skip "this machine gives no right to make namespaces"
     export DOCKER_HOST="unix://$folder/docker.sock"
     local driver
     # vfs works on every file system; overlay2 spares its copies.
@@ -43,7 +51,7 @@ start_engine() {
         engine=""
     done
     tail -n 5 "$folder/engine.log" >&2
-    skip "dockerd does not start here; its last words are above"
+    fail "dockerd does not start; the end of its log is above"
 }
 
 stop_engine() {
@@ -61,6 +69,7 @@ stop_engine() {
 base_image() {
     local packages wheels cached rootfs="$folder/rootfs"
     packages="$(sed -n 's/^ARG [A-Z]*_PACKAGES="\(.*\)"/\1/p' "$root/cluster/Dockerfile" | xargs | tr ' ' ',')"
+    packages+=,netavark # provides a virtual package that skopeo needs, which debootstrap cannot resolve
     mapfile -t wheels < <(python3 -c 'import sys, tomllib
 sdk = tomllib.load(sys.stdin.buffer)
 print(*sdk["build-system"]["requires"], *sdk["project"]["dependencies"], sep="\n")' <"$root/cluster/sdk/python/pyproject.toml")
@@ -75,7 +84,7 @@ print(*sdk["build-system"]["requires"], *sdk["project"]["dependencies"], sep="\n
                 bounded 600 "$folder/pip/bin/pip" download --only-binary :all: --dest "$rootfs/opt/wheels" "${wheels[@]}"
         } >"$folder/base.log" 2>&1 || {
             tail -n 5 "$folder/base.log" >&2
-            skip "no base image could be made; the lines above say why"
+            fail "no base image could be made; the lines above say why"
         }
         printf '[global]\nno-index = true\nfind-links = /opt/wheels\n' >"$rootfs/etc/pip.conf"
         mkdir -p "$MESHNODE_CACHE"
@@ -102,6 +111,6 @@ prepare_engine() {
     grep -qs '^VERSION_CODENAME=bookworm' /etc/os-release || skip "its image is Debian 12, and this machine is not"
     command -v docker >/dev/null || skip "there is no docker here (scripts/setup --testbed installs it)"
     bounded 20 docker info >/dev/null 2>&1 || start_engine
-    choose_client || skip "docker cannot build here: $(tail -n 1 "$folder/build.err")"
+    choose_client
     base_image
 }

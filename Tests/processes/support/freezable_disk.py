@@ -21,11 +21,10 @@ class FreezableDisk(SmallDisk):
             ["unshare", "--mount", "sh", "-c", HOLDER, image, data],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
         )
         if not self.holder.stdout.readline():
-            self.close()
-            raise unittest.SkipTest("no loop device can be mounted")
+            raise AssertionError(f"{image} cannot be mounted: {self.holder.communicate()[1].decode()}")
         self.enter = ["nsenter", f"--mount=/proc/{self.holder.pid}/ns/mnt"]
         self.prefix = self.enter
         self.inside = pathlib.Path(f"/proc/{self.holder.pid}/root{data}")
@@ -44,10 +43,17 @@ class FreezableDisk(SmallDisk):
         self.holder.communicate()
 
 
+def has_loop_device() -> bool:
+    free = subprocess.run(["losetup", "--find"], capture_output=True, text=True, check=False).stdout.strip()
+    return os.access(free, os.W_OK)
+
+
 def freezable_node(case, name, mib=512):
     """A node of the test's mesh that is not started yet, and its disk."""
     if reason := unavailable():
         raise unittest.SkipTest(reason)
+    if not has_loop_device():
+        raise unittest.SkipTest("NOT TESTED HERE: this machine has no loop device that root may use")
     data = case.mesh.folder / name
     data.mkdir(mode=0o700)
     disk = FreezableDisk(data, mib)
