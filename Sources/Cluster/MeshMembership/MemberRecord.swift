@@ -17,6 +17,8 @@ struct MemberRecord: Sendable {
         static let vacant = Flags(rawValue: 16)
         /// A handshake has proved the boot; until then it is hearsay.
         static let proven = Flags(rawValue: 32)
+        /// Only other members get answers from it: this node can neither ping it nor dial it.
+        static let outOfReach = Flags(rawValue: 64)
     }
 
     var id: NodeID

@@ -9,6 +9,8 @@ struct DatagramPath: Sendable {
     var misses = 0
     /// Its stream has answered since the first of them.
     var streamAnswered = false
+    /// The witness that was first to report its last answer.
+    var witness: NodeID?
 
     var isBlocked: Bool { self.misses >= Self.missesMin && self.streamAnswered }
 }
@@ -21,6 +23,9 @@ extension Membership {
         guard self.table[target].isLive, self.table[target].boot.epoch == probe.epoch else { return }
         self.details[target, default: MemberDetails()].path.misses += 1
         if probe.answeredByStream { self.details[target]?.path.streamAnswered = true }
+        if probe.answeredToWitness, !probe.answeredByStream, !self.hasStream(to: target) {
+            self.setOutOfReach(true, target)
+        }
         self.judgePath(to: target, at: now, into: &effects)
     }
 
@@ -41,6 +46,7 @@ extension Membership {
 
     /// Another process, or another place: nothing is known of the way there.
     mutating func forgetPath(to index: Int) {
+        self.setOutOfReach(false, index)
         self.table[index].flags.remove(.streamOnly)
         self.details[index]?.path = DatagramPath()
     }
@@ -48,6 +54,7 @@ extension Membership {
     /// It answered a datagram of ours with one of its own.
     mutating func datagramsPassed(_ index: Int, at now: Instant, into effects: inout Effects) {
         self.details[index]?.path = DatagramPath()
+        self.setOutOfReach(false, index)
         guard self.table[index].flags.contains(.streamOnly) else { return }
         self.table[index].flags.remove(.streamOnly)
         self.record(index, from: self.table[index].state, cause: .datagramsAgain, at: now, into: &effects)

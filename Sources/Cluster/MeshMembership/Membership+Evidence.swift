@@ -25,6 +25,7 @@ extension Membership {
         }
         self.streams.opened(id, boot: boot)
         if boot == known { self.table[index].flags.insert(.proven) }
+        self.setOutOfReach(false, index)
         self.showsLife(index, epoch: boot.epoch, at: now)
         // Another boot than was told, or one that was given up: both sides have something to tell.
         if boot != known || self.table[index].state == .dead { self.exchange(with: id, at: now, into: &effects) }
@@ -51,8 +52,8 @@ extension Membership {
     /// The failed direct probe and the refused stream are known; at least one helper must have said that it tried,
     /// or else it may be this node that is cut off. With nobody to ask there is nobody to contradict.
     func hasHardEvidence(_ probe: Probe) -> Bool {
-        guard probe.askedOthers, !probe.answeredByStream, probe.helpers == 0 || probe.failedIndirectly,
-            let evidence = self.evidence[probe.target]
+        guard probe.askedOthers, !probe.answeredByStream, !probe.answeredToWitness,
+            probe.helpers == 0 || probe.failedIndirectly, let evidence = self.evidence[probe.target]
         else { return false }
         return evidence.refused && evidence.epoch == self.table[probe.target].boot.epoch
     }

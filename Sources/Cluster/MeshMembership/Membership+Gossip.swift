@@ -32,8 +32,27 @@ extension Membership {
         }
     }
 
+    /// Tells the peers that depend on their stream that a member has gone or is back. Only their few stream peers can
+    /// reach them, so random gossip would often leave them unaware until the next exchange.
+    mutating func tellDependents(about index: Int, into effects: inout Effects) {
+        guard self.configuration.reliesOnStreams else { return }
+        for id in self.streams.dependents {
+            guard let peer = self.table.find(id), peer != index, self.table[peer].isLive else { continue }
+            let start = effects.bytes.count
+            var writer = self.openFrame(&effects)
+            if let claim = self.accusation(of: index) {
+                writer.write(claim)
+            } else {
+                writer.write(alive: index, of: self.table)
+            }
+            self.closeFrame(&writer, from: start, to: id, at: self.table[peer].endpoint, into: &effects)
+        }
+    }
+
     /// Leaves up to `count` different random members in `gossipTargets`.
-    mutating func draw(_ count: Int, besides excluded: Int, orRecentlyDead: Bool, at now: Instant) {
+    mutating func draw(
+        _ count: Int, besides excluded: Int, orRecentlyDead: Bool, needsDatagrams: Bool = false, at now: Instant
+    ) {
         self.gossipTargets.removeAll(keepingCapacity: true)
         let pool = self.order.count + (orRecentlyDead ? self.dead.count : 0)
         guard pool > 0 else { return }
@@ -49,6 +68,8 @@ extension Membership {
                 isDead
                 ? self.table[record].state == .dead && now - self.table[record].since < self.configuration.gossipToDead
                 : orRecentlyDead ? self.table[record].isLive : self.table[record].state == .alive
+            guard isDead || !self.table[record].flags.contains(.outOfReach) else { continue }
+            if needsDatagrams, self.details[record]?.path.streamAnswered == true { continue }
             if isFit, record != excluded, !self.gossipTargets.contains(index) { self.gossipTargets.append(index) }
         }
     }

@@ -17,6 +17,9 @@ struct Probe: Sendable {
     var failedIndirectly = false
     var askedOthers = false
     var answeredByStream = false
+    /// When the witnesses are asked, unless the target has answered by then.
+    var witnessesAt = Instant.distantFuture
+    var answeredToWitness = false
     /// The target named another epoch and was asked again.
     var askedAgain = false
 }
@@ -41,7 +44,7 @@ extension Membership {
     /// When failure detection has something to do.
     var detectionDue: Instant {
         var due = self.probeAt
-        for probe in self.probes where probe.deadline < due { due = probe.deadline }
+        for probe in self.probes { due = min(due, probe.deadline, probe.witnessesAt) }
         return due
     }
 
@@ -65,14 +68,16 @@ extension Membership {
         self.probe(target, at: now, into: &effects)
     }
 
-    /// Out of turn, because a stream to the member broke: asks it, others and the stream all at once.
+    /// Out of turn, because a stream to the member broke: asks it, others, the stream and its witnesses all at once.
     mutating func probeUrgently(_ target: Int, at now: Instant, into effects: inout Effects) {
         if let running = self.probes.firstIndex(where: { $0.target == target }) {
             guard !self.probes[running].askedOthers else { return }
-            return self.askOthers(running, at: now, into: &effects)
+            self.askOthers(running, at: now, into: &effects)
+            return self.askWitnesses(running, into: &effects)
         }
         guard self.probe(target, at: now, into: &effects) else { return }
         self.askOthers(self.probes.count - 1, at: now, into: &effects)
+        self.askWitnesses(self.probes.count - 1, into: &effects)
     }
 
     @discardableResult
@@ -85,6 +90,7 @@ extension Membership {
                 deadline: now + self.scaled(self.configuration.probeTimeout),
                 endsAt: now + self.scaled(self.configuration.probeInterval)))
         self.ping(target, sequence: sequence, into: &effects)
+        self.askLastWitness(of: self.probes[self.probes.count - 1], into: &effects)
         return true
     }
 
@@ -121,7 +127,10 @@ extension Membership {
         let probe = self.probes[place]
         let timeout = self.scaled(self.configuration.probeTimeout)
         let milliseconds = UInt16(clamping: timeout.nanoseconds / 1_000_000)
-        self.draw(self.configuration.indirectProbes, besides: probe.target, orRecentlyDead: false, at: now)
+        // A helper that gets no datagrams sends no nack, which would count against this node's health.
+        self.draw(
+            self.configuration.indirectProbes, besides: probe.target, orRecentlyDead: false,
+            needsDatagrams: self.configuration.reliesOnStreams, at: now)
         for helper in self.gossipTargets {
             let helper = Int(helper)
             let start = effects.bytes.count
@@ -136,11 +145,14 @@ extension Membership {
         self.probes[place].askedOthers = true
         self.probes[place].triedAt = now + timeout / 2
         self.probes[place].deadline = min(now + timeout, probe.endsAt)
+        // After a single lost packet, the helpers or the stream answer before this.
+        if self.configuration.reliesOnStreams { self.probes[place].witnessesAt = now + timeout / 8 }
     }
 
     mutating func concludeProbes(at now: Instant, into effects: inout Effects) {
         var place = 0
         while place < self.probes.count {
+            if self.probes[place].witnessesAt <= now { self.askWitnesses(place, into: &effects) }
             let probe = self.probes[place]
             if probe.deadline > now {
                 place += 1
@@ -160,8 +172,8 @@ extension Membership {
     private mutating func failed(_ probe: Probe, at now: Instant, into effects: inout Effects) {
         let isHard = self.hasHardEvidence(probe)
         let target = probe.target
-        if probe.answeredByStream {
-            self.probeTally.stream += 1
+        if probe.answeredByStream || probe.answeredToWitness {
+            if probe.answeredByStream { self.probeTally.stream += 1 } else { self.probeTally.indirect += 1 }
             // Heard in time, if by another way: this node is not the one that is late.
             self.improveHealth()
             return self.missedDatagrams(probe, at: now, into: &effects)
@@ -212,7 +224,7 @@ extension Membership {
 
     // MARK: Over the stream
 
-    private mutating func streamPing(_ target: Int, sequence: UInt32, into effects: inout Effects) {
+    mutating func streamPing(_ target: Int, sequence: UInt32, into effects: inout Effects) {
         let start = effects.bytes.count
         var writer = self.openFrame(&effects)
         if let claim = self.accusation(of: target) { writer.write(claim) }
@@ -224,6 +236,8 @@ extension Membership {
     }
 
     mutating func answer(streamPing sequence: UInt32, _ origin: Origin, into effects: inout Effects) {
+        // A datagram has missed this node, so news may have missed it too.
+        self.streamPartner = origin.id
         let start = effects.bytes.count
         var writer = self.openFrame(&effects)
         if origin.accusesUs { writer.write(alive: 0, of: self.table) }
@@ -244,6 +258,9 @@ extension Membership {
     ) {
         guard let index = origin.index else { return }
         self.showsLife(index, epoch: self.table[index].boot.epoch, at: now)
+        self.setOutOfReach(false, index)
+        self.streams.noteAnswer(of: origin.id)
+        self.reportAsWitness(sequence, answeredBy: index, into: &effects)
         guard let place = self.probes.firstIndex(where: { $0.sequence == sequence && $0.target == index }) else {
             return self.streamAnsweredLate(index, at: now, into: &effects)
         }

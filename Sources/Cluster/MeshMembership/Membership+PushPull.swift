@@ -43,6 +43,9 @@ extension Membership {
         switch try reader.messageKind() {
         case .streamPing: self.answer(streamPing: try reader.read(), origin, into: &effects)
         case .streamPong: self.streamAnswered(try reader.read(), by: origin, at: now, into: &effects)
+        case .witnessRequest:
+            try self.answerWitnessRequest(&reader, from: origin, by: .stream, at: now, into: &effects)
+        case .witnessReport: self.witnessReported(try reader.read(), by: origin, at: now)
         case .datagramCount: self.counted(try reader.read(), by: origin)
         case .exchange: try self.exchangeAsked(&reader, &origin, at: now, into: &effects)
         case .delta: try self.receiveDelta(&reader, &origin, at: now, into: &effects)
@@ -74,6 +77,7 @@ extension Membership {
 
     mutating func exchangeWithSomebody(at now: Instant, into effects: inout Effects) {
         self.scheduleExchange(at: now)
+        self.exchangeWithStreamPartner(at: now, into: &effects)
         self.draw(1, besides: 0, orRecentlyDead: false, at: now)
         guard let partner = self.gossipTargets.first.map(Int.init) else { return }
         if self.table[partner].flags.contains(.streamOnly) {
@@ -81,6 +85,15 @@ extension Membership {
         } else {
             self.summarize(to: partner, at: now, into: &effects)
         }
+    }
+
+    /// A summary helps only if its receiver knows more and can dial this node. Among nodes that join together only the
+    /// seed knows everyone, and nobody can dial a node behind NAT. So both also ask over a stream that is open.
+    private mutating func exchangeWithStreamPartner(at now: Instant, into effects: inout Effects) {
+        guard self.configuration.reliesOnStreams, let partner = self.streamPartner else { return }
+        // A newcomer asks its seed in its first three rounds.
+        if self.exchangePause > self.configuration.gossipInterval * 8 { self.streamPartner = nil }
+        if self.streams.boot(of: partner) != nil { self.exchange(with: partner, at: now, into: &effects) }
     }
 
     /// Soon after this node met the mesh, then ever more seldom: gossip among nodes that join together misses some of

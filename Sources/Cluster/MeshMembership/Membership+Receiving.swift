@@ -31,6 +31,7 @@ extension Membership {
                 return
             }
             guard var origin = self.admit(header, from: endpoint, into: &effects) else { return }
+            self.lastDatagramAt = now
             while !reader.isAtEnd { try self.receiveMessage(&reader, &origin, at: now, into: &effects) }
         } catch {
             effects.refuse(error)
@@ -93,6 +94,11 @@ extension Membership {
             let request = try reader.pingRequest()
             try self.note(first: &origin.hasAskedPing, at: place)
             self.relay(request, for: origin, at: now, into: &effects)
+        case .witnessRequest:
+            try self.note(first: &origin.hasAskedPing, at: place)
+            try self.answerWitnessRequest(&reader, from: origin, by: .datagram, at: now, into: &effects)
+        case .witnessReport:
+            self.witnessReported(try reader.read(), by: origin, at: now)
         case .epochAnswer:
             self.learnedEpoch(answering: try reader.read(), from: origin, at: now, into: &effects)
         case .summary:

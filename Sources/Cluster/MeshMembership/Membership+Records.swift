@@ -187,6 +187,7 @@ extension Membership {
         if wasLive != self.table[index].isLive {
             self.toggleFields(of: index)
             if wasLive { self.becameAbsent(index, at: now) } else { self.becameLive(index, at: now) }
+            self.tellDependents(about: index, into: &effects)
         }
         if let cause {
             self.record(
@@ -197,6 +198,7 @@ extension Membership {
     }
 
     private mutating func becameLive(_ index: Int, at now: Instant) {
+        self.setOutOfReach(false, index)
         self.neighbours.arrived(self.table[index].id)
         guard !self.table[index].flags.contains(.inOrder) else { return }
         self.table[index].flags.insert(.inOrder)

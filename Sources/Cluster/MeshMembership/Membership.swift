@@ -81,6 +81,15 @@ public struct Membership: Sendable {
         public var datagramBytesMax = 1184
         /// Off for comparisons only: plain SWIM with fixed suspicion.
         public var lifeguard = true
+        /// Off for comparisons only: no witnesses, no extra exchanges or verdicts over streams, and any member may help.
+        public var reliesOnStreams = true
+        /// The longest pause between two attempts to join. A join ends this long after its seed has started.
+        public var joinPauseMax = Duration.seconds(1)
+
+        /// The pause after an attempt to join, counted from 0, that no seed answered.
+        public func joinPause(after attempt: Int) -> Duration {
+            min(.milliseconds(500 << min(attempt, 10)), self.joinPauseMax)
+        }
 
         public static let lan = Configuration(
             probeInterval: .seconds(1), probeTimeout: .milliseconds(500), suspicionMultiplier: 4,
@@ -114,6 +123,8 @@ public struct Membership: Sendable {
     var order = ProbeOrder()
     var probes: [Probe] = []
     var relays: [UInt32: Relay] = [:]
+    var witnessPings: [UInt32: WitnessPing] = [:]
+    var lastDatagramAt: Instant?
     var suspicions: [Int: Suspicion] = [:]
     var evidence: [Int: Evidence] = [:]
     /// How the probes of this boot ended.
@@ -131,6 +142,8 @@ public struct Membership: Sendable {
     var gossipTargets: [UInt32] = []
     var exchangeAt = Instant.distantFuture
     var exchangePause = Duration.zero
+    /// The seed, or the last member that pinged this node over a stream.
+    var streamPartner: NodeID?
     /// Set while what is learned need not be told on as often as other news.
     var isQuiet = false
 
@@ -154,6 +167,7 @@ public struct Membership: Sendable {
     enum Deadline: Hashable, Sendable {
         case suspicion(Int)
         case relay(UInt32)
+        case witnessPing(UInt32)
     }
 
     enum Phase: Hashable, Sendable {
@@ -202,7 +216,9 @@ public struct Membership: Sendable {
         case .streamClosed(let id, let boot, let refused):
             self.streamClosed(id, boot: boot, refused: refused, at: now, into: &effects)
         case .streamReleased(let id, let boot): self.streamEnded(id, boot: boot)
-        case .exchange(let id): self.exchange(with: id, at: now, into: &effects)
+        case .exchange(let id):
+            self.streamPartner = id
+            self.exchange(with: id, at: now, into: &effects)
         case .remember(let members): self.remember(members, at: now)
         case .advertise(let labels): self.advertise(labels, at: now)
         case .retag(let tags): self.retag(tags, at: now, into: &effects)
@@ -228,6 +244,7 @@ public struct Membership: Sendable {
             switch subject {
             case .suspicion(let index): self.suspicionExpired(index, at: now, into: &effects)
             case .relay(let sequence): self.relayExpired(sequence, at: now, into: &effects)
+            case .witnessPing(let sequence): self.witnessPings[sequence] = nil
             }
         }
     }

@@ -19,7 +19,11 @@ struct Neighbours: Sendable {
     init(of local: NodeID) { self.local = local }
 
     private func candidate(_ id: NodeID) -> Candidate {
-        Candidate(id: id, score: sipHash24(words: id.high, id.low, key: (self.local.high, self.local.low)))
+        Candidate(id: id, score: Self.score(of: id, for: self.local))
+    }
+
+    static func score(of id: NodeID, for chooser: NodeID) -> UInt64 {
+        sipHash24(words: id.high, id.low, key: (chooser.high, chooser.low))
     }
 
     private func precedes(_ left: Candidate, _ right: Candidate) -> Bool {
@@ -39,13 +43,15 @@ struct Neighbours: Sendable {
         if self.best.contains(where: { $0.id == id }) { self.isStale = true }
     }
 
+    mutating func reconsider() { self.isStale = true }
+
     /// The neighbours, if they are others than before.
     mutating func update(from table: MemberTable) -> [NodeID]? {
         if self.isStale {
             self.isStale = false
             self.best.removeAll(keepingCapacity: true)
             for index in 0..<table.end where table.isUsed(index) && table[index].isLive {
-                self.arrived(table[index].id)
+                if !table[index].flags.contains(.outOfReach) { self.arrived(table[index].id) }
             }
         }
         guard !self.best.elementsEqual(self.told, by: { $0.id == $1 }) else { return nil }

@@ -9,6 +9,8 @@ struct OpenStreams: Sendable {
     private struct Entry: Sendable {
         var boot: Boot
         var exchanges = RateLimit(pause: .seconds(1), burst: 8)
+        /// The peer has answered a ping here, after a datagram had failed to reach it.
+        var replacesDatagrams = false
     }
 
     private var entries: [NodeID: Entry] = [:]
@@ -19,6 +21,11 @@ struct OpenStreams: Sendable {
         guard self.entries[id]?.boot != boot else { return }
         self.entries[id] = Entry(boot: boot)
     }
+
+    mutating func noteAnswer(of id: NodeID) { self.entries[id]?.replacesDatagrams = true }
+
+    /// The peers that gossip in datagrams may miss, ordered by id.
+    var dependents: [NodeID] { self.entries.filter(\.value.replacesDatagrams).keys.sorted() }
 
     mutating func closed(_ id: NodeID, boot: Boot) {
         if self.entries[id]?.boot == boot { self.entries[id] = nil }

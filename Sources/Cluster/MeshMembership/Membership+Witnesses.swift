@@ -1,0 +1,129 @@
+internal import MeshCore
+
+/// A stream ping that this node has sent as a witness, and whom to tell of its answer.
+struct WitnessPing: Sendable {
+    var asker: Origin
+    var askerSequence: UInt32
+    var route: Membership.WitnessRoute
+    var target: Int
+}
+
+// A member behind NAT can be reached only over the streams that it opened. The members at the other end of those streams
+// are its witnesses: on request, each pings it there and reports the answer. A witness never reports from memory, so a
+// member that is gone is suspected as early as any other.
+extension Membership {
+    enum WitnessRoute: Sendable { case datagram, stream }
+
+    /// One probe asks at most so many members.
+    static let witnessesMax = 64
+
+    // MARK: Asking
+
+    /// Asks the member that reported the target's last answer, so that most probes need not ask everyone.
+    mutating func askLastWitness(of probe: Probe, into effects: inout Effects) {
+        guard let id = self.details[probe.target]?.path.witness, !self.hasStream(to: probe.target),
+            let witness = self.table.find(id), self.mayAsk(witness)
+        else { return }
+        self.ask(witness, about: probe, into: &effects)
+    }
+
+    /// Asks every member that may hold a stream to the target. In a large mesh these are its likeliest neighbours.
+    mutating func askWitnesses(_ place: Int, into effects: inout Effects) {
+        self.probes[place].witnessesAt = .distantFuture
+        let probe = self.probes[place]
+        guard self.configuration.reliesOnStreams, !probe.answeredByStream, !probe.answeredToWitness else { return }
+        var witnesses = self.order.members.map { Int($0) }.filter { $0 != probe.target && self.mayAsk($0) }
+        if witnesses.count > Self.witnessesMax {
+            let target = self.table[probe.target].id
+            let scored = witnesses.map { (index: $0, score: Neighbours.score(of: self.table[$0].id, for: target)) }
+            witnesses = scored.sorted { $0.score > $1.score }.prefix(Self.witnessesMax).map(\.index)
+        }
+        for witness in witnesses { self.ask(witness, about: probe, into: &effects) }
+    }
+
+    /// An older member would refuse the request as malformed.
+    private func mayAsk(_ witness: Int) -> Bool {
+        self.table[witness].isLive && self.table[witness].protocolMax >= ProtocolVersion.reliableActors
+            && !self.table[witness].flags.contains(.outOfReach)
+    }
+
+    private mutating func ask(_ witness: Int, about probe: Probe, into effects: inout Effects) {
+        // A node that has received no datagram since before its previous probe may have no UDP at all.
+        let hearsDatagrams = self.lastDatagramAt.map { probe.sentAt - $0 <= self.configuration.probeInterval } ?? false
+        let isStreamOnly = self.table[witness].flags.contains(.streamOnly)
+        let route: WitnessRoute = hearsDatagrams && !isStreamOnly && !self.hasStream(to: witness) ? .datagram : .stream
+        let record = self.table[witness]
+        let receiver = Origin(id: record.id, index: witness, epoch: record.epochHeard, endpoint: record.endpoint)
+        let target = self.table[probe.target].id
+        self.send(to: receiver, by: route, into: &effects) { writer in
+            writer.write(.witnessRequest, sequence: probe.sequence)
+            writer.write(target)
+        }
+    }
+
+    mutating func witnessReported(_ sequence: UInt32, by origin: Origin, at now: Instant) {
+        guard let place = self.probes.firstIndex(where: { $0.sequence == sequence }),
+            !self.probes[place].answeredToWitness
+        else { return }
+        self.probes[place].answeredToWitness = true
+        let probe = self.probes[place]
+        self.details[probe.target, default: MemberDetails()].path.witness = origin.id
+        self.showsLife(probe.target, epoch: probe.epoch, at: now)
+    }
+
+    // MARK: Answering
+
+    /// Without an open stream to the target this node has nothing to report, and stays silent.
+    mutating func answerWitnessRequest(
+        _ reader: inout WireReader, from origin: Origin, by route: WitnessRoute, at now: Instant,
+        into effects: inout Effects
+    ) throws(WireError) {
+        let askerSequence: UInt32 = try reader.read()
+        let id = try reader.nodeID()
+        guard self.phase == .active, let target = self.table.find(id), self.table[target].isLive,
+            self.hasStream(to: target), self.witnessPings.count < Self.relaysMax
+        else { return }
+        let sequence = self.nextSequence()
+        self.witnessPings[sequence] = WitnessPing(
+            asker: origin, askerSequence: askerSequence, route: route, target: target)
+        self.deadlines.add(.witnessPing(sequence), due: now + self.configuration.probeInterval * 2)
+        self.streamPing(target, sequence: sequence, into: &effects)
+    }
+
+    /// Reports a pong to the member that asked for the ping, if one did.
+    mutating func reportAsWitness(_ sequence: UInt32, answeredBy index: Int, into effects: inout Effects) {
+        guard let ping = self.witnessPings[sequence], ping.target == index else { return }
+        self.witnessPings[sequence] = nil
+        self.send(to: ping.asker, by: ping.route, into: &effects) {
+            $0.write(.witnessReport, sequence: ping.askerSequence)
+        }
+    }
+
+    private mutating func send(
+        to receiver: Origin, by route: WitnessRoute, into effects: inout Effects, _ write: (inout WireWriter) -> Void
+    ) {
+        let start = effects.bytes.count
+        switch route {
+        case .datagram:
+            var writer = self.open(&effects, to: receiver.index, epoch: receiver.epoch)
+            write(&writer)
+            self.close(&writer, from: start, to: receiver.endpoint, into: &effects)
+        case .stream:
+            var writer = self.openFrame(&effects)
+            write(&writer)
+            self.closeFrame(&writer, from: start, to: receiver.id, at: receiver.endpoint, into: &effects)
+        }
+    }
+
+    // MARK: Members out of reach
+
+    func hasStream(to index: Int) -> Bool { self.streams.boot(of: self.table[index].id) != nil }
+
+    /// A member out of reach is still probed. It is not chosen as a neighbour, helper or gossip target, because
+    /// workstations that chose each other would hold no stream and lose their news.
+    mutating func setOutOfReach(_ isOutOfReach: Bool, _ index: Int) {
+        guard self.table[index].flags.contains(.outOfReach) != isOutOfReach else { return }
+        self.table[index].flags.formSymmetricDifference(.outOfReach)
+        self.neighbours.reconsider()
+    }
+}
