@@ -8,30 +8,30 @@ extension MeshNetwork {
     /// Gets the protocols that a seed speaks, and throws to end the join before the seed learns of this node.
     public typealias SeedCheck = @Sendable (ClosedRange<UInt8>) throws -> Void
 
-    private static let retryMin = 0.5
-    private static let retryMax = 30.0
+    /// Of the failed attempts to join, the first few are logged, and then one in so many.
+    private static let attemptsPerWarning = 30
     /// From an open stream to being known to each other.
     private static let welcomeTimeout = Duration.seconds(5)
 
-    /// Tries the seeds, every address of each, until one has told who is in the mesh or a member came by itself; waits
-    /// longer after each round, for as long as it takes. Throws when a seed answers that it wants nothing of this node,
+    /// Tries the seeds, every address of each, until one has told who is in the mesh or a member came by itself; tries
+    /// again every second, for as long as it takes. Throws when a seed answers that it wants nothing of this node,
     /// which no retry fixes, and when the task is cancelled.
     public func join(seeds: [HostAndPort], check: SeedCheck? = nil) async throws {
-        var wait = Self.retryMin
-        while true {
+        for attempt in 0... {
             try Task.checkCancellation()
             let (refusal, failures) = try await self.tryOnce(seeds, check: check)
             guard let failures else { return }
             if let refusal { throw refusal }
             // Jitter, so that nodes started together do not knock together.
-            let pause = wait * Double.random(in: 0.75...1.25)
-            self.logger.warning(
+            let pause = self.configuration.membership.joinPause(after: attempt) * Double.random(in: 0.75...1.25)
+            self.logger.log(
+                level: attempt < 3 || attempt.isMultiple(of: Self.attemptsPerWarning) ? .warning : .debug,
                 "no seed answered, trying again",
                 metadata: [
-                    "seeds": "\(failures.joined(separator: "; "))", "next_try_s": "\((pause * 10).rounded() / 10)",
+                    "seeds": "\(failures.joined(separator: "; "))",
+                    "next_try_s": "\((pause / .milliseconds(100)).rounded() / 10)",
                 ])
-            if try await self.isJoined(within: .seconds(pause)) { return }
-            wait = min(wait * 2, Self.retryMax)
+            if try await self.isJoined(within: pause) { return }
         }
     }
 
@@ -183,9 +183,16 @@ extension MeshNetwork {
         if !isRunning { promise.fail(DialFailure.ended) }
         let seed = try await promise.futureResult.get()
         self.step(.exchange(seed))
-        let deadline = Instant.now() + Self.welcomeTimeout
+        var askedAt = Instant.now()
+        let deadline = askedAt + Self.welcomeTimeout
         while self.directory.reachable(seed) == nil {
-            guard Instant.now() < deadline else { throw DialFailure.unreachable("it sent no membership information") }
+            let now = Instant.now()
+            guard now < deadline else { throw DialFailure.unreachable("it sent no membership information") }
+            // If the seed has dialled this node at the same time, the question may have been lost with the closed stream.
+            if now - askedAt >= .seconds(1) {
+                self.step(.exchange(seed))
+                askedAt = now
+            }
             try await Task.sleep(for: .milliseconds(10))
         }
         return seed
