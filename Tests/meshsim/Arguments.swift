@@ -104,6 +104,9 @@ struct ScenarioOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Processes killed for good, at random moments.", valueName: "count"))
     var crash = 0
 
+    @Option(help: "Members behind NAT or a firewall, which nobody can dial.")
+    var workstations = 0
+
     @Option(help: ArgumentHelp("Dynamic fields that each member advertises.", valueName: "count"))
     var capabilities = 2
 
@@ -128,6 +131,11 @@ struct ScenarioOptions: ParsableArguments {
         guard (0...Scenario.capabilitiesMax).contains(self.capabilities) else {
             throw ValidationError(
                 "--capabilities \(self.capabilities): 0 to \(Scenario.capabilitiesMax) can be advertised")
+        }
+        let workstationsMax = max(0, self.nodes - Scenario.seedHosts)
+        guard (0...workstationsMax).contains(self.workstations) else {
+            throw ValidationError(
+                "--workstations \(self.workstations): the seeds must be reachable, so give 0 to \(workstationsMax)")
         }
         let scenario = self.scenario(seed: self.seed)
         let shortest = Scenario.durationMin(self.profile, start: scenario.start)
@@ -156,6 +164,7 @@ struct ScenarioOptions: ParsableArguments {
         scenario.pausedMembers = self.pause
         scenario.partition = self.partition?.duration
         scenario.crashes = self.crash
+        scenario.workstations = self.workstations
         scenario.capabilities = self.capabilities
         return scenario
     }

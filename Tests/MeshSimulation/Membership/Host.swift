@@ -48,6 +48,7 @@ final class Process {
         case ended(ConnectionID, reset: Bool)
         case dialNeighbours
         case join
+        case stayAcquainted
     }
 
     /// A stream as the process sees it.
@@ -59,6 +60,8 @@ final class Process {
         var peer: NodeID?
         var boot: Boot?
         var isOpen = false
+        /// Set on the side that dialled.
+        var openedAt = VirtualTime.zero
     }
 
     /// Linux's default receive buffer of a UDP socket.

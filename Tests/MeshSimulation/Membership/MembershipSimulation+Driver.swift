@@ -41,6 +41,7 @@ extension MembershipSimulation {
             self.hosts[host].process?.willDialAgain = false
             self.dialNeighbours(of: host)
         case .join: self.join(host)
+        case .stayAcquainted: self.stayAcquainted(host)
         }
     }
 
@@ -54,9 +55,9 @@ extension MembershipSimulation {
         let bytes = self.pool.take(buffer)
         self.trace.record(self.now.nanoseconds, UInt64(from), UInt64(host), 1)
         self.trace.record(bytes)
+        let source = self.routers.source(of: from)
         self.withMembership(of: host) { membership, instant, effects in
-            membership.receive(
-                datagram: bytes.raw, from: Host.endpoint(of: from), at: instant, into: &effects)
+            membership.receive(datagram: bytes.raw, from: source, at: instant, into: &effects)
         }
         self.pool.release(buffer, bytes)
     }
@@ -122,6 +123,7 @@ extension MembershipSimulation {
                 self.sendDatagram(said(effects.bytes[range]), from: host, to: endpoint)
             case .stream(let peer, let endpoint, let range):
                 self.sendFrame(said(effects.bytes[range]), from: host, to: peer, at: endpoint)
+                if mutation == .staleWitness { self.answerForAbsent(effects.bytes[range], to: peer, on: host) }
             case .neighbours(let peers):
                 self.hosts[host].process?.neighbours = peers
                 self.dialNeighbours(of: host)
@@ -143,6 +145,7 @@ extension MembershipSimulation {
             self.now.nanoseconds, UInt64(host), 4, change.id.low, UInt64(change.to.rawValue),
             UInt64(change.incarnation))
         self.checks.changed(change, on: host, truth: self.truth, at: self.now)
+        self.checks.report(self.violation(by: change, on: host))
         if self.narrative.isOn {
             let about = self.truth.lives[change.id].map { String($0.host) } ?? change.id.short
             let accuser = change.accuser.map { id in self.truth.lives[id].map { String($0.host) } ?? id.short }
@@ -170,7 +173,7 @@ extension MembershipSimulation {
         self.counters.datagrams += 1
         self.counters.datagramBytes += bytes.count
         self.checks.sent(datagramOf: bytes.count, by: host, at: self.now)
-        guard let target = Host.index(of: endpoint, count: self.hosts.count) else { return }
+        guard let target = self.routers.route(from: host, to: endpoint, at: self.now) else { return }
         let arrivals = self.network.arrivals(ofDatagramFrom: host, to: target)
         for delay in [arrivals.first, arrivals.second] {
             guard let delay else { continue }

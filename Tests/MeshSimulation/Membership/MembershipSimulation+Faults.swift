@@ -82,7 +82,8 @@ extension MembershipSimulation {
         self.trace.record(self.now.nanoseconds, UInt64(host), 10, disk.bootEpoch)
         if !disk.remembered.isEmpty { self.step(.remember(disk.remembered), on: host) }
         self.advertise(host)
-        if joins { self.join(host) }
+        if joins || self.routers.hides(host) { self.join(host) }
+        if self.routers.hides(host) { self.stayAcquainted(host) }
     }
 
     private mutating func startWiped(_ host: Int) {

@@ -4,7 +4,6 @@ internal import MeshMembership
 /// The driver's side of streams: whom to dial, what to tell `Membership`.
 extension MembershipSimulation {
     private static let dialAgain = Duration.seconds(5)
-    private static let joinAgainMax = Duration.seconds(10)
 
     // MARK: Dialling
 
@@ -51,17 +50,18 @@ extension MembershipSimulation {
     /// Asks one seed after the other, until one has answered.
     mutating func join(_ host: Int) {
         guard let process = self.hosts[host].process, !process.hasJoined else { return }
-        let seeds = (0..<min(Scenario.seedHosts, self.hosts.count)).filter { $0 != host }
+        let seedHosts = self.scenario.seedDelay == nil ? Scenario.seedHosts : 1
+        let seeds = (0..<min(seedHosts, self.hosts.count)).filter { $0 != host }
         guard !seeds.isEmpty else { return }
         let attempt = process.joinAttempts
         self.hosts[host].process?.joinAttempts += 1
         if !process.links.contains(where: { $0.peer == nil }) {
             _ = self.dial(seeds[(host + attempt) % seeds.count], from: host, peer: nil, purpose: .join)
         }
-        self.remind(host, .join, after: min(.milliseconds(500 << min(attempt, 10)), Self.joinAgainMax))
+        self.remind(host, .join, after: self.scenario.configuration.joinPause(after: attempt))
     }
 
-    private mutating func remind(_ host: Int, _ input: Process.Input, after delay: Duration) {
+    mutating func remind(_ host: Int, _ input: Process.Input, after delay: Duration) {
         guard let life = self.hosts[host].process?.life else { return }
         self.queue.schedule(.remind(host, life: life, input), at: self.now + delay)
     }
@@ -84,6 +84,7 @@ extension MembershipSimulation {
         self.hosts[host].process?.links[index].peer = peerID
         self.hosts[host].process?.links[index].boot = boot
         self.hosts[host].process?.links[index].isOpen = true
+        self.hosts[host].process?.links[index].openedAt = self.now
         self.opened(id)
         self.streamOpened(peerID, boot: boot, at: connection.acceptor.host, on: host)
         if connection.purpose == .join {

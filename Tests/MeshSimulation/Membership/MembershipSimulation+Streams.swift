@@ -59,7 +59,7 @@ extension MembershipSimulation {
     private mutating func attempt(_ id: ConnectionID) {
         guard let connection = self.streams[id] else { return }
         let (host, target) = (connection.opener.host, connection.acceptor.host)
-        guard self.passes(from: host, to: target) else {
+        guard self.passes(from: host, to: target), !self.routers.hides(target) else {
             if self.streams.retried(id) < 3 { self.schedule(.attempt(id), after: .seconds(1)) }
             return
         }

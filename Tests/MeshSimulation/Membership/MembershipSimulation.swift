@@ -33,6 +33,7 @@ public struct MembershipSimulation {
     var hosts: [Host]
     var queue = EventQueue<Event>()
     var network: SimulatedNetwork
+    var routers: HomeRouters
     var streams = SimulatedStreams()
     var pool = BufferPool()
     var effects = Membership.Effects()
@@ -45,6 +46,7 @@ public struct MembershipSimulation {
         let plan = FaultPlan(scenario: scenario, random: random.split())
         self.scenario = scenario
         self.plan = plan
+        self.routers = HomeRouters(scenario)
         self.network = SimulatedNetwork(link: scenario.profile.link, random: random.split())
         self.hosts = (0..<scenario.members).map { index in
             Host(
@@ -109,7 +111,9 @@ public struct MembershipSimulation {
         switch self.scenario.start {
         case .joining:
             for host in present {
-                let delay = host == 0 ? .zero : self.random.duration(in: .milliseconds(50)...(.seconds(5)))
+                let spread: Duration = self.scenario.seedDelay == nil ? .seconds(5) : .milliseconds(60)
+                let delay =
+                    host == 0 ? self.scenario.seedDelay ?? .zero : self.random.duration(in: .milliseconds(50)...spread)
                 self.queue.schedule(.start(host), at: .zero + delay)
             }
         case .converged:

@@ -15,10 +15,15 @@ public enum Mutation: Hashable, Sendable {
     case corruption
     /// Whatever a host says of itself, it says with incarnation 0: it cannot refute.
     case lostRefutations
+    /// No witness is asked, and nobody catches up over an open stream.
+    case unusedStreams
+    /// A workstation that is gone is still reported to answer over its streams.
+    case staleWitness
 
     func spoil(_ configuration: inout Membership.Configuration) {
         switch self {
         case .endlessSuspicion: configuration.suspicionMultiplier = 10_000
+        case .unusedStreams: configuration.reliesOnStreams = false
         default: break
         }
     }

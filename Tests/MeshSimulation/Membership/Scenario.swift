@@ -54,10 +54,15 @@ public struct Scenario: Sendable {
     public var crashes = 0
     /// Dynamic fields that each member advertises.
     public var capabilities = 2
+    /// The last so many hosts are behind routers that let no connection in.
+    public var workstations = 0
+    /// Makes the start a mass join: the first host is the only seed and starts this late, and all others start at once.
+    public var seedDelay: Duration?
     public var mutation: Mutation?
 
     /// Replays a seed that was found with another size than the profile has.
     public var datagramBytesMax: Int?
+    public var joinPauseMax: Duration?
 
     public init() {}
 
@@ -65,6 +70,7 @@ public struct Scenario: Sendable {
         var configuration = self.profile.configuration
         configuration.lifeguard = self.lifeguard
         configuration.datagramBytesMax = self.datagramBytesMax ?? configuration.datagramBytesMax
+        configuration.joinPauseMax = self.joinPauseMax ?? configuration.joinPauseMax
         self.mutation?.spoil(&configuration)
         return configuration
     }

@@ -68,7 +68,8 @@ struct MembershipSimulationTests {
     func lateNews() {
         let report = self.run(1_798_575_614_048) {
             ($0.faults, $0.duration) = (.swarm, .seconds(300))
-            $0.datagramBytesMax = 1336
+            // The settings with which this seed brings such a datagram.
+            ($0.datagramBytesMax, $0.joinPauseMax, $0.mutation) = (1336, .seconds(10), .unusedStreams)
         }
         #expect(report.violation == nil)
         #expect(report.virtualTime > .seconds(300), "the news must arrive so late that the run goes on")
