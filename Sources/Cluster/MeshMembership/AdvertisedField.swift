@@ -9,6 +9,8 @@ public enum AdvertisedField {
     public static let full = "mesh.full"
     /// The short ids of live members to which it has no working stream, separated by commas.
     public static let unreachable = "mesh.unreachable"
+    /// Why members cannot dial it at its address: `from IP`, `taken` or `closed`.
+    public static let addressFault = "mesh.address_fault"
     /// The seconds by which its clock is ahead of the mesh's time.
     public static let clockError = "mesh.clock_error"
     public static let prefix = "mesh."

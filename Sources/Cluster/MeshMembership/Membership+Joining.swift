@@ -129,6 +129,15 @@ extension Membership {
         self.renew(above: self.table[0].incarnation, cause: .updated, at: now, into: &effects)
     }
 
+    mutating func move(to endpoint: Endpoint, at now: Instant, into effects: inout Effects) {
+        guard self.phase == .active, endpoint != self.local.endpoint else { return }
+        self.local.endpoint = endpoint
+        self.digest.toggle(self.table[0])
+        self.table[0].endpoint = endpoint
+        self.digest.toggle(self.table[0])
+        self.renew(above: self.table[0].incarnation, cause: .updated, at: now, into: &effects)
+    }
+
     /// `left` is an incarnation above all that was said of this boot: nothing can bring it back but a new boot.
     mutating func leave(at now: Instant, into effects: inout Effects) {
         guard self.phase == .active else { return }

@@ -22,6 +22,8 @@ public struct Membership: Sendable {
         case advertise([Label])
         /// Replaces the static tags; raises the incarnation.
         case retag([Label])
+        /// Replaces the advertised address; raises the incarnation.
+        case move(Endpoint)
         case raise(name: String, payload: [UInt8])
         /// Tell everyone that this node goes; `.departed` follows when enough were told.
         case leave
@@ -222,6 +224,7 @@ public struct Membership: Sendable {
         case .remember(let members): self.remember(members, at: now)
         case .advertise(let labels): self.advertise(labels, at: now)
         case .retag(let tags): self.retag(tags, at: now, into: &effects)
+        case .move(let endpoint): self.move(to: endpoint, at: now, into: &effects)
         case .raise(let name, let payload): self.raise(name: name, payload: payload, at: now, into: &effects)
         case .leave: self.leave(at: now, into: &effects)
         }

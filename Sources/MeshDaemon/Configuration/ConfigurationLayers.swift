@@ -120,6 +120,12 @@ private func fillDefaults(_ configuration: inout NodeConfiguration, home: String
         configuration.bind.host = "::"
         if configuration.http?.host == "0.0.0.0" { configuration.http?.host = "::" }
     }
+    // Nor can it take the address of its route to an IPv6 seed.
+    if configuration.bind.host == "0.0.0.0", configuration.advertise == nil,
+        configuration.join.contains(where: { $0.host.contains(":") && !$0.host.hasPrefix("::ffff:") })
+    {
+        configuration.bind.host = "::"
+    }
     if configuration.name.isEmpty {
         let host = ProcessInfo.processInfo.hostName.split(separator: ".").first.map(String.init) ?? ""
         configuration.name = host.isEmpty ? "node" : String(host.prefix(64))

@@ -40,7 +40,8 @@ public struct Setting: Sendable {
             "UDP and TCP address for mesh traffic; port 0 picks a free port. Default 0.0.0.0:7946.", \.bind
         ) { try HostPort(parsing: $0) },
         .optional(
-            "advertise", "HOST[:PORT]", "Address that peers use to reach this node; default the bound address.",
+            "advertise", "HOST[:PORT]",
+            "Address that peers use to reach this node; default the bound address, or that of the route to them.",
             \.advertise
         ) { try HostPort(parsing: $0, defaultPort: 0) },
         .one(

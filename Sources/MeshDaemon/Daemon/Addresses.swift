@@ -1,6 +1,5 @@
 internal import FoundationEssentials
 internal import MeshCore
-internal import MeshTransport
 
 /// `addresses.json`: what was bound, for programs that let the system choose ports.
 package struct Addresses: Codable, Sendable {
@@ -12,9 +11,9 @@ package struct Addresses: Codable, Sendable {
     var socket: String
     package var pid: Int32
 
-    init(_ addresses: MeshNetwork.Addresses, http: String?, socket: String) {
-        self.bind = addresses.bound.description
-        self.advertise = addresses.advertised.description
+    init(bound: Endpoint, advertised: Endpoint, http: String?, socket: String) {
+        self.bind = bound.description
+        self.advertise = advertised.description
         self.http = http
         self.socket = socket
         self.pid = ProcessInfo.processInfo.processIdentifier

@@ -50,7 +50,7 @@ extension Daemon {
             self.state.isGoing ? Label(AdvertisedField.leaving, "1") : nil,
             self.fullField,
             self.sandbox.works ? Label(Agent.sandboxField, "1") : nil,
-            unreachable, ClockReport.field, self.jumps.field,
+            unreachable, self.network.addressFault?.field, ClockReport.field, self.jumps.field,
             Label(KeySummary.field, KeySummary(self.network.keyring).text),
         ].compactMap { $0 }
     }

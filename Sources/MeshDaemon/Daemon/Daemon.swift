@@ -176,6 +176,7 @@ package struct Daemon: Sendable {
         network.tags = configuration.gossipedTags
         network.version = Daemon.version
         network.advertise = configuration.advertise.map(HostAndPort.init)
+        network.lastAddress = MemberMemory.lastAddress(of: mesh.identity.id, in: directory)
         network.keepKeys = { [directory, mesh] in try directory.save($0, of: mesh.id) }
         self.boots = MetBoots(storage: self.storage)
         self.network = MeshNetwork(network, admission: self.boots, logger: Logger(label: "network"))
@@ -223,7 +224,7 @@ package struct Daemon: Sendable {
         self.runtime.attach(self.network)
         let addresses = try await self.network.start(handler: self.runtime)
         try await self.refuseToRunAsCopy(at: addresses.advertised)
-        let gateway = try self.gateway(agents, workers, tools, metrics, addresses, shared + [memoryRoutes])
+        let gateway = try self.gateway(agents, workers, tools, metrics, shared + [memoryRoutes])
         let (bound, whenBound) = AsyncStream.makeStream(of: [HTTPGateway.Address].self)
 
         // After the departure, the parts are stopped from the last to the first.
@@ -253,6 +254,7 @@ package struct Daemon: Sendable {
                 for await listening in bound { return try await self.open(addresses, listening, workers.hub) }
             },
             self.part("member events") { await self.followMembers() },
+            self.part("the address file") { await self.followAddress(addresses) },
             self.part("member list") { await self.tellOfMembers() },
             self.part("bootstrap") { await self.beginPartitions() },
             self.part("capabilities") { await self.keepAdvertising() },
@@ -335,7 +337,7 @@ package struct Daemon: Sendable {
 
     private func gateway(
         _ agents: Engine, _ workers: WorkerRegistry, _ tools: ToolEnvironment, _ metrics: PrometheusRegistry,
-        _ addresses: MeshNetwork.Addresses, _ shared: [any RouteGroup]
+        _ shared: [any RouteGroup]
     )
         throws -> HTTPGateway
     {
@@ -348,7 +350,7 @@ package struct Daemon: Sendable {
         let service = NodeService(
             facts: NodeService.Facts(
                 cluster: self.mesh.cluster, id: self.mesh.identity.id, name: self.configuration.name,
-                boot: self.mesh.boot, address: addresses.advertised, directory: self.directory.path,
+                boot: self.mesh.boot, directory: self.directory.path,
                 started: .now(), tokenPlace: self.tokenPlace),
             network: self.network, runtime: self.runtime, serving: self.serving, meshDefinitions: definitions,
             state: self.state, room: self.room, disk: self.disk, jumps: self.jumps,
@@ -419,16 +421,16 @@ package struct Daemon: Sendable {
     ) async throws {
         let http = listening.dropFirst().first.map { (self.tls == nil ? "http://" : "https://") + "\($0)" }
         self.state.served(http: http)
-        try self.directory.save(addresses: Addresses(addresses, http: http, socket: self.directory.apiSocket).json)
+        try self.saveAddresses(bound: addresses.bound)
         if self.mesh.plan == .create {
-            self.printInvitation(addresses.advertised)
+            self.printInvitation(self.network.address)
             // Nobody else knows of this mesh yet.
             try await self.runtime.begin()
             try self.directory.forgetFounding()
         }
         try await self.enterMesh(workers) {
             say(
-                "ready name=\(self.configuration.name) id=\(self.mesh.identity.id) mesh=\(addresses.advertised) "
+                "ready name=\(self.configuration.name) id=\(self.mesh.identity.id) mesh=\(self.network.address) "
                     + "http=\(http ?? "none") socket=\(self.directory.apiSocket)")
             self.manager?.isReady()
         }

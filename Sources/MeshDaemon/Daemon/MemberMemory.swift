@@ -45,9 +45,9 @@ actor MemberMemory {
     }
 
     /// Where this directory's node was reached in its last boot.
-    nonisolated var ownLastAddress: Endpoint? {
-        guard let bytes = try? self.directory.rememberedMembers() else { return nil }
-        return (try? MembersFile.decode(bytes))?.first { $0.id == self.network.localID }?.endpoint
+    static func lastAddress(of node: NodeID, in directory: DataDirectory) -> Endpoint? {
+        guard let bytes = try? directory.rememberedMembers() else { return nil }
+        return (try? MembersFile.decode(bytes))?.first { $0.id == node }?.endpoint
     }
 
     /// Not more often than a large mesh makes reasonable.

@@ -51,7 +51,8 @@ extension NodeService {
             return member.state == .alive && member.capabilities.contains { $0.key == AdvertisedField.full }
         }
         return !roster.missing.isEmpty || self.runtime.awaitsMembers || self.runtime.isWithoutQuorum
-            || self.runtime.hasStoppedReplicas || self.shutOut != nil || !self.linkWarnings(of: servers).isEmpty
+            || self.runtime.hasStoppedReplicas || self.shutOut != nil
+            || self.linkReport(of: servers).hasBrokenLinkBetweenServers
             || !self.isBootstrapped(survey) || self.lacksServers(among: roster.members)
             || survey.hasUnavailablePartitions || isAnyFull || !DiskWatch.warnings(among: servers).isEmpty
     }

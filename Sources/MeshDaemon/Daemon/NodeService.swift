@@ -16,7 +16,6 @@ struct NodeService: NodeControl {
         var id: NodeID
         var name: String
         var boot: Boot
-        var address: Endpoint
         /// The data directory.
         var directory: String
         var started: Instant
@@ -64,7 +63,7 @@ struct NodeService: NodeControl {
                 health: phase == .joining ? "joining" : isDegraded ? "degraded" : "healthy", members: counts),
             node: NodeView(
                 id: self.facts.id.description, name: self.facts.name, state: phase.rawValue,
-                version: Daemon.version, address: self.facts.address.description, http: self.state.http,
+                version: Daemon.version, address: self.network.address.description, http: self.state.http,
                 boot_epoch: self.facts.boot.epoch, uptime_s: (now - self.facts.started).inSeconds,
                 local_health: Int(await self.network.localHealth()), actors: load.actors, mailbox_depth: load.depth,
                 refused: self.network.refused,
@@ -146,14 +145,10 @@ struct NodeService: NodeControl {
     }
 
     private func warnings(of members: [Member], with troubles: [Warning]) -> [String] {
-        let blocked = members.filter { $0.isStreamOnly && $0.state != .left && $0.state != .dead }.map(\.description)
         let others =
             self.pauseWarnings.map(\.description) + self.state.warnings
             + (self.troubles.ownWarnings + troubles).map(\.description)
-            + blocked.map {
-                "UDP to \($0.name) at \($0.endpoint) is blocked while its stream works; open UDP port "
-                    + "\($0.endpoint.port) there and \(self.facts.address.port) here"
-            } + (self.linkWarnings(of: members) + self.refusalWarnings(of: members)).map(\.description)
+            + (self.linkReport(of: members).warnings + self.refusalWarnings(of: members)).map(\.description)
             + Self.nameWarnings(of: members) + self.machineWarnings(of: members).map(\.description)
         return others + ClockReport.warnings(among: members, local: self.facts.id).map(\.description)
     }
@@ -172,8 +167,14 @@ struct NodeService: NodeControl {
         }
     }
 
-    func linkWarnings(of members: [Member]) -> [Warning] {
-        LinkReport.warnings(among: members, local: self.facts.id, own: self.network.brokenLinks)
+    func linkReport(of members: [Member]) -> LinkReport {
+        let workstations = members.map(\.description).filter { member in
+            self.runtime.role(of: member.id).map { $0 == .withoutReplicas } ?? member.declinesReplicas
+        }
+        return LinkReport(
+            members: members.filter { $0.state == .alive || $0.state == .suspect },
+            workstations: Set(workstations.map(\.id)), local: self.facts.id,
+            own: (self.network.brokenLinks, self.network.addressFault))
     }
 
     /// Names are for people, and two of one name are taken for one.

@@ -36,7 +36,8 @@ package enum Doctor {
             $0.description.id != node.facts.id
                 && ($0.state == .alive || $0.state == .suspect && node.mayHoldReplicas($0))
         }
-        async let peers = self.peers(live, of: node)
+        let links = node.linkReport(of: members)
+        async let peers = self.peers(live, of: node, links)
         async let sandbox = SandboxCheck.findings()
         async let keys = node.keys()
         async let secrets = self.secrets(of: node)
@@ -50,7 +51,7 @@ package enum Doctor {
             node: node.facts.name, running: true,
             findings: machine + (await extractors) + (await sandbox) + absences + self.joining(node)
                 + (await peers)
-                + (await self.neighbours(of: node)) + (await self.warnings(of: node, members, roster, survey))
+                + (await self.neighbours(of: node, links)) + (await self.warnings(of: node, members, roster, survey))
                 + KeyChecks.findings(await keys, node: node.facts.name) + (await secrets))
     }
 
@@ -72,7 +73,7 @@ package enum Doctor {
         ]
     }
 
-    private static func peers(_ members: [Member], of node: NodeService) async -> [Finding] {
+    private static func peers(_ members: [Member], of node: NodeService, _ links: LinkReport) async -> [Finding] {
         let chosen = members.prefix(self.peersMax)
         let reports = await withTaskGroup(of: (Int, PathReport).self) { group in
             var reports: [Int: PathReport] = [:]
@@ -89,10 +90,13 @@ package enum Doctor {
         let peers = chosen.enumerated().map { index, member in
             PeerChecks.Peer(
                 name: member.description.name, endpoint: member.description.endpoint,
-                version: member.description.version, report: reports[index] ?? PathReport())
+                version: member.description.version, report: reports[index] ?? PathReport(),
+                isWorkstation: links.workstations.contains(member.description.id),
+                advertisedFault: links.fault(of: member.description.id))
         }
         let checks = PeerChecks(
-            own: (node.facts.name, node.facts.address, Daemon.version), peers: peers)
+            own: (node.facts.name, node.network.address, Daemon.version), peers: peers,
+            isWorkstation: links.workstations.contains(node.facts.id))
         guard members.count > self.peersMax else { return checks.findings() }
         return checks.findings() + [
             Finding(.fine, "members", node.facts.name, "\(self.peersMax) of \(members.count) members were examined")
@@ -113,7 +117,9 @@ package enum Doctor {
         of node: NodeService, _ members: [Member], _ roster: Roster, _ troubles: TroubleSurvey.Outcome
     ) async -> [Finding] {
         let failing = node.warnings(about: await node.serving.troubles())
+        let links = node.linkReport(of: members)
         let checks: [(name: String, warnings: [Warning])] = [
+            ("ports", links.sharedAddresses), ("members", links.soleRelays),
             ("members", node.refusalWarnings(of: members) + node.machineWarnings(of: members) + troubles.members),
             ("partitions", node.pauseWarnings + node.partitionWarnings(roster, troubles)),
             ("limits", node.troubles.ownWarnings),
@@ -125,8 +131,9 @@ package enum Doctor {
     }
 
     /// Somebody must see when a process ends: each node keeps streams to its neighbours.
-    private static func neighbours(of node: NodeService) async -> [Finding] {
-        let streams = await node.network.neighbours()
+    private static func neighbours(of node: NodeService, _ links: LinkReport) async -> [Finding] {
+        // A neighbour that cannot be dialled is a workstation, or is reported with its cause.
+        let streams = await node.network.neighbours().filter { $0.isOpen || links.fault(of: $0.node) == nil }
         let missing = streams.filter { !$0.isOpen }.map { node.network.name(of: $0.node) ?? $0.node.short }
         guard !missing.isEmpty else {
             return streams.isEmpty

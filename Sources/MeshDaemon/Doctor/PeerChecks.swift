@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuntime
 internal import MeshTransport
 
 /// What the reports of the paths to other members mean: a value, so that every case can be tested without a network.
@@ -9,6 +10,21 @@ struct PeerChecks {
         var endpoint: Endpoint
         var version: String
         var report: PathReport
+        /// It holds no replicas, so nobody needs to dial it.
+        var isWorkstation = false
+        var advertisedFault: AddressFault?
+
+        /// What is wrong with its address, if this node cannot dial it.
+        var wrongAddress: AddressFault? {
+            guard let dial = self.report.outwardDial, dial.outcome != .reached else { return nil }
+            return [AddressFault([dial]), self.advertisedFault].compactMap(\.self).first(where: \.isWrongAddress)
+        }
+
+        /// Whether datagrams and dials to its address can be expected to arrive.
+        var isAddressable: Bool {
+            guard let dial = self.report.outwardDial, dial.outcome != .reached else { return true }
+            return !self.isWorkstation && self.wrongAddress == nil
+        }
     }
 
     /// Clocks matter for what expires and for reading logs side by side.
@@ -17,10 +33,12 @@ struct PeerChecks {
 
     let own: (name: String, endpoint: Endpoint, version: String)
     let peers: [Peer]
+    var isWorkstation = false
 
     func findings() -> [Finding] {
         guard !self.peers.isEmpty else { return [Finding(.fine, "members", self.own.name, "no other member to check")] }
-        return self.answers() + self.datagrams() + self.sizes() + self.dials() + self.clocks() + self.versions()
+        return self.answers() + self.wrongAddresses() + self.datagrams() + self.sizes() + self.dials() + self.clocks()
+            + self.versions()
     }
 
     private var answering: [Peer] { self.peers.filter { $0.report.roundTrip != nil } }
@@ -28,20 +46,38 @@ struct PeerChecks {
     private func place(_ peer: Peer) -> String { "\(peer.name) at \(peer.endpoint)" }
 
     private func answers() -> [Finding] {
-        let silent = self.peers.filter { $0.report.roundTrip == nil }
+        let silent = self.peers.filter { $0.report.roundTrip == nil && $0.isAddressable }
         let findings = silent.map {
             Finding(
                 .problem, "members", self.place($0), "does not answer over a stream",
                 fix: "allow TCP port \($0.endpoint.port) to it, and check whether it is overloaded: meshnode "
                     + "status --why \($0.name)")
         }
-        guard silent.isEmpty else { return findings }
+        guard silent.isEmpty, !self.answering.isEmpty else { return findings }
         let slowest = self.answering.compactMap(\.report.roundTrip).max().map { $0.inSeconds * 1000 }
         return [
             Finding(
                 .fine, "members", self.own.name,
-                "\(self.peers.count) answer over their streams, the slowest within \(Human.milliseconds(slowest))")
+                "\(self.answering.count) answer over their streams, the slowest within \(Human.milliseconds(slowest))")
         ]
+    }
+
+    // MARK: addresses
+
+    /// Whether datagrams and dials from the peer to this node's address can be expected to arrive.
+    private func isAddressable(from peer: Peer) -> Bool {
+        guard let dial = peer.report.dial, dial.outcome != .reached else { return true }
+        return !self.isWorkstation && AddressFault([dial])?.isWrongAddress != true
+    }
+
+    private func wrongAddresses() -> [Finding] {
+        var warnings = self.peers.filter { !$0.isWorkstation }.compactMap { peer in
+            peer.wrongAddress.map { (peer.endpoint, $0.warning(about: peer.name, at: peer.endpoint)) }
+        }
+        if !self.isWorkstation, let fault = AddressFault(self.peers.compactMap(\.report.dial)), fault.isWrongAddress {
+            warnings.insert((self.own.endpoint, fault.warning(about: self.own.name, at: self.own.endpoint)), at: 0)
+        }
+        return warnings.map { Finding(.problem, "ports", "\($0)", $1.text, fix: $1.fix) }
     }
 
     // MARK: UDP
@@ -57,7 +93,9 @@ struct PeerChecks {
             }
             let own = self.own.endpoint.port
             let its = peer.endpoint.port
-            switch (there.contains(.small), here.contains(.small)) {
+            let passesThere = there.contains(.small) || !peer.isAddressable
+            let passesHere = here.contains(.small) || !self.isAddressable(from: peer)
+            switch (passesThere, passesHere) {
             case (true, true): return nil
             case (false, false):
                 return Finding(
@@ -77,15 +115,20 @@ struct PeerChecks {
                     fix: "allow UDP port \(own) on \(self.own.name) from \(peer.endpoint.address)")
             }
         }
-        guard findings.isEmpty, !self.answering.isEmpty else { return findings }
-        return [Finding(.fine, "udp", self.own.name, "passes both ways to \(self.answering.count) members")]
+        guard findings.isEmpty, !self.passing.isEmpty else { return findings }
+        return [Finding(.fine, "udp", self.own.name, "passes both ways to \(self.passing.count) members")]
+    }
+
+    /// Those with which small datagrams pass both ways.
+    private var passing: [Peer] {
+        self.answering.filter {
+            $0.report.arrivedHere.contains(.small) && $0.report.arrivedThere?.contains(.small) == true
+        }
     }
 
     private func sizes() -> [Finding] {
         let bytes = DatagramSizes.full.encryptedBytes
-        let passing = self.answering.filter {
-            $0.report.arrivedHere.contains(.small) && $0.report.arrivedThere?.contains(.small) == true
-        }
+        let passing = self.passing
         let findings = passing.compactMap { peer -> Finding? in
             let isLostThere = peer.report.arrivedThere?.contains(.full) != true
             let isLostHere = !peer.report.arrivedHere.contains(.full)
@@ -110,13 +153,17 @@ struct PeerChecks {
     // MARK: TCP
 
     private func dials() -> [Finding] {
+        if self.isWorkstation, !self.answering.allSatisfy(self.isAddressable(from:)) {
+            let text = "cannot be dialled, which a node with --no-replicas does not need"
+            return [Finding(.fine, "ports", "\(self.own.endpoint)", text)]
+        }
         var reached = 0
         var findings: [Finding] = []
         for peer in self.answering {
-            guard let dial = peer.report.dial else { continue }
+            guard let dial = peer.report.dial, self.isAddressable(from: peer) else { continue }
             switch dial.outcome {
             case .reached: reached += 1
-            case .refused:
+            case .refused, .stranger:
                 findings.append(
                     Finding(
                         .problem, "ports", "\(dial.endpoint)",
@@ -128,8 +175,9 @@ struct PeerChecks {
                         .problem, "ports", "\(dial.endpoint)",
                         "\(peer.name) cannot open a connection to this node there",
                         fix:
-                            "allow TCP port \(dial.endpoint.port) here from \(peer.endpoint.address); "
-                            + "behind NAT, set --advertise to this node's external address"))
+                            "allow TCP port \(dial.endpoint.port) here from \(peer.endpoint.address)"
+                            + (dial.source == nil
+                                ? "; behind NAT, set --advertise to this node's external address" : "")))
             }
         }
         guard findings.isEmpty, reached > 0 else { return findings }

@@ -172,6 +172,19 @@ struct DisseminationTests {
         #expect(mesh.nodes[2]?.localIncarnation == 1)
     }
 
+    @Test("a new address is told as an update, and the members' digests agree again")
+    func move() {
+        var mesh = TestMesh.joined(5)
+        // The test mesh delivers by the lower half of an address, so this one leads to the same node.
+        let address = Endpoint(ipv4: 0x0A07_0002, port: 7946)
+        mesh.step(2, .move(address))
+        mesh.step(2, .move(address))
+        mesh.run(for: .seconds(5))
+        #expect(mesh.nodes.allSatisfy { $0?.endpoint(of: TestMesh.id(2)) == address })
+        #expect(mesh.nodes[4]?.incarnation(of: TestMesh.id(2)) == 1)
+        #expect(Set(mesh.nodes.map { $0?.stateHash }).count == 1)
+    }
+
     @Test("leaving is told to all, is not death, and ends in departure", arguments: [1, 2, 5, 20])
     func leaving(count: Int) {
         var mesh = TestMesh.joined(count)

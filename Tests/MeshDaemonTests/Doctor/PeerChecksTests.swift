@@ -70,6 +70,36 @@ struct PeerChecksTests {
         #expect(other[0].severity == .problem)
     }
 
+    /// A peer that cannot dial this node, and sees its connections come from a router.
+    private var outside: PeerChecks.Peer {
+        var peer = self.peer("beta", here: [], dial: .unreachable)
+        peer.report.dial?.source = Endpoint(ipv4: 0xC633_6401, port: 40000)
+        return peer
+    }
+
+    @Test("a server behind NAT is told of --advertise and of no port")
+    func ownWrongAddress() {
+        let found = self.bad(self.outside)
+        #expect(found.map(\.check) == ["ports"])
+        #expect(found.allSatisfy { $0.what.contains("come from 198.51.100.1") && $0.fix.contains("--advertise") })
+    }
+
+    @Test("a workstation behind NAT has no problem")
+    func workstation() {
+        let own = ("desk", Endpoint(ipv4: 0x0A00_0001, port: 7946), "1")
+        let findings = PeerChecks(own: own, peers: [self.outside], isWorkstation: true).findings()
+        #expect(findings.allSatisfy { $0.severity == .fine })
+    }
+
+    @Test("a member that another node answers for is a problem unless it is a workstation", arguments: [true, false])
+    func wrongAddressOfPeer(hasStream: Bool) {
+        var peer = self.peer("beta", there: [], roundTrip: hasStream ? .milliseconds(1) : nil)
+        peer.report.outwardDial = PathReport.Dial(outcome: .stranger, endpoint: peer.endpoint)
+        #expect(self.bad(peer).map { $0.fix.contains("--advertise") } == [true])
+        peer.isWorkstation = true
+        #expect(self.bad(peer).isEmpty)
+    }
+
     @Test("a door that is shut, and another version")
     func closedPorts() {
         let found = self.bad(self.peer("beta", dial: .unreachable), self.peer("gamma", dial: .refused, version: "2"))

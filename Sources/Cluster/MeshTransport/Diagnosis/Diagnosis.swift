@@ -7,7 +7,8 @@ final class Diagnosis {
     /// What it needs of the node; called on the gossip loop.
     struct Outlet {
         var frame: (NodeID, PeerFrame) -> Void
-        var dial: (Endpoint, @escaping @Sendable (DialOutcome) -> Void) -> Void
+        /// Calls back on the gossip loop.
+        var dial: (NodeID, Endpoint, @escaping @Sendable (PathReport.Dial) -> Void) -> Void
         var endpoint: (NodeID) -> Endpoint?
     }
 
@@ -130,21 +131,31 @@ final class Diagnosis {
                 self.after(Self.lateBy) { reply(.probed(self.seen(in: number))) }
             }
         case .dial:
-            guard self.dials < Self.dialsMax, let endpoint = self.outlet.endpoint(node) else { return }
-            self.dials += 1
-            let bound = NIOLoopBound((self, reply), eventLoop: self.loop)
-            self.outlet.dial(endpoint) { outcome in
-                bound.eventLoop.execute {
-                    let (diagnosis, reply) = bound.value
-                    diagnosis.dials -= 1
-                    reply(.dialled(outcome, endpoint))
-                }
+            guard let endpoint = self.outlet.endpoint(node) else { return }
+            // The releases that ask this way do not know `stranger`.
+            self.dial(node, at: endpoint) { reply(.dialled($0.outcome == .stranger ? .refused : $0.outcome, endpoint)) }
+        case .dialAt(let endpoint):
+            // A member could have the same address dialled by advertising it.
+            guard self.outlet.endpoint(node) != nil, endpoint.isUnicast else { return }
+            self.dial(node, at: endpoint) { dial in
+                if let source = dial.source { reply(.dialledAt(dial.outcome, source: source)) }
             }
-        case .time, .probed, .dialled:
+        case .time, .probed, .dialled, .dialledAt:
             guard let question = self.questions[frame.correlation], question.node == node else { return }
             self.questions[frame.correlation] = nil
             question.answer(
                 Answer(frame: body, roundTrip: .now() - question.askedAt, wallClock: wallClockNanoseconds()))
+        }
+    }
+
+    private func dial(_ node: NodeID, at endpoint: Endpoint, then done: @escaping (PathReport.Dial) -> Void) {
+        guard self.dials < Self.dialsMax else { return }
+        self.dials += 1
+        let bound = NIOLoopBound((self, done), eventLoop: self.loop)
+        self.outlet.dial(node, endpoint) { dial in
+            let (diagnosis, done) = bound.value
+            diagnosis.dials -= 1
+            done(dial)
         }
     }
 

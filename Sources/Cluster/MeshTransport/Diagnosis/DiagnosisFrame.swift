@@ -22,7 +22,11 @@ public struct DatagramSizes: OptionSet, Hashable, Sendable {
 }
 
 /// How it went to connect to a member where it says that it is.
-public enum DialOutcome: UInt8, Sendable { case reached, refused, unreachable }
+public enum DialOutcome: UInt8, Sendable {
+    case reached, refused, unreachable
+    /// The connection was accepted, but not by that member.
+    case stranger
+}
 
 /// Body of a `diagnosis` frame: what one member asks another, since only the other can see it, and the answers.
 enum DiagnosisFrame: Hashable, Sendable {
@@ -37,6 +41,10 @@ enum DiagnosisFrame: Hashable, Sendable {
     case dial
     /// With the address that was tried.
     case dialled(DialOutcome, Endpoint)
+    /// Open a connection to me at this address. Understood from protocol 13 on.
+    case dialAt(Endpoint)
+    /// With the address from which the stream of the asking node comes.
+    case dialledAt(DialOutcome, source: Endpoint)
 
     func encoded() -> [UInt8] {
         var writer = WireWriter()
@@ -56,6 +64,13 @@ enum DiagnosisFrame: Hashable, Sendable {
             writer.write(6 as UInt8)
             writer.write(outcome.rawValue)
             writer.write(endpoint)
+        case .dialAt(let endpoint):
+            writer.write(7 as UInt8)
+            writer.write(endpoint)
+        case .dialledAt(let outcome, let source):
+            writer.write(8 as UInt8)
+            writer.write(outcome.rawValue)
+            writer.write(source)
         }
         return writer.bytes
     }
@@ -71,6 +86,10 @@ enum DiagnosisFrame: Hashable, Sendable {
         case 6:
             guard let outcome = DialOutcome(rawValue: try reader.read()) else { throw WireError(.invalidValue, at: 1) }
             self = .dialled(outcome, try reader.endpoint())
+        case 7: self = .dialAt(try reader.endpoint())
+        case 8:
+            guard let outcome = DialOutcome(rawValue: try reader.read()) else { throw WireError(.invalidValue, at: 1) }
+            self = .dialledAt(outcome, source: try reader.endpoint())
         default: throw WireError(.unknownKind, at: 0)
         }
         try reader.end()

@@ -47,6 +47,9 @@ extension Endpoint {
     /// 169.254/16 and fe80::/10: the latter name somebody only together with an interface, see `LinkScopes`.
     var isLinkLocal: Bool { self.ipv4.map { $0 >> 16 == 0xA9FE } ?? (self.high >> 54 == 0x3FA) }
 
+    /// Whether the address can mean this machine to another.
+    var isUseful: Bool { !self.isLoopback && !self.isLinkLocal && !self.isUnspecified }
+
     /// As a socket of the given family takes it, or nil where it cannot: an IPv4 socket reaches no IPv6 address.
     func socketAddress(for family: NIOBSDSocket.ProtocolFamily? = nil) -> SocketAddress? {
         var packed = ByteBuffer()
@@ -92,7 +95,7 @@ enum Resolver {
     /// The addresses of a name of this machine, those that others can reach first. Debian maps the host name to 127.0.1.1.
     static func resolveOwn(_ name: HostAndPort) async throws(TransportError) -> [Endpoint] {
         let all = try await self.resolve(name)
-        return all.filter(Self.isUseful) + all.filter { !Self.isUseful($0) }
+        return all.filter(\.isUseful) + all.filter { !$0.isUseful }
     }
 
     private static func resolveBlocking(_ name: HostAndPort) -> Result<[Endpoint], TransportError> {
@@ -127,23 +130,19 @@ enum Resolver {
             Endpoint(ipv4: 0xC000_0201, port: 9), Endpoint(high: 0x2001_0db8_0000_0000, low: 1, port: 9),
         ]
         for target in far where ipv6 || target.ipv4 != nil {
-            if let own = Self.sourceAddress(towards: target), Self.isUseful(own) {
+            if let own = Self.sourceAddress(towards: target), own.isUseful {
                 return own.with(port: port)
             }
         }
         let devices = (try? System.enumerateDevices()) ?? []
         let own = devices.compactMap { $0.address.flatMap { Endpoint($0) } }
-            .filter { Self.isUseful($0) && (ipv6 || $0.ipv4 != nil) }
+            .filter { $0.isUseful && (ipv6 || $0.ipv4 != nil) }
             .min { ($0.ipv4 == nil ? 1 : 0, $0) < ($1.ipv4 == nil ? 1 : 0, $1) }
         guard let own else { return Endpoint(ipv4: 0x7F00_0001, port: port) }
         return own.with(port: port)
     }
 
-    private static func isUseful(_ endpoint: Endpoint) -> Bool {
-        !endpoint.isLoopback && !endpoint.isLinkLocal && !endpoint.isUnspecified
-    }
-
-    private static func sourceAddress(towards target: Endpoint) -> Endpoint? {
+    static func sourceAddress(towards target: Endpoint) -> Endpoint? {
         guard let address = target.socketAddress() else { return nil }
         let descriptor = socket(target.ipv4 == nil ? AF_INET6 : AF_INET, Int32(SOCK_DGRAM.rawValue), 0)
         guard descriptor >= 0 else { return nil }

@@ -1,22 +1,24 @@
 public import MeshCore
 public import MeshMembership
 internal import NIOCore
-internal import NIOPosix
 
 /// What was found out about the way to one member and back.
 public struct PathReport: Sendable {
     public struct Dial: Sendable {
         public var outcome: DialOutcome
-        /// Where the member took this node to be.
+        /// The address that was dialled.
         public var endpoint: Endpoint
+        /// The dialled node's end of the stream between the two, as the dialling node sees it. Nil if that is not known.
+        public var source: Endpoint?
 
-        public init(outcome: DialOutcome, endpoint: Endpoint) {
+        public init(outcome: DialOutcome, endpoint: Endpoint, source: Endpoint? = nil) {
             self.outcome = outcome
             self.endpoint = endpoint
+            self.source = source
         }
     }
 
-    /// Over the stream, the best of several; nil: the member did not answer, and nothing else is known.
+    /// Over the stream, the best of several; nil: the member did not answer, and only `outwardDial` is known.
     public var roundTrip: Duration?
     /// Its wall clock less this node's; wrong by at most half the round trip.
     public var clockAhead: Duration?
@@ -25,6 +27,8 @@ public struct PathReport: Sendable {
     public var arrivedHere: DatagramSizes = []
     /// Whether it could open a connection to this node; nil if it did not say.
     public var dial: Dial?
+    /// Whether this node could open a connection to it.
+    public var outwardDial: Dial?
 
     public init() {}
 }
@@ -51,11 +55,18 @@ extension MeshNetwork {
 
     private static let clockSamples = 4
     private static let answerTimeout = TimeAmount.seconds(3)
-    /// The timeout for the examined member's connection back to the node that asked.
-    private static let dialTimeout = TimeAmount.seconds(3)
+    private static let dialTimeout = IdentityCheck.connectTimeout + IdentityCheck.answerTimeout
 
-    /// Asks a member for the time, sends datagrams of both sizes each way, and lets it connect to this node.
+    /// Asks a member for the time, sends datagrams of both sizes each way, and lets each connect to the other.
     public func examine(_ node: NodeID) async -> PathReport {
+        guard let endpoint = self.directory.endpoint(of: node) else { return PathReport() }
+        async let outward = try? self.dial(node, at: endpoint).get()
+        var report = await self.question(node, at: endpoint)
+        report.outwardDial = await outward
+        return report
+    }
+
+    private func question(_ node: NodeID, at endpoint: Endpoint) async -> PathReport {
         var report = PathReport()
         for _ in 0..<Self.clockSamples {
             guard let answer = await self.ask(.whatTime, of: node), case .time(let time) = answer.frame else { break }
@@ -65,8 +76,10 @@ extension MeshNetwork {
             let ahead = Int64(clamping: time) - Int64(clamping: answer.wallClock)
             report.clockAhead = .nanoseconds(ahead) + answer.roundTrip / 2
         }
-        guard report.roundTrip != nil, let endpoint = self.directory.endpoint(of: node) else { return report }
-        async let dialled = self.ask(.dial, of: node, within: Self.answerTimeout + Self.dialTimeout)
+        guard report.roundTrip != nil, let path = await self.askStreams({ $0.path(to: node) }) ?? nil else {
+            return report
+        }
+        async let dialled = self.askToDial(self.address, over: path)
         let number = randomUInt64()
         // Without a round of its own nothing is sent, and what did not arrive would tell nothing.
         if await self.askGossip({ $0.diagnosis.beginRound(number, with: endpoint) }) == true {
@@ -78,10 +91,19 @@ extension MeshNetwork {
                 report.arrivedHere = await self.askGossip { $0.diagnosis.seen(in: number) } ?? []
             }
         }
-        if case .dialled(let outcome, let endpoint) = await dialled?.frame {
-            report.dial = PathReport.Dial(outcome: outcome, endpoint: endpoint)
-        }
+        report.dial = await dialled
         return report
+    }
+
+    /// Asks a member to connect to this node. One of an older release ignores `address` and dials the one that it knows.
+    func askToDial(_ address: Endpoint, over path: StreamPath) async -> PathReport.Dial? {
+        let question: DiagnosisFrame = path.dialsAnyAddress ? .dialAt(address) : .dial
+        switch await self.ask(question, of: path.peer, within: Self.answerTimeout + Self.dialTimeout)?.frame {
+        case .dialled(let outcome, let endpoint): return PathReport.Dial(outcome: outcome, endpoint: endpoint)
+        case .dialledAt(let outcome, let source):
+            return PathReport.Dial(outcome: outcome, endpoint: address, source: source)
+        default: return nil
+        }
     }
 
     /// A member's system clock, in milliseconds since 1970.
@@ -108,26 +130,33 @@ extension MeshNetwork {
         }
     }
 
-    func makeDiagnosis(on loop: any EventLoop, streamLoop: any EventLoop) -> Diagnosis {
+    func makeDiagnosis(on loop: any EventLoop) -> Diagnosis {
         Diagnosis(
             loop: loop,
             outlet: Diagnosis.Outlet(
                 frame: { node, frame in _ = self.send([frame], to: node) },
-                dial: { endpoint, done in self.dial(endpoint, on: streamLoop, done) },
+                dial: { node, endpoint, done in
+                    self.dial(node, at: endpoint).whenSuccess { dial in self.onGossip { _ in done(dial) } }
+                },
                 endpoint: { self.directory.reachable($0) }))
     }
 
-    /// Connects and hangs up: whether somebody listens there is all that is asked.
-    private func dial(_ endpoint: Endpoint, on loop: any EventLoop, _ done: @escaping @Sendable (DialOutcome) -> Void) {
-        guard let address = endpoint.socketAddress() else { return done(.unreachable) }
-        ClientBootstrap(group: loop).connectTimeout(Self.dialTimeout).connect(to: address).whenComplete { result in
-            switch result {
-            case .success(let channel):
-                channel.close(promise: nil)
-                done(.reached)
-            case .failure(let error):
-                done((error as? IOError)?.errnoCode == ECONNREFUSED ? .refused : .unreachable)
-            }
+    /// Connects to see whether the node answers there, and hangs up.
+    private func dial(_ node: NodeID, at endpoint: Endpoint) -> EventLoopFuture<PathReport.Dial> {
+        let outcome = self.makePromise(of: DialOutcome.self)
+        let source = self.makePromise(of: Endpoint?.self)
+        let isRunning = self.onStreams { streams in
+            source.succeed(streams.path(to: node)?.remote)
+            // On the promise's loop, which outlives the network, so that the dial always ends.
+            IdentityCheck.dial(
+                node, at: endpoint, context: streams.context, on: outcome.futureResult.eventLoop, outcome: outcome)
+        }
+        if !isRunning {
+            source.succeed(nil)
+            outcome.succeed(.unreachable)
+        }
+        return outcome.futureResult.and(source.futureResult).map {
+            PathReport.Dial(outcome: $0, endpoint: endpoint, source: $1)
         }
     }
 }

@@ -182,6 +182,7 @@ extension MeshNetwork {
         }
         if !isRunning { promise.fail(DialFailure.ended) }
         let seed = try await promise.futureResult.get()
+        await self.takeRoute(toSeed: endpoint)
         self.step(.exchange(seed))
         var askedAt = Instant.now()
         let deadline = askedAt + Self.welcomeTimeout

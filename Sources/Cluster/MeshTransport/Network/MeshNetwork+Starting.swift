@@ -13,7 +13,7 @@ extension MeshNetwork {
         let streamLoop = group.next()
         let streamsBox = NIOLoopBoundBox<Streams?>.makeEmptyBox(valueType: Streams.self, eventLoop: streamLoop)
         let binding = try await Binding.bind(
-            self.configuration.bind, datagramLoop: gossipLoop, streamLoop: streamLoop
+            LocalAddresses.widening(self.configuration.bind), datagramLoop: gossipLoop, streamLoop: streamLoop
         ) { channel in
             // Before the streams exist, and when there are too many unknown ones, connections are refused.
             guard let connection = streamsBox.value?.accept(from: channel.remoteAddress) else { throw ChannelError.eof }
@@ -103,7 +103,7 @@ extension MeshNetwork {
             engine: GossipEngine(
                 membership: membership, cluster: self.configuration.cluster, keys: self.state.withLock { $0.keys }),
             channel: binding.datagrams, family: binding.family, directory: self.directory, outlet: outlet,
-            diagnosis: self.makeDiagnosis(on: binding.datagrams.eventLoop, streamLoop: streamLoop),
+            diagnosis: self.makeDiagnosis(on: binding.datagrams.eventLoop),
             refusals: self.refusals)
     }
 
@@ -118,7 +118,9 @@ extension MeshNetwork {
         let isIPv6 = binding.family == .inet6
         guard let name = self.configuration.advertise else {
             self.warnIfLoopback(bound, of: self.configuration.bind)
-            return bound.isUnspecified ? Resolver.ownAddress(port: bound.port, ipv6: isIPv6) : bound
+            guard bound.isUnspecified else { return bound }
+            let local = LocalAddresses(bound: bound)
+            return self.configuration.lastAddress.flatMap(local.held) ?? local.fallback
         }
         let candidates = try await Resolver.resolveOwn(name).filter { isIPv6 || $0.ipv4 != nil }
         guard let chosen = candidates.first(where: { !$0.isUnspecified }) else {

@@ -23,6 +23,8 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
         public var bind: HostAndPort
         /// What others are told; port 0 is the bound one. nil: the bound address or, if that is all, a fitting one.
         public var advertise: HostAndPort?
+        /// What the last boot advertised. A node that chooses its address begins with this one if the machine still has it.
+        public var lastAddress: Endpoint?
         public var membership: Membership.Configuration
         /// The seed for the membership protocol's random decisions.
         public var seed: UInt64
@@ -46,6 +48,7 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
 
     public struct Addresses: Sendable {
         public var bound: Endpoint
+        /// At the start. `MeshNetwork.address` follows changes.
         public var advertised: Endpoint
     }
 
@@ -63,6 +66,8 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
     struct State {
         var running: Running?
         var keys: MeshKeys
+        var address = Endpoint.nowhere
+        var addressFault: AddressFault?
     }
 
     private static let leaveTimeout = TimeAmount.seconds(10)
@@ -108,6 +113,7 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
             let running = try await self.start(handler: handler, on: group)
             self.state.withLock { state in
                 state.running = running
+                state.address = running.addresses.advertised
                 // Keys may have changed since the loops were given theirs.
                 self.hand(state.keys, to: running)
             }
@@ -125,12 +131,18 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
         let datagrams = running.binding.datagrams
         await withDiscardingTaskGroup { group in
             group.addTask { await self.keepKeysEqual() }
+            group.addTask {
+                var keeper = AddressKeeper(network: self, bound: running.addresses.bound)
+                await keeper.run()
+            }
             await withTaskCancellationHandler {
                 try? await datagrams.closeFuture.get()
             } onCancel: {
                 datagrams.close(promise: nil)
             }
             group.cancelAll()
+            // Cancellation does not end the keeper's wait for an answer.
+            self.onGossip { $0.diagnosis.close() }
         }
         await self.stop(sayingGoodbye: true)
     }

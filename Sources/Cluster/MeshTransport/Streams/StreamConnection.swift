@@ -112,6 +112,12 @@ final class StreamConnection: ChannelInboundHandler {
     var isOpen: Bool { if case .open = self.phase { true } else { false } }
     var relays: Bool { self.peer?.hello.relays ?? false }
     var remoteAddress: String { self.context?.remoteAddress.flatMap { Endpoint($0) }?.description ?? "?" }
+    var ends: (local: Endpoint, remote: Endpoint)? {
+        guard let local = self.context?.localAddress.flatMap({ Endpoint($0) }),
+            let remote = self.context?.remoteAddress.flatMap({ Endpoint($0) })
+        else { return nil }
+        return (local, remote)
+    }
 
     var lastSent: Instant { self.writer?.lastSent ?? self.began }
     /// When frames, not mere keepalives, went either way.

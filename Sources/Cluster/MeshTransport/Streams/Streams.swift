@@ -108,6 +108,7 @@ final class Streams: StreamOwner {
     }
 
     func replace(keys: MeshKeys) { self.base.keys = keys }
+    func advertise(_ endpoint: Endpoint) { self.base.hello.endpoint = endpoint }
 
     // MARK: opening
 
@@ -309,7 +310,8 @@ final class Streams: StreamOwner {
             // A dial that has not arrived may never arrive: only one that the other side knows of stands in the way.
             return own < peer.id && self.dialling[peer.id]?.isConnected == true ? .duplicate : nil
         }
-        guard peer.hello.boot == boot else { return nil }
+        // A peer that has moved since the existing stream was opened has lost its end of it.
+        guard peer.hello.boot == boot, peer.hello.endpoint == existing.peer?.hello.endpoint else { return nil }
         if existing.isInitiator, own < peer.id {
             // Ours stays, unless it is dead without our knowing: writing to it finds out.
             existing.keepAlive(isWanted: self.kept.contains(peer.id))
@@ -327,7 +329,8 @@ final class Streams: StreamOwner {
     private func conflict(with peer: SecuredPeer) -> StreamRefusal? {
         guard let known = self.open[peer.id]?.peer?.hello, known.boot != peer.hello.boot else { return nil }
         if peer.hello.boot.epoch < known.boot.epoch { return .staleBoot }
-        return known.endpoint != peer.hello.endpoint && self.directory.reachable(peer.id) != nil ? .cloned : nil
+        guard let present = self.directory.reachable(peer.id) else { return nil }
+        return [known.endpoint, present].contains(peer.hello.endpoint) ? nil : .cloned
     }
 
     func opened(_ connection: StreamConnection) {

@@ -30,6 +30,19 @@ struct DiagnosisTests {
         await beta.stop()
     }
 
+    @Test("a dial that another node answers has not reached the member")
+    func stranger() async throws {
+        let alpha = try await TestNode.start(self.mesh, name: "alpha")
+        let beta = try await TestNode.start(self.mesh, name: "beta", advertise: alpha.seed)
+        try await beta.network.join(seeds: [alpha.seed])
+        try await eventually("alpha knows beta") { alpha.network.placeable.count == 2 }
+        let report = await beta.network.examine(alpha.id)
+        #expect(report.dial?.outcome == .stranger && report.dial?.source != nil)
+        #expect(report.outwardDial?.outcome == .reached)
+        await alpha.stop()
+        await beta.stop()
+    }
+
     @Test("a hundred members are examined within seconds, and none is wrongly said to be cut off")
     func many() async throws {
         let (alpha, beta) = try await self.pair()
