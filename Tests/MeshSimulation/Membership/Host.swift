@@ -79,6 +79,8 @@ final class Process {
     var links: [Link] = []
     var neighbours: [NodeID] = []
     var joinAttempts = 0
+    /// Fewer than the attempts, since none dials while the last dial is pending.
+    var seedsDialled = 0
     var hasJoined = false
     var willDialAgain = false
 

@@ -56,7 +56,8 @@ extension MembershipSimulation {
         let attempt = process.joinAttempts
         self.hosts[host].process?.joinAttempts += 1
         if !process.links.contains(where: { $0.peer == nil }) {
-            _ = self.dial(seeds[(host + attempt) % seeds.count], from: host, peer: nil, purpose: .join)
+            _ = self.dial(seeds[(host + process.seedsDialled) % seeds.count], from: host, peer: nil, purpose: .join)
+            process.seedsDialled += 1
         }
         self.remind(host, .join, after: self.scenario.configuration.joinPause(after: attempt))
     }

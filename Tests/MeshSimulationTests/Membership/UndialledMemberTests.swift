@@ -31,6 +31,12 @@ struct UndialledMemberTests {
         #expect(self.run(seed) { $0.faults = .swarm }.violation == nil)
     }
 
+    @Test("join after a mass restart in which one seed stays silent")
+    func silentSeed() {
+        let kinds: Set<FaultKind> = [.crash, .power, .massrestart, .leave, .wipe, .drift, .join, .news]
+        #expect(self.run(23) { $0.faults = .only(kinds) }.violation == nil)
+    }
+
     /// A reset from a workstation's host cannot be confirmed by a refused connection, so neither side has hard evidence.
     @Test("are found dead as quickly as members that can be dialled", arguments: [FaultKind.crash, .power])
     func detection(kind: FaultKind) throws {
