@@ -1,9 +1,9 @@
 """A bad cable between two network devices, for kernels without netem: frames are lost, delayed, doubled and reordered.
 
-usage: chaos_cable.py DEVICE DEVICE SEED [SECONDS]
+usage: chaos_cable.py DEVICE DEVICE SEED [SECONDS [LOSS]]
 
-Carries frames both ways until its standard input ends. With SECONDS it only delays them, each by that time.
-A line of input sets another such time.
+Carries frames both ways until its standard input ends. With SECONDS it delays each by that time, and loses only the
+share LOSS of them, by default none. A line of input sets another such time, without loss.
 """
 import contextlib
 import heapq
@@ -37,6 +37,10 @@ def delays(dice):
     return [dice.uniform(*DELAY_SECONDS) for _ in range(copies)]
 
 
+def steady_delays(dice, seconds, loss=0):
+    return [] if dice.random() < float(loss) else [float(seconds)]
+
+
 def carry(ends, next_delays):
     under_way = []  # (due, to which end, frame)
     while True:
@@ -61,4 +65,4 @@ def carry(ends, next_delays):
 if __name__ == "__main__":
     left, right, seed, *steady = sys.argv[1:]
     dice = random.Random(seed)
-    carry([plug(left), plug(right)], lambda: [float(steady[0])] if steady else delays(dice))
+    carry([plug(left), plug(right)], lambda: steady_delays(dice, *steady) if steady else delays(dice))

@@ -1,0 +1,71 @@
+"""Machines whose first address is not the one that the other members reach: in a VPN, in containers, and with DHCP."""
+
+from network_support import PORT_ADVICE, NetworkCase
+from routed_network import CONTAINER_ADDRESS, Host
+
+
+class VPN(NetworkCase):
+    def sites(self) -> list[Host]:
+        """Three machines. The default route of each leads to a LAN that the others cannot reach."""
+        hosts = [self.network.namespace() for _ in range(3)]
+        for number, host in enumerate(hosts, 1):
+            host.plug(self.network.router(), f"192.168.{number}.20")
+            host.plug(self.network.core, f"100.64.{number}.2", device="vpn0", routes="100.64.0.0/10")
+        return hosts
+
+    def check(self, hosts: list[Host]) -> None:
+        servers = self.form(self.mesh.nodes)
+        self.assert_addresses(servers, hosts)
+        self.assert_no_complaint(servers)
+        self.assert_survives_any_loss(servers)
+
+    def test_servers_that_share_a_token_advertise_their_addresses_in_the_vpn(self) -> None:
+        hosts = self.sites()
+        self.servers(hosts, seeds=hosts[:1])
+        self.check(hosts)
+
+    def test_the_first_node_learns_its_address_from_those_that_join(self) -> None:
+        hosts = self.sites()
+        self.mesh.keep_token(self.node("n1", hosts[0]).start())
+        self.joiner("n2", hosts[1], hosts[:1])
+        self.joiner("n3", hosts[2], hosts[:1])
+        self.check(hosts)
+
+
+class PublishedPorts(NetworkCase):
+    def test_containers_that_advertise_their_hosts_survive_any_loss(self) -> None:
+        hosts = self.hosts()
+        servers = [
+            self.joiner(f"n{number}", self.network.container(host), hosts, "--advertise", host.address)
+            for number, host in enumerate(hosts, 1)
+        ]
+        self.form(servers)
+        self.assert_addresses(servers, hosts)
+        self.assert_no_complaint(servers)
+        self.assert_survives_any_loss(servers)
+
+    def test_containers_that_share_an_address_are_told_to_advertise_another(self) -> None:
+        hosts = self.hosts()
+        servers = self.servers([self.network.container(host) for host in hosts], seeds=hosts)
+        for server in servers:
+            server.start(wait=False)
+        for server in servers:
+            server.wait_api()
+            for read in self.warnings, self.diagnosis:
+                text = self.wait_for_text(
+                    f"{server.name} names the address and --advertise",
+                    lambda read=read, server=server: read(server),
+                    lambda text: CONTAINER_ADDRESS in text and "--advertise" in text,
+                )
+                self.assertNotRegex(text, PORT_ADVICE)
+
+
+class NewLease(NetworkCase):
+    def test_a_running_server_advertises_its_new_address(self) -> None:
+        hosts = self.hosts()
+        servers = self.form(self.servers(hosts))
+        hosts[2].unplug()
+        hosts[2].plug(self.network.core, "10.77.33.2")
+        self.assert_addresses(servers, hosts)
+        self.assert_no_complaint(servers)
+        self.assert_survives_any_loss(servers)
