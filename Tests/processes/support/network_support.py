@@ -27,7 +27,8 @@ class NetworkCase(MeshCase):
 
     def node(self, name: str, host: Host, *flags: str) -> Node:
         """A node that is not started yet. It has the daemon's default `--bind` instead of the harness's."""
-        return self.mesh.node(name, "--bind", f"0.0.0.0:{PORT}", *flags, host=host, environment={"MESHLOCAL_PARTITIONS": str(PARTITIONS)})
+        environment = {"MESHLOCAL_PARTITIONS": str(PARTITIONS)}
+        return self.mesh.node(name, "--bind", f"0.0.0.0:{PORT}", *flags, host=host, environment=environment)
 
     def joiner(self, name: str, host: Host, seeds: Sequence[Host], *flags: str) -> Node:
         if not self.mesh.token_file.exists():
