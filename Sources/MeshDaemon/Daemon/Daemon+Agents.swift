@@ -2,6 +2,7 @@ internal import FoundationEssentials
 internal import Logging
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
 internal import MeshKnowledge
@@ -73,7 +74,8 @@ extension Daemon {
         ]) { APIKey.Source.file($0).peek() }
         // During an upgrade, each run that waits for a worker takes room.
         let hub = WorkerHub(
-            mesh: self.runtime, waitersMax: max(16, settings.activationsMax / 8), logger: Logger(label: "worker"))
+            mesh: self.runtime, waitersMax: max(16, settings.activationsMax / 8),
+            isFirstBoot: self.mesh.boot.epoch == 1, logger: Logger(label: "worker"))
         let engine = Engine(
             mesh: self.runtime, catalog: catalog, workers: hub, settings: settings, logger: Logger(label: "agents"))
         models.capacity = engine.capacity

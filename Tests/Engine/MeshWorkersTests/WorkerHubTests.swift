@@ -24,12 +24,26 @@ private final class Nodes: Sendable {
 
         func request(_ body: [UInt8], of service: String, on node: NodeID, timeout: Duration) async throws -> [UInt8] {
             try Task.checkCancellation()
+            self.nodes.askers.withLock { _ = $0.insert(self.localNode.low) }
             let found = self.nodes.services.withLock { $0[node]?.first { $0.name == service } }
             return await found?.answer(body) ?? []
         }
     }
 
     let services = Mutex<[NodeID: [any MeshService]]>([:])
+
+    /// The numbers of the nodes that have made a request.
+    let askers = Mutex<Set<UInt64>>([])
+
+    /// Adds a node, or replaces it as a restart does.
+    func start(_ number: UInt64, isFirstBoot: Bool, in group: inout ThrowingTaskGroup<Void, any Error>) -> WorkerHub {
+        let node = Node(localNode: NodeID(high: 0, low: number), nodes: self)
+        let hub = WorkerHub(
+            mesh: node, isFirstBoot: isFirstBoot, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+        self.services.withLock { $0[node.localNode] = hub.meshExtension.services }
+        group.addTask { await hub.run() }
+        return hub
+    }
 
     static func with(_ body: (WorkerHub, WorkerHub) async throws -> Void) async rethrows {
         let nodes = Nodes()
@@ -93,6 +107,28 @@ struct WorkerHubTests {
 
     static func eventually(_ condition: () -> Bool) async throws {
         while !condition() { try await Task.sleep(for: .milliseconds(2)) }
+    }
+
+    @Test("new nodes exchange no reports until there is a worker, of which later nodes learn too")
+    func silentNewcomers() async throws {
+        let nodes = Nodes()
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            defer { group.cancelAll() }
+            let first = nodes.start(1, isFirstBoot: true, in: &group)
+            let second = nodes.start(2, isFirstBoot: true, in: &group)
+            _ = nodes.start(3, isFirstBoot: false, in: &group)
+            try await Self.eventually { nodes.askers.withLock { $0.contains(3) } }
+            // The others have had their first round by the end of a second period.
+            for _ in 0..<2 { try await Signal(period: .milliseconds(500)).wait(after: 0) }
+            let askers = nodes.askers.withLock { $0 }
+            #expect(askers == [3])
+
+            let worker = try await FakeWorker.attached(to: first)
+            let late = nodes.start(4, isFirstBoot: true, in: &group)
+            try await Self.eventually { second.workers.count == 1 && late.workers.count == 1 }
+            worker.disconnect()
+            try await Self.eventually { second.workers.isEmpty && late.workers.isEmpty }
+        }
     }
 
     @Test("another node reaches a worker, with frames larger than one request")

@@ -39,6 +39,7 @@ extension WorkerHub: MeshService {
         guard let report = try? JSON.decode(WorkerReport.self, from: bytes), let node = NodeID(report.node) else {
             return false
         }
+        if !report.isBlank { self.state.withLock { $0.isSilent = false } }
         self.change { table in
             if let known = table.remote[node]?.report, known.boot == report.boot, known.sequence > report.sequence {
                 return
@@ -102,7 +103,9 @@ extension WorkerHub: MeshService {
     private func errands(for report: WorkerReport, among members: [NodeID]) -> [(NodeID, ReportPeer.Errand)] {
         let others = members.filter { $0 != self.mesh.localNode }
         return self.state.withLock { state in
-            others.compactMap { node in
+            // Blank reports would open a stream between every two members of a mass join.
+            guard !state.isSilent else { return [] }
+            return others.compactMap { node in
                 var peer = state.peers[node] ?? ReportPeer()
                 defer { state.peers[node] = peer }
                 guard let errand = peer.errand(for: report, knowing: state.table.remote[node]) else { return nil }
@@ -142,6 +145,7 @@ extension WorkerHub: MeshService {
                 waiting: waiting)
             report.roster = state.report.map(report.hasRoster) == true ? state.report?.roster : report.sequence
             state.report = report
+            if !report.isBlank { state.isSilent = false }
             return report
         }
     }
@@ -219,4 +223,9 @@ extension WorkerHub: MeshService {
         for connection in connections { connection.sendAway() }
         for signal in waiters { signal.fire() }
     }
+}
+
+extension WorkerReport {
+    /// It says no more than the absence of a report.
+    fileprivate var isBlank: Bool { self.workers.isEmpty && self.departed.isEmpty && self.waiting.isEmpty }
 }

@@ -32,6 +32,9 @@ public final class WorkerHub: Sendable {
         /// The latest that this node has made.
         var report: WorkerReport?
         var peers: [NodeID: ReportPeer] = [:]
+        /// The node is in its first boot, and every report that it has made or taken was blank. It has no errands then:
+        /// no member has an old report of it, and each member with a report that matters sends that to a new one.
+        var isSilent = false
         /// A worker of each agent that has one.
         var served: [String: WorkerView] = [:]
         /// The workers that take work, with their inactive agents.
@@ -58,13 +61,15 @@ public final class WorkerHub: Sendable {
     public let rosterChanges = Signal(period: .seconds(1))
     private let waitersMax: Int
 
-    /// - Parameter waitersMax: executions of one agent that wait for a worker on this node.
-    public init(mesh: any MeshClient, waitersMax: Int = 2_500, logger: Logger) {
+    /// - Parameters:
+    ///   - waitersMax: executions of one agent that wait for a worker on this node.
+    ///   - isFirstBoot: no member can have exchanged reports with an earlier process of this node.
+    public init(mesh: any MeshClient, waitersMax: Int = 2_500, isFirstBoot: Bool = false, logger: Logger) {
         self.mesh = mesh
         self.waitersMax = waitersMax
         self.logger = logger
         let pipes = PipeService(name: "worker-pipes", mesh: mesh) { [weak self] in await self?.relay($0, $1) }
-        self.state.withLock { $0.pipes = pipes }
+        self.state.withLock { ($0.pipes, $0.isSilent) = (pipes, isFirstBoot) }
     }
 
     /// What the node must install.
