@@ -406,7 +406,9 @@ package struct Daemon: Sendable {
         ]
         for (version, format) in formats {
             while self.runtime.meshVersion < version { try await Task.sleep(for: .milliseconds(100)) }
-            try await record(format)
+            // A new member reaches all versions at once, and each write waits for the disk twice.
+            let reached = self.runtime.meshVersion
+            try await record(formats.last { $0.key <= reached }?.value ?? format)
         }
     }
 
