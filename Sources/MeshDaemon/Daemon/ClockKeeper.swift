@@ -58,7 +58,7 @@ struct ClockKeeper {
             let error = agreement.error(of: own)
             let due = ContinuousClock.now + (clocks.count == peers.count ? Self.period : .seconds(1))
             repeat {
-                try await Task.sleep(for: Self.glance)
+                try await SharedTimer.sleep(atMost: Self.glance)
             } while .now < due && peers == self.peers
                 && abs(agreement.error(of: MeshTime.systemOrigin) - error) <= ClockAgreement.tolerance
         }

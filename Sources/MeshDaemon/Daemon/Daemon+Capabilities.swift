@@ -1,4 +1,5 @@
 internal import Logging
+internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshMembership
@@ -24,7 +25,7 @@ extension Daemon {
             let labels = teller.labels(besides: self.declaredAndServed + self.ownFields)
             if labels != told { self.advertise(labels) }
             told = labels
-            try? await Task.sleep(for: Self.coalescing)
+            try? await SharedTimer.sleep(atMost: Self.coalescing)
         }
     }
 

@@ -123,7 +123,7 @@ extension Daemon {
             self.fullMembers.note(members, except: self.network.localID)
             self.runtime.membersChanged(members.map { MeshMember($0, at: .now()) })
             for _ in 0..<4 where self.network.placeable.count <= count {
-                try? await Task.sleep(for: .milliseconds(250))
+                try? await SharedTimer.sleep(atMost: .milliseconds(250))
             }
         }
     }

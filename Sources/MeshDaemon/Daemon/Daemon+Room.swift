@@ -15,7 +15,8 @@ internal import MeshTransport
 // What the node does when its disk or its memory runs low.
 
 extension Daemon {
-    private static let memoryInterval = Duration.seconds(1)
+    /// A little less than the longest pause between two looks, so that no such look skips the memory.
+    private static let memoryInterval = Duration.milliseconds(900)
 
     /// While little room is left, on the disk or in memory, no new work is taken. Idle caches go before that.
     func watchRoom(_ projects: ProjectService) async {
@@ -46,7 +47,7 @@ extension Daemon {
                 }
                 self.lookAtRoom(memory)
                 if self.room.isDiskLow { whenLow.yield() }
-                try? await Task.sleep(for: self.room.lookInterval)
+                try? await SharedTimer.sleep(atMost: self.room.lookInterval)
             }
         }
     }

@@ -116,7 +116,7 @@ extension Daemon {
         var written = 0
         var quietRounds = 0
         var round = 0
-        while (try? await Task.sleep(for: Self.reclaimInterval)) != nil {
+        while (try? await SharedTimer.sleep(atMost: Self.reclaimInterval)) != nil {
             round += 1
             let now = self.storage.writtenBytes
             quietRounds = now - exchange(&written, with: now) < Self.quietBytesMax ? quietRounds + 1 : 0

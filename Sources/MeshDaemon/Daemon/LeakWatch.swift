@@ -1,5 +1,6 @@
 internal import Glibc
 internal import Logging
+internal import MeshAPI
 internal import MeshRuntime
 internal import Synchronization
 
@@ -70,8 +71,11 @@ final class LeakWatch: Sendable {
         var baseline: Sample?
         var shortSince: ContinuousClock.Instant?
         var isExplained = false
-        while (try? await Task.sleep(for: .seconds(1))) != nil {
-            guard let memory = reading.room else { continue }
+        while (try? await SharedTimer.sleep(atMost: .seconds(1))) != nil {
+            let isDue = baseline.map { .now - $0.time > Self.samplePeriod } ?? true
+            let wasLow = shortSince != nil || self.state.withLock { $0.largest != nil }
+            // The guard reads the memory every second anyway.
+            guard isDue || wasLow || room.isMemoryLow, let memory = reading.room else { continue }
             let isLow = memory.spareBytes < 0
             if !isLow { self.state.withLock { $0.largest = nil } }
             if room.short.contains(.memory) {
@@ -80,7 +84,6 @@ final class LeakWatch: Sendable {
                 shortSince = nil
                 isExplained = false
             }
-            let isDue = baseline.map { .now - $0.time > Self.samplePeriod } ?? true
             guard isLow || isDue, let programs = await onThread(within: .seconds(5), ProgramSize.all) else { continue }
             let sample = Sample(freeBytes: memory.freeBytes, programs: programs)
             guard isLow else {

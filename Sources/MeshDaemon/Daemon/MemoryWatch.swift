@@ -1,4 +1,5 @@
 internal import Logging
+internal import MeshAPI
 internal import MeshWorkers
 
 /// Kills the node's largest program shortly before its control group runs out of memory.
@@ -19,7 +20,7 @@ enum MemoryWatch {
             }
             // A killed program needs a moment to give its memory back.
             let pause = left == 0 ? 100 : min(max((left ?? .max) / self.bytesPerMillisecond, 10), 1_000)
-            try? await Task.sleep(for: .milliseconds(pause))
+            try? await SharedTimer.sleep(atMost: .milliseconds(pause))
         }
     }
 }

@@ -68,6 +68,9 @@ final class RoomGuard: Sendable {
     /// Whether it is time to drop caches and to compact, which comes before any refusal.
     var isDiskLow: Bool { self.state.withLock { $0.disk.free < DiskThresholds(reserve: Int($0.disk.reserve)).caches } }
 
+    /// Whether the last look found no memory to spare, which comes before any refusal.
+    var isMemoryLow: Bool { self.state.withLock { $0.memory.free < 2 * $0.memory.reserve } }
+
     /// Why the whole mesh should refuse new work rather than let this disk fill; nil if it should go on.
     func note(haltReason: String?) { self.state.withLock { $0.haltReason = haltReason } }
 

@@ -67,8 +67,8 @@ struct ControlGroups {
         in directories: [String], limit: String, usage: String, cache: [String]
     ) -> [(limit: UInt64, left: UInt64)] {
         directories.compactMap { directory in
-            // `max`, or in version 1 a number near 2^63, which the machine's own memory undercuts.
-            guard let limit = number(self.read("\(directory)/\(limit)")) else { return nil }
+            // `max`, or in version 1 a number near 2^63, means that there is no limit.
+            guard let limit = number(self.read("\(directory)/\(limit)")), limit < 1 << 62 else { return nil }
             let used = number(self.read("\(directory)/\(usage)")) ?? 0
             let statistics = self.read("\(directory)/memory.stat") ?? ""
             let given = cache.reduce(0) { $0 &+ (field($1, in: statistics) ?? 0) }

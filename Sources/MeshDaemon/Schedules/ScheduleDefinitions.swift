@@ -92,7 +92,7 @@ struct ScheduleDefinitions: Sendable {
     func run(logger: Logger) async {
         var versions: [String: UInt64] = [:]
         var warned: Set<String> = []
-        while (try? await Task.sleep(for: Self.period)) != nil {
+        while (try? await SharedTimer.sleep(atMost: Self.period)) != nil {
             for applied in self.runtime.appliedDefinitions(prefix: ScheduleSpec.keyPrefix)
             where versions[applied.name] != applied.version {
                 guard let path = try? ActorPath("/meshnode/" + applied.name),

@@ -61,7 +61,7 @@ package final class ChannelLeases<Leased: LeasedChannel>: Sendable {
         await withDiscardingTaskGroup { group in
             var known: [[ActorDefinition]] = []
             var channels: [Leased] = []
-            while (try? await Task.sleep(for: self.period)) != nil {
+            while (try? await SharedTimer.sleep(atMost: self.period)) != nil {
                 let definitions = kinds.map(mesh.definitions)
                 if definitions != known {
                     channels = definitions.joined().sorted { $0.name < $1.name }.flatMap { Leased.all(in: $0) }

@@ -16,7 +16,7 @@ extension Dispatcher {
         let period = self.engine.settings.checkPeriod
         var checked = ContinuousClock.now
         self.updateGauges()
-        while (try? await Task.sleep(for: period / 4)) != nil {
+        while (try? await SharedTimer.sleep(atMost: period / 4)) != nil {
             let leaderships = self.engine.mesh.leaderships
             self.engine.leases.follow(leaderships)
             guard self.engine.mesh.supports(.dispatcher) else { continue }

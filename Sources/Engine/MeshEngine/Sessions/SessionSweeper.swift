@@ -30,7 +30,7 @@ package struct SessionSweeper: Sendable {
     package mutating func run() async {
         var lastEnd = ContinuousClock.now
         var keptCount = 0
-        while (try? await Task.sleep(for: Self.periods.lowerBound)) != nil {
+        while (try? await SharedTimer.sleep(atMost: Self.periods.lowerBound)) != nil {
             self.readDefinitions()
             guard self.engine.mesh.supports(.sessionExpiry), !self.engine.mesh.isPaused, MeshTime.deletionHold == 0,
                 let shortest = ([self.engine.settings.sessionRetention].compactMap(\.self) + self.retentions.values)
