@@ -15,14 +15,17 @@ struct PeerChecks {
         var advertisedFault: AddressFault?
 
         /// What is wrong with its address, if this node cannot dial it.
+        ///
+        /// One dial that nobody answers may be the fault of one link, so then the peer's own findings decide.
         var wrongAddress: AddressFault? {
-            guard let dial = self.report.outwardDial, dial.outcome != .reached else { return nil }
-            return [AddressFault([dial]), self.advertisedFault].compactMap(\.self).first(where: \.isWrongAddress)
+            guard let dial = self.report.outwardDial, dial.outcome.isFailure else { return nil }
+            if self.advertisedFault?.isWrongAddress == true { return self.advertisedFault }
+            return dial.outcome == .stranger ? AddressFault([dial]) : nil
         }
 
         /// Whether datagrams and dials to its address can be expected to arrive.
         var isAddressable: Bool {
-            guard let dial = self.report.outwardDial, dial.outcome != .reached else { return true }
+            guard self.report.outwardDial?.outcome.isFailure == true else { return true }
             return !self.isWorkstation && self.wrongAddress == nil
         }
     }
@@ -64,17 +67,22 @@ struct PeerChecks {
 
     // MARK: addresses
 
+    private var ownWrongAddress: AddressFault? {
+        let witnesses = AddressTrial.witnesses(among: self.answering, isWorkstation: \.isWorkstation)
+        return AddressFault(witnesses.compactMap(\.report.dial)).flatMap { $0.isWrongAddress ? $0 : nil }
+    }
+
     /// Whether datagrams and dials from the peer to this node's address can be expected to arrive.
     private func isAddressable(from peer: Peer) -> Bool {
-        guard let dial = peer.report.dial, dial.outcome != .reached else { return true }
-        return !self.isWorkstation && AddressFault([dial])?.isWrongAddress != true
+        guard peer.report.dial?.outcome.isFailure == true else { return true }
+        return !self.isWorkstation && self.ownWrongAddress == nil
     }
 
     private func wrongAddresses() -> [Finding] {
         var warnings = self.peers.filter { !$0.isWorkstation }.compactMap { peer in
             peer.wrongAddress.map { (peer.endpoint, $0.warning(about: peer.name, at: peer.endpoint)) }
         }
-        if !self.isWorkstation, let fault = AddressFault(self.peers.compactMap(\.report.dial)), fault.isWrongAddress {
+        if !self.isWorkstation, let fault = self.ownWrongAddress {
             warnings.insert((self.own.endpoint, fault.warning(about: self.own.name, at: self.own.endpoint)), at: 0)
         }
         return warnings.map { Finding(.problem, "ports", "\($0)", $1.text, fix: $1.fix) }
@@ -163,7 +171,13 @@ struct PeerChecks {
             guard let dial = peer.report.dial, self.isAddressable(from: peer) else { continue }
             switch dial.outcome {
             case .reached: reached += 1
-            case .refused, .stranger:
+            case .inconclusive: break
+            case .stranger:
+                findings.append(
+                    Finding(
+                        .problem, "ports", "\(dial.endpoint)", "\(peer.name) finds another node or program there",
+                        fix: "check --advertise, and where \(dial.endpoint) leads from \(peer.name)"))
+            case .refused:
                 findings.append(
                     Finding(
                         .problem, "ports", "\(dial.endpoint)",
@@ -176,7 +190,7 @@ struct PeerChecks {
                         "\(peer.name) cannot open a connection to this node there",
                         fix:
                             "allow TCP port \(dial.endpoint.port) here from \(peer.endpoint.address)"
-                            + (dial.source == nil
+                            + (dial.source == nil || dial.otherSource != nil
                                 ? "; behind NAT, set --advertise to this node's external address" : "")))
             }
         }

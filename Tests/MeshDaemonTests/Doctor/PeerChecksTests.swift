@@ -100,6 +100,33 @@ struct PeerChecksTests {
         #expect(self.bad(peer).isEmpty)
     }
 
+    @Test("a frozen member does not answer, and its address is not blamed", arguments: [true, false])
+    func frozen(isWorkstation: Bool) {
+        var peer = self.peer("beta", roundTrip: nil, dial: nil)
+        peer.report.outwardDial = PathReport.Dial(outcome: .inconclusive, endpoint: peer.endpoint)
+        peer.isWorkstation = isWorkstation
+        #expect(self.bad(peer).map(\.what) == ["does not answer over a stream"])
+    }
+
+    @Test("one failed dial is a fault of the link if a server has reached this node, but not if a workstation has")
+    func oneFailedDial() {
+        var other = self.peer("gamma")
+        #expect(self.bad(self.outside, other).last?.what == "beta cannot open a connection to this node there")
+        #expect(!self.bad(self.outside, other).contains { $0.what.contains("come from") })
+        other.isWorkstation = true
+        #expect(self.bad(self.outside, other).map { $0.what.contains("come from") } == [true])
+    }
+
+    @Test("a member that this node cannot dial has a wrong address only if it has found that itself")
+    func unconfirmedAddressOfPeer() {
+        var peer = self.peer("beta")
+        peer.report.outwardDial = PathReport.Dial(
+            outcome: .unreachable, endpoint: peer.endpoint, source: Endpoint(ipv4: 0xC633_6401, port: 40000))
+        #expect(peer.wrongAddress == nil)
+        peer.advertisedFault = .elsewhere("198.51.100.1")
+        #expect(peer.wrongAddress == peer.advertisedFault)
+    }
+
     @Test("a door that is shut, and another version")
     func closedPorts() {
         let found = self.bad(self.peer("beta", dial: .unreachable), self.peer("gamma", dial: .refused, version: "2"))

@@ -1,4 +1,4 @@
-internal import MeshCore
+public import MeshCore
 
 /// Why members cannot dial a node at the address that it advertises.
 public enum AddressFault: Hashable, Sendable {
@@ -9,14 +9,14 @@ public enum AddressFault: Hashable, Sendable {
     /// The IP address is right, but the port lets no member in.
     case closed
 
-    /// Nil if the dials show no fault of the node. A port that is closed to only some members is a fault of those links.
+    /// Nil unless all dials have failed. An address that only some members cannot dial is a fault of those links.
     public init?(_ dials: [PathReport.Dial]) {
-        let failed = dials.filter { $0.outcome != .reached }
-        if let source = failed.compactMap(\.otherSource).min() {
+        guard dials.allSatisfy(\.outcome.isFailure) else { return nil }
+        if let source = dials.compactMap(\.otherSource).min() {
             self = .elsewhere(source.address)
-        } else if failed.contains(where: { $0.outcome == .stranger }) {
+        } else if dials.contains(where: { $0.outcome == .stranger }) {
             self = .taken
-        } else if failed.count == dials.count, failed.contains(where: { $0.source != nil }) {
+        } else if dials.contains(where: { $0.source != nil }) {
             self = .closed
         } else {
             return nil
@@ -29,7 +29,11 @@ public enum AddressFault: Hashable, Sendable {
 
 extension PathReport.Dial {
     /// The source, if it is another IP address than the one that was dialled.
-    fileprivate var otherSource: Endpoint? {
-        self.source.flatMap { $0.with(port: 0) == self.endpoint.with(port: 0) ? nil : $0 }
+    ///
+    /// An IPv6 source in the same subnet does not count, since machines open their connections from temporary addresses.
+    public var otherSource: Endpoint? {
+        guard let source = self.source, source.with(port: 0) != self.endpoint.with(port: 0) else { return nil }
+        let isIPv6 = source.ipv4 == nil && self.endpoint.ipv4 == nil
+        return isIPv6 && source.high == self.endpoint.high ? nil : source
     }
 }

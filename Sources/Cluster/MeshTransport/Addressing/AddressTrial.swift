@@ -18,6 +18,12 @@ public struct AddressTrial: Sendable {
             .max { ($0.reachedBy.count, $1.address) < ($1.reachedBy.count, $0.address) }
     }
 
+    /// The members whose dials count. Workstations come and go, so they count only if there is no server among them.
+    public static func witnesses<Peer>(among others: [Peer], isWorkstation: (Peer) -> Bool) -> [Peer] {
+        let servers = others.filter { !isWorkstation($0) }
+        return servers.isEmpty ? others : servers
+    }
+
     /// The addresses worth advertising among the local addresses of some routes, the most frequent first.
     public static func candidates(among routes: [Endpoint]) -> [Endpoint] {
         Dictionary(grouping: routes.filter(\.isUseful), by: \.self)

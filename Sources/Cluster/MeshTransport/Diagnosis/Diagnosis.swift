@@ -132,8 +132,7 @@ final class Diagnosis {
             }
         case .dial:
             guard let endpoint = self.outlet.endpoint(node) else { return }
-            // The releases that ask this way do not know `stranger`.
-            self.dial(node, at: endpoint) { reply(.dialled($0.outcome == .stranger ? .refused : $0.outcome, endpoint)) }
+            self.dial(node, at: endpoint) { reply(.dialled($0.outcome.beforeIdentityCheck, endpoint)) }
         case .dialAt(let endpoint):
             // A member could have the same address dialled by advertising it.
             guard self.outlet.endpoint(node) != nil, endpoint.isUnicast else { return }

@@ -24,8 +24,22 @@ public struct DatagramSizes: OptionSet, Hashable, Sendable {
 /// How it went to connect to a member where it says that it is.
 public enum DialOutcome: UInt8, Sendable {
     case reached, refused, unreachable
-    /// The connection was accepted, but not by that member.
+    /// Another node or another program has answered.
     case stranger
+    /// The connection was accepted, and nobody said who is there. A frozen or overloaded member does that too.
+    case inconclusive
+
+    /// Whether it shows that the address does not lead to the member.
+    public var isFailure: Bool { self != .reached && self != .inconclusive }
+
+    /// As releases up to 0.6 report it, for which an accepted connection was enough.
+    var beforeIdentityCheck: DialOutcome {
+        switch self {
+        case .stranger: .refused
+        case .inconclusive: .reached
+        case .reached, .refused, .unreachable: self
+        }
+    }
 }
 
 /// Body of a `diagnosis` frame: what one member asks another, since only the other can see it, and the answers.

@@ -58,10 +58,20 @@ final class IdentityCheck: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         self.inbound.writeImmutableBuffer(self.unwrapInboundIn(data))
         guard let length = self.inbound.getInteger(at: 0, as: UInt16.self).map({ Int($0) }) else { return }
-        guard length <= Self.packetBytesMax else { return context.close(promise: nil) }
-        guard let packet = self.inbound.getBytes(at: 2, length: length) else { return }
-        if (try? self.handshake.second(packet))?.peer.id == self.expected { self.outcome.succeed(.reached) }
+        if length > Self.packetBytesMax {
+            self.outcome.succeed(.stranger)
+        } else {
+            guard let packet = self.inbound.getBytes(at: 2, length: length) else { return }
+            self.outcome.succeed(self.judge(packet))
+        }
         context.close(promise: nil)
+    }
+
+    private func judge(_ packet: [UInt8]) -> DialOutcome {
+        do { return try self.handshake.second(packet).peer.id == self.expected ? .reached : .stranger } catch {
+            // The member itself may refuse, for example while it is busy or has missed a rotation of the keys.
+            return error.code == nil || error == .wrongMesh ? .stranger : .inconclusive
+        }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
@@ -69,6 +79,6 @@ final class IdentityCheck: ChannelInboundHandler {
     /// A promise keeps its first value.
     func channelInactive(context: ChannelHandlerContext) {
         self.timeout?.cancel()
-        self.outcome.succeed(.stranger)
+        self.outcome.succeed(.inconclusive)
     }
 }

@@ -1,5 +1,7 @@
 import MeshCore
 import MeshTransport
+import NIOCore
+import NIOPosix
 import Testing
 
 @Suite("Looking into the ways between two nodes", .timeLimit(.minutes(10)))
@@ -41,6 +43,28 @@ struct DiagnosisTests {
         #expect(report.outwardDial?.outcome == .reached)
         await alpha.stop()
         await beta.stop()
+    }
+
+    @Test(
+        "a listener is a stranger only if it sends foreign bytes",
+        arguments: [("", DialOutcome.inconclusive), ("SSH-2.0-OpenSSH_9.6\r\n", .stranger)])
+    func listener(greeting: String, outcome: DialOutcome) async throws {
+        let listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .childChannelInitializer { channel in
+                channel.writeAndFlush(ByteBuffer(string: greeting), promise: nil)
+                return channel.eventLoop.makeSucceededVoidFuture()
+            }
+            .bind(host: self.mesh.host, port: 0).get()
+        let port = UInt16(try #require(listener.localAddress?.port))
+        let alpha = try await TestNode.start(self.mesh, name: "alpha")
+        let beta = try await TestNode.start(
+            self.mesh, name: "beta", advertise: HostAndPort(host: self.mesh.host, port: port))
+        try await beta.network.join(seeds: [alpha.seed])
+        try await eventually("alpha knows beta") { alpha.network.placeable.count == 2 }
+        #expect(await alpha.network.examine(beta.id).outwardDial?.outcome == outcome)
+        await alpha.stop()
+        await beta.stop()
+        try await listener.close()
     }
 
     @Test("a hundred members are examined within seconds, and none is wrongly said to be cut off")

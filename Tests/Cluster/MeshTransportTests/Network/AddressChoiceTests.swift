@@ -52,10 +52,29 @@ struct AddressChoiceTests {
         #expect(AddressFault([self.dial(.refused, from: Self.lan)]) == .closed)
     }
 
-    @Test("no answer, one blocked link, or another source alone is no fault of the address")
+    @Test("an address is not blamed without an answer, or if any dial may have reached the node")
     func noFaults() {
         #expect(AddressFault([]) == nil)
         #expect(AddressFault([self.dial(.unreachable, from: nil)]) == nil)
-        #expect(AddressFault([self.dial(.reached, from: Self.vpn), self.dial(.unreachable, from: Self.lan)]) == nil)
+        for outcome in [DialOutcome.reached, .inconclusive] {
+            #expect(AddressFault([self.dial(outcome, from: Self.vpn), self.dial(.unreachable, from: Self.vpn)]) == nil)
+        }
+    }
+
+    @Test("a temporary IPv6 address is not recommended, and one in another subnet is")
+    func temporaryAddress() {
+        let fault = { (high: UInt64) in
+            let source = Endpoint(high: high, low: 7, port: 40000)
+            return AddressFault([PathReport.Dial(outcome: .unreachable, endpoint: Self.ipv6, source: source)])
+        }
+        #expect(fault(Self.ipv6.high) == .closed)
+        #expect(fault(Self.ipv6.high + 1) == .elsewhere("fd00:0:0:1::7"))
+    }
+
+    @Test("workstations are witnesses only if there is no server")
+    func witnesses() {
+        let isWorkstation = { (name: String) in name == "laptop" }
+        #expect(AddressTrial.witnesses(among: ["laptop", "server"], isWorkstation: isWorkstation) == ["server"])
+        #expect(AddressTrial.witnesses(among: ["laptop"], isWorkstation: isWorkstation) == ["laptop"])
     }
 }
