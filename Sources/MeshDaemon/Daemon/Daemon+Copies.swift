@@ -11,7 +11,8 @@ extension Daemon {
     /// The directory stays unusable. Otherwise a supervisor would restart the copy until the original is down for a
     /// moment, and the copy would take its place with outdated data.
     func refuseToRunAsCopy(at address: Endpoint) async throws {
-        guard let previous = MemberMemory.lastAddress(of: self.network.localID, in: self.directory),
+        let members = MemberMemory.lastMembers(in: self.directory)
+        guard let previous = members.first(where: { $0.id == self.network.localID })?.endpoint,
             previous != address,
             await self.network.findsOriginal(at: previous)
         else { return }

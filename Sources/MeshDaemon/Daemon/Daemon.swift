@@ -176,7 +176,8 @@ package struct Daemon: Sendable {
         network.tags = configuration.gossipedTags
         network.version = Daemon.version
         network.advertise = configuration.advertise.map(HostAndPort.init)
-        network.lastAddress = MemberMemory.lastAddress(of: mesh.identity.id, in: directory)
+        network.lastMembers = MemberMemory.lastMembers(in: directory)
+        network.isWorkstation = { $0.contains(ReplicaRole.requestTag) }
         network.keepKeys = { [directory, mesh] in try directory.save($0, of: mesh.id) }
         self.boots = MetBoots(storage: self.storage)
         self.network = MeshNetwork(network, admission: self.boots, logger: Logger(label: "network"))

@@ -29,13 +29,8 @@ actor MemberMemory {
 
     nonisolated func load() throws -> [MemberDescription] {
         guard let bytes = try self.directory.rememberedMembers() else { return [] }
-        let lent = self.directory.lentMembers
         do {
-            return try MembersFile.decode(bytes).filter { $0.id != self.network.localID }.map { member in
-                var member = member
-                if lent.contains(member.id.description) { member.tags = [ReplicaRole.requestTag] }
-                return member
-            }
+            return try Self.decode(bytes, in: self.directory).filter { $0.id != self.network.localID }
         } catch {
             // It only makes rejoining quicker: seeds and the others' own tries are still there.
             self.logger.warning(
@@ -44,10 +39,19 @@ actor MemberMemory {
         }
     }
 
-    /// Where this directory's node was reached in its last boot.
-    static func lastAddress(of node: NodeID, in directory: DataDirectory) -> Endpoint? {
-        guard let bytes = try? directory.rememberedMembers() else { return nil }
-        return (try? MembersFile.decode(bytes))?.first { $0.id == node }?.endpoint
+    /// The members of the last boot, with this directory's own node. Empty if they cannot be read.
+    static func lastMembers(in directory: DataDirectory) -> [MemberDescription] {
+        guard let bytes = try? directory.rememberedMembers() else { return [] }
+        return (try? Self.decode(bytes, in: directory)) ?? []
+    }
+
+    private static func decode(_ bytes: [UInt8], in directory: DataDirectory) throws -> [MemberDescription] {
+        let lent = directory.lentMembers
+        return try MembersFile.decode(bytes).map { member in
+            var member = member
+            if lent.contains(member.id.description) { member.tags = [ReplicaRole.requestTag] }
+            return member
+        }
     }
 
     /// Not more often than a large mesh makes reasonable.

@@ -3,70 +3,90 @@ internal import MeshMembership
 
 /// Keeps the advertised address one that the members reach, and finds out why if they do not.
 ///
-/// A route only suggests an address. Whether it works is found out by asking a few members to dial it.
+/// A route only suggests an address. Whether it works is found out by asking a few members, the witnesses, to dial it.
 struct AddressKeeper {
-    /// A member whose view of this node's address counts.
+    /// A witness with an open stream.
     private struct Witness: Sendable {
-        var id: NodeID
+        var path: StreamPath
         /// The local address of the way to it.
         var route: Endpoint?
-        /// Nil if the link is broken, so that the member cannot be asked.
-        var path: StreamPath?
     }
 
-    /// What makes a new check necessary when it changes.
+    /// What makes a new round necessary when it changes.
     private struct Situation: Equatable {
         var address: Endpoint
         var witnessesByRoute: [Endpoint?: Int]
     }
 
     private static let pollInterval = Duration.seconds(2)
-    private static let recheckMax = Duration.seconds(60)
-    /// A node with a fault looks more often, so that the warning ends soon after the fix.
-    private static let faultRecheckMax = Duration.seconds(10)
     private static let witnessesPerRoute = 3
     private static let candidatesMax = 4
 
     private let network: MeshNetwork
     private let local: LocalAddresses
+    private let isWorkstation: Bool
+    /// The members of the last boot that this one has not heard of yet.
+    private var unmet: [MemberDescription]
+    private var rounds: AddressRounds
     private var checked: Situation?
     private var recheckAt = Instant.now()
-    /// The result of the last check, which may not be confirmed yet.
-    private var lastFault: AddressFault?
 
     init(network: MeshNetwork, bound: Endpoint) {
+        let isWorkstation = network.configuration.isWorkstation(network.configuration.tags)
         self.network = network
         self.local = LocalAddresses(bound: bound)
+        self.isWorkstation = isWorkstation
+        self.unmet = network.configuration.lastMembers
+        self.rounds = AddressRounds(isWorkstation: isWorkstation)
     }
 
     /// Returns when its task is cancelled.
     mutating func run() async {
         while (try? await Task.sleep(for: Self.pollInterval)) != nil {
-            let witnesses = await self.witnesses()
-            if self.network.choosesAddress { await self.replaceLostAddress(witnesses) }
+            let members = await self.members()
+            let paths = await self.network.askStreams { $0.paths } ?? []
+            let connected = Set(paths.map(\.peer))
+            let witnesses = self.witnesses(among: Set(members.map(\.id)), paths)
+            let absent = members.filter { !connected.contains($0.id) }
+            if self.network.choosesAddress {
+                if !members.isEmpty {
+                    self.replaceLostAddress(witnesses, members)
+                } else if paths.isEmpty, let route = self.local.defaultRoute {
+                    self.network.move(to: route, because: "the default route uses it, and there is no other member")
+                }
+            }
             let situation = Situation(
                 address: self.network.address,
                 witnessesByRoute: Dictionary(grouping: witnesses, by: \.route).mapValues(\.count))
-            if situation != self.checked || .now() >= self.recheckAt { await self.check(situation, witnesses) }
+            guard situation != self.checked || .now() >= self.recheckAt else { continue }
+            self.checked = situation
+            let verdict = await self.verdict(on: situation.address, witnesses, absent)
+            if self.rounds.confirms(verdict) {
+                if let better = verdict.better { self.network.move(to: better, because: "more members can dial it") }
+                self.network.note(verdict.fault, at: verdict.address)
+            }
+            self.recheckAt = .now() + self.rounds.pause
         }
     }
 
-    /// A few members for each route. Members that share the loopback interface with this node need no check.
-    private func witnesses() async -> [Witness] {
-        let directory = self.network.directory
+    /// The members whose view of the address counts. It includes those that are down, since they may be restarting.
+    private mutating func members() async -> [MemberDescription] {
+        let network = self.network
+        let known = await network.members().map(\.description)
+        self.unmet.removeAll { network.name(of: $0.id) != nil }
+        let others = (known + self.unmet).filter { $0.id != network.localID }
+        return AddressTrial.witnesses(among: others) { network.configuration.isWorkstation($0.tags) }
+    }
+
+    /// A few for each route. Members that share the loopback interface with this node need no check.
+    private func witnesses(among members: Set<NodeID>, _ paths: [StreamPath]) -> [Witness] {
         let isOnLoopback = self.local.bound.isLoopback && self.local.bound == self.network.address
-        let paths = await self.network.askStreams { $0.paths } ?? []
-        let connected = paths.filter { directory.reachable($0.peer) != nil && !(isOnLoopback && $0.remote.isLoopback) }
+        let usable = paths.filter { members.contains($0.peer) && !(isOnLoopback && $0.remote.isLoopback) }
         // One lookup serves all streams that have the same local address.
-        let asked = Dictionary(grouping: connected) { $0.local.with(port: 0) }.values.flatMap { paths -> [Witness] in
+        return Dictionary(grouping: usable) { $0.local.with(port: 0) }.values.flatMap { paths -> [Witness] in
             let route = self.route(of: paths[0])
-            return paths.prefix(Self.witnessesPerRoute).map { Witness(id: $0.peer, route: route, path: $0) }
+            return paths.prefix(Self.witnessesPerRoute).map { Witness(path: $0, route: route) }
         }
-        let cutOff = directory.brokenLinks.filter { link in !paths.contains { $0.peer == link.peer } }
-        return asked
-            + cutOff.prefix(Self.witnessesPerRoute).map {
-                Witness(id: $0.peer, route: directory.endpoint(of: $0.peer).flatMap(self.local.route), path: nil)
-            }
     }
 
     private func route(of path: StreamPath) -> Endpoint? {
@@ -76,69 +96,46 @@ struct AddressKeeper {
     }
 
     /// An address that the machine has lost is replaced without a check, since the streams have been lost with it.
-    private func replaceLostAddress(_ witnesses: [Witness]) async {
-        let present = self.network.address
-        guard self.local.held(present) == nil else { return }
+    /// It stays while there is no route to any member.
+    private func replaceLostAddress(_ witnesses: [Witness], _ members: [MemberDescription]) {
+        guard self.local.held(self.network.address) == nil else { return }
         var routes = witnesses.compactMap(\.route)
-        if routes.isEmpty {
-            let others = await self.network.members().filter { $0.description.id != self.network.localID }
-            let remote = others.map(\.description.endpoint).filter(\.isUseful)
-            routes = remote.isEmpty ? [self.local.fallback] : remote.compactMap(self.local.route)
-        }
+        if routes.isEmpty { routes = members.map(\.endpoint).filter(\.isUseful).compactMap(self.local.route) }
         guard let next = AddressTrial.candidates(among: routes).first else { return }
         self.network.move(to: next, because: "the machine no longer has the previous address")
         self.network.onStreams { $0.closeStranded() }
     }
 
-    private mutating func check(_ situation: Situation, _ witnesses: [Witness]) async {
-        let dials = await self.dials(to: situation.address, by: witnesses)
-        if self.network.choosesAddress,
-            let better = await self.improvement(on: situation.address, dials: dials, witnesses)
-        {
-            self.network.move(to: better, because: "more members can dial it")
-            return
-        }
-        self.checked = situation
-        let fault = AddressFault(Array(dials.values))
-        let isSettled = fault == self.lastFault && (!dials.isEmpty || witnesses.isEmpty)
-        let pause = fault == nil ? Self.recheckMax : Self.faultRecheckMax
-        self.recheckAt = Instant.now() + (isSettled ? pause : Duration.zero)
-        self.lastFault = fault
-        // A busy machine can miss one round of dials. Another source address is evidence by itself.
-        if isSettled || (fault != .closed && fault != .taken) { self.network.note(fault, at: situation.address) }
-    }
-
-    private func improvement(
-        on present: Endpoint, dials: [NodeID: PathReport.Dial], _ witnesses: [Witness]
-    ) async -> Endpoint? {
-        let answered = witnesses.filter { $0.path == nil || dials[$0.id] != nil }
-        let trial = Self.trial(of: present, dials: dials, answered)
-        guard !dials.isEmpty, trial.reachedBy.count < answered.count else { return nil }
-        let others = AddressTrial.candidates(among: answered.compactMap(\.route)).filter { $0 != present }
+    private func verdict(
+        on address: Endpoint, _ witnesses: [Witness], _ absent: [MemberDescription]
+    ) async -> AddressRounds.Verdict {
+        let dials = await self.dials(to: address, by: witnesses)
+        let failed = dials.values.filter(\.outcome.isFailure)
+        // The fault of a workstation is no warning. It tells any member that cannot dial it that this is expected.
+        var verdict = AddressRounds.Verdict(
+            address: address, fault: AddressFault(self.isWorkstation ? failed : Array(dials.values)))
+        guard self.network.choosesAddress, !failed.isEmpty else { return verdict }
+        let candidates = AddressTrial.candidates(among: witnesses.compactMap(\.route)).filter { $0 != address }
         var trials: [AddressTrial] = []
-        for address in others.prefix(Self.candidatesMax) {
-            let dials = await self.dials(to: address, by: answered.filter { $0.path?.dialsAnyAddress == true })
-            trials.append(Self.trial(of: address, dials: dials, answered))
+        for candidate in candidates.prefix(Self.candidatesMax) {
+            let dials = await self.dials(to: candidate, by: witnesses.filter(\.path.dialsAnyAddress))
+            trials.append(AddressTrial(candidate, outcomes: dials.mapValues(\.outcome)))
         }
-        return trial.improvement(among: trials)?.address
-    }
-
-    /// A member that cannot be asked is presumed to reach the local address of the route to it.
-    private static func trial(
-        of address: Endpoint, dials: [NodeID: PathReport.Dial], _ witnesses: [Witness]
-    ) -> AddressTrial {
-        let reaching = witnesses.filter { witness in
-            if let dial = dials[witness.id] { return dial.outcome == .reached }
-            return witness.path?.dialsAnyAddress != true && witness.route == address
-        }
-        return AddressTrial(address, reachedBy: Set(reaching.map(\.id)))
+        // A member that answers only through a relay cannot dial the present address, so it has nothing to lose.
+        let relayed = Set(self.network.brokenLinks.filter { $0.relay != nil }.map(\.peer))
+        let asked = witnesses.map { (id: $0.path.peer, route: $0.route) }
+        let unasked = absent.filter { !relayed.contains($0.id) }
+            .map { (id: $0.id, route: self.local.route(to: $0.endpoint)) }
+        verdict.better = AddressTrial(address, outcomes: dials.mapValues(\.outcome))
+            .improvement(among: trials, for: asked + unasked)
+        return verdict
     }
 
     /// The answers of the witnesses that have dialled the address.
     private func dials(to address: Endpoint, by witnesses: [Witness]) async -> [NodeID: PathReport.Dial] {
         let network = self.network
         return await withTaskGroup(of: (NodeID, PathReport.Dial?).self) { group in
-            for path in witnesses.compactMap(\.path) {
+            for path in witnesses.map(\.path) {
                 group.addTask {
                     let dial = await network.askToDial(address, over: path)
                     return (path.peer, dial)

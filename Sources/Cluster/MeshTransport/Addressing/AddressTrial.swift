@@ -1,21 +1,30 @@
-public import MeshCore
+internal import MeshCore
 
 /// Which members can dial this node at one of its addresses.
 public struct AddressTrial: Sendable {
-    public var address: Endpoint
-    public var reachedBy: Set<NodeID>
+    let address: Endpoint
+    private let reachedBy: Set<NodeID>
+    private let missedBy: Set<NodeID>
 
-    public init(_ address: Endpoint, reachedBy: Set<NodeID>) {
+    init(_ address: Endpoint, outcomes: [NodeID: DialOutcome]) {
         self.address = address
-        self.reachedBy = reachedBy
+        self.reachedBy = Set(outcomes.filter { $0.value == .reached }.keys)
+        self.missedBy = Set(outcomes.filter(\.value.isFailure).keys)
     }
 
-    /// The candidate that the most members reach, among those that gain a member and lose none.
+    /// The address that the most witnesses reach, among the candidates that gain a witness and lose none.
     ///
-    /// Since no member may lose, a node does not alternate between two addresses that each suit some of the members.
-    public func improvement(among candidates: [AddressTrial]) -> AddressTrial? {
-        candidates.filter { $0.address.isUseful && $0.reachedBy.isStrictSuperset(of: self.reachedBy) }
-            .max { ($0.reachedBy.count, $1.address) < ($1.reachedBy.count, $0.address) }
+    /// Only dials show a gain. A witness that has not dialled a candidate, such as one that is restarting, counts as lost
+    /// unless the route to it uses that address. So a node does not alternate between addresses that each suit some of them.
+    func improvement(among candidates: [AddressTrial], for witnesses: [(id: NodeID, route: Endpoint?)]) -> Endpoint? {
+        let atRisk = witnesses.filter { !self.missedBy.contains($0.id) }
+        let gaining = candidates.filter { !$0.reachedBy.isDisjoint(with: self.missedBy) }
+        let safe = gaining.filter { trial in atRisk.allSatisfy { trial.suits($0.id, route: $0.route) } }
+        return safe.max { ($0.reachedBy.count, $1.address) < ($1.reachedBy.count, $0.address) }?.address
+    }
+
+    private func suits(_ witness: NodeID, route: Endpoint?) -> Bool {
+        self.reachedBy.contains(witness) || (!self.missedBy.contains(witness) && route == self.address)
     }
 
     /// The members whose dials count. Workstations come and go, so they count only if there is no server among them.
@@ -25,7 +34,7 @@ public struct AddressTrial: Sendable {
     }
 
     /// The addresses worth advertising among the local addresses of some routes, the most frequent first.
-    public static func candidates(among routes: [Endpoint]) -> [Endpoint] {
+    static func candidates(among routes: [Endpoint]) -> [Endpoint] {
         Dictionary(grouping: routes.filter(\.isUseful), by: \.self)
             .sorted { ($1.value.count, $0.key) < ($0.value.count, $1.key) }.map(\.key)
     }

@@ -13,8 +13,19 @@ struct LocalAddresses {
         return !useful.isEmpty && useful.allSatisfy { $0.ipv4 == nil } ? HostAndPort(host: "::", port: bind.port) : bind
     }
 
-    /// The address of the default route, or else of any interface.
-    var fallback: Endpoint { Resolver.ownAddress(port: self.bound.port, ipv6: self.bound.ipv4 == nil) }
+    /// The local address of the default route. Nil while there is none.
+    var defaultRoute: Endpoint? {
+        // Documentation addresses (RFC 5737, RFC 3849), which only the default route leads to.
+        self.route(to: Endpoint(ipv4: 0xC000_0201, port: 9))
+            ?? self.route(to: Endpoint(high: 0x2001_0db8_0000_0000, low: 1, port: 9))
+    }
+
+    /// What a node begins with: the address of the default route, or else of any interface, or else loopback.
+    var initial: Endpoint {
+        let held = (Self.assigned ?? []).compactMap(self.usable).sorted()
+        let preferred = held.first { $0.ipv4 != nil } ?? held.first
+        return self.defaultRoute ?? preferred ?? Endpoint(ipv4: 0x7F00_0001, port: self.bound.port)
+    }
 
     /// The local address of the route to `target`. Nil if there is no route, or if other machines cannot use the address.
     func route(to target: Endpoint) -> Endpoint? { Resolver.sourceAddress(towards: target).flatMap(self.usable) }

@@ -42,3 +42,10 @@ extension MeshNetwork {
         self.state.withLock { if $0.address == address { $0.addressFault = fault } }
     }
 }
+
+extension MeshNetwork.Configuration {
+    /// What the last boot advertised, if it had members, which will look for this node there.
+    var lastAddress: Endpoint? {
+        self.lastMembers.count > 1 ? self.lastMembers.first { $0.id == self.identity.id }?.endpoint : nil
+    }
+}

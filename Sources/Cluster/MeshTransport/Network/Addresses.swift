@@ -122,26 +122,7 @@ enum Resolver {
         return .success(endpoints)
     }
 
-    /// The address to tell others when the socket listens on all: the one that the default route leaves from, else
-    /// one of any interface, and loopback only where there is nothing else.
-    static func ownAddress(port: UInt16, ipv6: Bool) -> Endpoint {
-        // Documentation addresses (RFC 5737, RFC 3849): connecting a UDP socket chooses a source and sends nothing.
-        let far = [
-            Endpoint(ipv4: 0xC000_0201, port: 9), Endpoint(high: 0x2001_0db8_0000_0000, low: 1, port: 9),
-        ]
-        for target in far where ipv6 || target.ipv4 != nil {
-            if let own = Self.sourceAddress(towards: target), own.isUseful {
-                return own.with(port: port)
-            }
-        }
-        let devices = (try? System.enumerateDevices()) ?? []
-        let own = devices.compactMap { $0.address.flatMap { Endpoint($0) } }
-            .filter { $0.isUseful && (ipv6 || $0.ipv4 != nil) }
-            .min { ($0.ipv4 == nil ? 1 : 0, $0) < ($1.ipv4 == nil ? 1 : 0, $1) }
-        guard let own else { return Endpoint(ipv4: 0x7F00_0001, port: port) }
-        return own.with(port: port)
-    }
-
+    /// Connecting a UDP socket chooses a source address and sends nothing.
     static func sourceAddress(towards target: Endpoint) -> Endpoint? {
         guard let address = target.socketAddress() else { return nil }
         let descriptor = socket(target.ipv4 == nil ? AF_INET6 : AF_INET, Int32(SOCK_DGRAM.rawValue), 0)

@@ -120,7 +120,7 @@ extension MeshNetwork {
             self.warnIfLoopback(bound, of: self.configuration.bind)
             guard bound.isUnspecified else { return bound }
             let local = LocalAddresses(bound: bound)
-            return self.configuration.lastAddress.flatMap(local.held) ?? local.fallback
+            return self.configuration.lastAddress.flatMap(local.held) ?? local.initial
         }
         let candidates = try await Resolver.resolveOwn(name).filter { isIPv6 || $0.ipv4 != nil }
         guard let chosen = candidates.first(where: { !$0.isUnspecified }) else {

@@ -23,8 +23,10 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
         public var bind: HostAndPort
         /// What others are told; port 0 is the bound one. nil: the bound address or, if that is all, a fitting one.
         public var advertise: HostAndPort?
-        /// What the last boot advertised. A node that chooses its address begins with this one if the machine still has it.
-        public var lastAddress: Endpoint?
+        /// The members that the last boot knew, this node included.
+        public var lastMembers: [MemberDescription] = []
+        /// Whether a member with these tags holds no replicas, so that nobody needs to dial it.
+        public var isWorkstation: @Sendable ([Label]) -> Bool = { _ in false }
         public var membership: Membership.Configuration
         /// The seed for the membership protocol's random decisions.
         public var seed: UInt64
