@@ -121,7 +121,7 @@ private func fillDefaults(_ configuration: inout NodeConfiguration, home: String
         if configuration.http?.host == "0.0.0.0" { configuration.http?.host = "::" }
     }
     // Nor can it take the address of its route to an IPv6 seed.
-    if configuration.bind.host == "0.0.0.0", configuration.advertise == nil,
+    if configuration.isBindDefault, configuration.advertise == nil,
         configuration.join.contains(where: { $0.host.contains(":") && !$0.host.hasPrefix("::ffff:") })
     {
         configuration.bind.host = "::"

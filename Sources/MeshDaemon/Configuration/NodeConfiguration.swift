@@ -78,6 +78,8 @@ public struct NodeConfiguration: Sendable {
     /// Where each value came from, by the setting's name; what is missing is a default.
     public var origins: [String: Origin] = [:]
 
+    var isBindDefault: Bool { self.origins["bind"] == nil }
+
     public init() {}
 }
 

@@ -172,6 +172,7 @@ package struct Daemon: Sendable {
             identity: mesh.identity, boot: mesh.boot, cluster: mesh.id.network, keys: mesh.keys,
             name: configuration.name, bind: HostAndPort(configuration.bind),
             membership: configuration.profile.membership)
+        network.isBindDefault = configuration.isBindDefault
         network.zone = configuration.zone
         network.tags = configuration.gossipedTags
         network.version = Daemon.version

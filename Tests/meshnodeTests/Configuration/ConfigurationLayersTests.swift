@@ -19,6 +19,13 @@ struct ConfigurationLayersTests {
         ).resolve()
     }
 
+    @Test("an IPv6 seed widens the default address, and not one that was given")
+    func widening() throws {
+        let join = ["join": ["[fd00::2]:7946"]]
+        #expect(try Self.resolve(flags: join).bind.host == "::")
+        #expect(try Self.resolve(flags: join, environment: ["MESHNODE_BIND": "0.0.0.0:7946"]).bind.host == "0.0.0.0")
+    }
+
     @Test("without a word every value is its default, and says so")
     func defaults() throws {
         let configuration = try Self.resolve(environment: ["HOME": "/home/me"])

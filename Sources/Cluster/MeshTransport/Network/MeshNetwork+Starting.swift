@@ -12,8 +12,10 @@ extension MeshNetwork {
         let gossipLoop = group.next()
         let streamLoop = group.next()
         let streamsBox = NIOLoopBoundBox<Streams?>.makeEmptyBox(valueType: Streams.self, eventLoop: streamLoop)
+        let bind = self.configuration.bind
         let binding = try await Binding.bind(
-            LocalAddresses.widening(self.configuration.bind), datagramLoop: gossipLoop, streamLoop: streamLoop
+            self.configuration.isBindDefault ? LocalAddresses.widening(bind) : bind, datagramLoop: gossipLoop,
+            streamLoop: streamLoop
         ) { channel in
             // Before the streams exist, and when there are too many unknown ones, connections are refused.
             guard let connection = streamsBox.value?.accept(from: channel.remoteAddress) else { throw ChannelError.eof }

@@ -21,6 +21,8 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
         public var version = ""
         /// UDP and TCP; port 0 lets the system choose.
         public var bind: HostAndPort
+        /// Nobody has asked for `bind`, so 0.0.0.0 may become `::` on a machine that has only IPv6 addresses.
+        public var isBindDefault = false
         /// What others are told; port 0 is the bound one. nil: the bound address or, if that is all, a fitting one.
         public var advertise: HostAndPort?
         /// The members that the last boot knew, this node included.
