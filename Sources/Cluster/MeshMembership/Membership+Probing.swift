@@ -145,8 +145,9 @@ extension Membership {
         self.probes[place].askedOthers = true
         self.probes[place].triedAt = now + timeout / 2
         self.probes[place].deadline = min(now + timeout, probe.endsAt)
-        // After a single lost packet, the helpers or the stream answer before this.
-        if self.configuration.reliesOnStreams { self.probes[place].witnessesAt = now + timeout / 8 }
+        // After a single lost packet, the helpers answer before this. An open stream gets time for a slow link.
+        let patience = self.hasStream(to: probe.target) ? timeout / 2 : timeout / 8
+        if self.configuration.reliesOnStreams { self.probes[place].witnessesAt = now + patience }
     }
 
     mutating func concludeProbes(at now: Instant, into effects: inout Effects) {

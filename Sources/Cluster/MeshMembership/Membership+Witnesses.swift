@@ -16,6 +16,8 @@ extension Membership {
 
     /// One probe asks at most so many members.
     static let witnessesMax = 64
+    /// One probe opens at most so many streams to ask. A member keeps streams to as many neighbours.
+    static let witnessDialsMax = Neighbours.count
 
     // MARK: Asking
 
@@ -24,7 +26,7 @@ extension Membership {
         guard let id = self.details[probe.target]?.path.witness, !self.hasStream(to: probe.target),
             let witness = self.table.find(id), self.mayAsk(witness)
         else { return }
-        self.ask(witness, about: probe, into: &effects)
+        self.ask(witness, about: probe, by: self.route(to: witness, for: probe), into: &effects)
     }
 
     /// Asks every member that may hold a stream to the target. In a large mesh these are its likeliest neighbours.
@@ -32,13 +34,18 @@ extension Membership {
         self.probes[place].witnessesAt = .distantFuture
         let probe = self.probes[place]
         guard self.configuration.reliesOnStreams, !probe.answeredByStream, !probe.answeredToWitness else { return }
-        var witnesses = self.order.members.map { Int($0) }.filter { $0 != probe.target && self.mayAsk($0) }
-        if witnesses.count > Self.witnessesMax {
-            let target = self.table[probe.target].id
-            let scored = witnesses.map { (index: $0, score: Neighbours.score(of: self.table[$0].id, for: target)) }
-            witnesses = scored.sorted { $0.score > $1.score }.prefix(Self.witnessesMax).map(\.index)
+        let target = self.table[probe.target].id
+        let scored = self.order.members.map { Int($0) }.filter { $0 != probe.target && self.mayAsk($0) }
+            .map { (index: $0, score: Neighbours.score(of: self.table[$0].id, for: target)) }
+        var dials = 0
+        for (witness, _) in scored.sorted(by: { $0.score > $1.score }).prefix(Self.witnessesMax) {
+            var route = self.route(to: witness, for: probe)
+            if route == .stream, !self.hasStream(to: witness) {
+                dials += 1
+                if dials > Self.witnessDialsMax { route = .datagram }
+            }
+            self.ask(witness, about: probe, by: route, into: &effects)
         }
-        for witness in witnesses { self.ask(witness, about: probe, into: &effects) }
     }
 
     /// An older member would refuse the request as malformed.
@@ -47,11 +54,14 @@ extension Membership {
             && !self.table[witness].flags.contains(.outOfReach)
     }
 
-    private mutating func ask(_ witness: Int, about probe: Probe, into effects: inout Effects) {
+    private func route(to witness: Int, for probe: Probe) -> WitnessRoute {
         // A node that has received no datagram since before its previous probe may have no UDP at all.
         let hearsDatagrams = self.lastDatagramAt.map { probe.sentAt - $0 <= self.configuration.probeInterval } ?? false
         let isStreamOnly = self.table[witness].flags.contains(.streamOnly)
-        let route: WitnessRoute = hearsDatagrams && !isStreamOnly && !self.hasStream(to: witness) ? .datagram : .stream
+        return hearsDatagrams && !isStreamOnly && !self.hasStream(to: witness) ? .datagram : .stream
+    }
+
+    private mutating func ask(_ witness: Int, about probe: Probe, by route: WitnessRoute, into effects: inout Effects) {
         let record = self.table[witness]
         let receiver = Origin(id: record.id, index: witness, epoch: record.epochHeard, endpoint: record.endpoint)
         let target = self.table[probe.target].id

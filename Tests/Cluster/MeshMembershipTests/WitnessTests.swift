@@ -39,6 +39,42 @@ struct WitnessTests {
         #expect(isDead)
     }
 
+    private func frames(_ kind: MessageKind, in mesh: TestMesh) -> [(at: Instant, from: NodeID, to: NodeID)] {
+        mesh.arrivals.compactMap { arrival in
+            guard case .frame(let bytes, let from, let to) = arrival.delivery, bytes[1] == kind.rawValue else {
+                return nil
+            }
+            return (arrival.at, from, to)
+        }
+    }
+
+    @Test("without UDP, a probe opens at most three streams to witnesses")
+    func fewDials() {
+        var mesh = TestMesh.joined(12)
+        mesh.loses = { _, _ in true }
+        mesh.run(for: .seconds(10))
+        mesh.isCut = { $0 == 11 || $1 == 11 }
+        mesh.run(for: .seconds(10))
+        // Only the seed has open streams.
+        let dials = self.frames(.witnessRequest, in: mesh).filter { ![$0.from, $0.to].contains(TestMesh.id(0)) }
+        let byProbe = Dictionary(grouping: dials) { "\($0.from) \($0.at)" }
+        #expect(byProbe.values.map(\.count).max() == 3)
+    }
+
+    @Test("no witness is asked about a member that answers over an open stream after 80 ms")
+    func slowStream() {
+        var mesh = TestMesh.joined(3)
+        mesh.loses = { _, _ in true }
+        let (prober, target) = (TestMesh.id(0), TestMesh.id(1))
+        let isPinged = mesh.run(for: .seconds(5)) { mesh in
+            self.frames(.streamPing, in: mesh).contains { $0.from == prober && $0.to == target }
+        }
+        mesh.pause(1, for: .milliseconds(80))
+        mesh.run(for: .milliseconds(400))
+        #expect(isPinged)
+        #expect(!self.frames(.witnessRequest, in: mesh).contains { $0.from == prober })
+    }
+
     @Test("a member of an older version is not asked")
     func olderMember() {
         #expect(self.requests(to: 0, in: self.mesh(protocolMax: ProtocolVersion.sixthRunFormat)) == 0)
