@@ -95,6 +95,8 @@ class Node:
         self.host = host
         self.data = mesh.folder / name
         self.flags, self.environment = list(flags), dict(environment or {})
+        # Without it, the daemon gets no `--bind` and listens on its default address.
+        self.binds_free_port = True
         self.process = None
         self.starts = 0
 
@@ -107,9 +109,10 @@ class Node:
         self.log = self.mesh.folder / f"{self.name}.{self.starts}.log"
         prefix, address = (self.host.prefix, self.host.address) if self.host else ([], self.mesh.address)
         flags = [*self.flags, *map(str, arguments)]
-        for flag, value in ("--bind", f"{address}:0"), ("--http", "none"):
-            if flag not in flags:
-                flags += [flag, value]
+        if self.binds_free_port and "--bind" not in flags:
+            flags += ["--bind", f"{address}:0"]
+        if "--http" not in flags:
+            flags += ["--http", "none"]
         command = [*prefix, self.mesh.binary, "start", "--data", str(self.data), "--name", self.name, *flags]
         with open(self.output, "wb") as output, open(self.log, "wb") as log:
             self.process = subprocess.Popen(

@@ -69,3 +69,17 @@ class NewLease(NetworkCase):
         self.assert_addresses(servers, hosts)
         self.assert_no_complaint(servers)
         self.assert_survives_any_loss(servers)
+
+
+class LoneNode(NetworkCase):
+    def test_it_leaves_the_address_of_a_bridge_when_the_default_route_comes(self) -> None:
+        host = self.network.namespace()
+        host.plug(self.network.router(), CONTAINER_ADDRESS, device="docker0", routes="172.18.0.0/16")
+        node = self.node("n1", host).start()
+        self.assert_addresses([node], [host])
+        host.plug(self.network.core, "10.77.1.2")
+        self.assert_addresses([node], [host])
+
+    def test_an_explicit_ipv4_address_is_not_widened_on_a_machine_with_only_ipv6(self) -> None:
+        node = self.node("n1", self.network.host("fd77:1::2"), "--bind", "0.0.0.0:7946").start()
+        self.assertEqual(node.addresses["bind"], "0.0.0.0:7946")

@@ -4,7 +4,7 @@ import json
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from routed_network import PORT, Host, Network, unavailable
+from routed_network import Host, Network, unavailable
 from support import Failure, MeshCase, Node, wait_until
 
 WHY_NOT = unavailable()
@@ -28,7 +28,9 @@ class NetworkCase(MeshCase):
     def node(self, name: str, host: Host, *flags: str) -> Node:
         """A node that is not started yet. It has the daemon's default `--bind` instead of the harness's."""
         environment = {"MESHLOCAL_PARTITIONS": str(PARTITIONS)}
-        return self.mesh.node(name, "--bind", f"0.0.0.0:{PORT}", *flags, host=host, environment=environment)
+        node = self.mesh.node(name, *flags, host=host, environment=environment)
+        node.binds_free_port = False
+        return node
 
     def joiner(self, name: str, host: Host, seeds: Sequence[Host], *flags: str) -> Node:
         if not self.mesh.token_file.exists():
