@@ -96,7 +96,7 @@ package enum Doctor {
         }
         let checks = PeerChecks(
             own: (node.facts.name, node.network.address, Daemon.version), peers: peers,
-            isWorkstation: links.workstations.contains(node.facts.id))
+            isWorkstation: links.workstations.contains(node.facts.id), advertisedFault: links.fault(of: node.facts.id))
         guard members.count > self.peersMax else { return checks.findings() }
         return checks.findings() + [
             Finding(.fine, "members", node.facts.name, "\(self.peersMax) of \(members.count) members were examined")

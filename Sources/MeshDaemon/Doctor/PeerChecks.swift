@@ -37,6 +37,7 @@ struct PeerChecks {
     let own: (name: String, endpoint: Endpoint, version: String)
     let peers: [Peer]
     var isWorkstation = false
+    var advertisedFault: AddressFault?
 
     func findings() -> [Finding] {
         guard !self.peers.isEmpty else { return [Finding(.fine, "members", self.own.name, "no other member to check")] }
@@ -67,9 +68,11 @@ struct PeerChecks {
 
     // MARK: addresses
 
+    /// The dials of workstations do not count, since the servers that reach this node may be down.
     private var ownWrongAddress: AddressFault? {
-        let witnesses = AddressTrial.witnesses(among: self.answering, isWorkstation: \.isWorkstation)
-        return AddressFault(witnesses.compactMap(\.report.dial)).flatMap { $0.isWrongAddress ? $0 : nil }
+        let dials = self.peers.filter { !$0.isWorkstation }.compactMap(\.report.dial)
+        let fault = dials.isEmpty ? self.advertisedFault : AddressFault(dials)
+        return fault?.isWrongAddress == true ? fault : nil
     }
 
     /// Whether datagrams and dials from the peer to this node's address can be expected to arrive.

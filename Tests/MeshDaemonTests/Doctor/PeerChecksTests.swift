@@ -117,6 +117,16 @@ struct PeerChecksTests {
         #expect(self.bad(self.outside, other).map { $0.what.contains("come from") } == [true])
     }
 
+    @Test("a workstation's failed dial blames this node's address only if the node has confirmed that")
+    func failedDialOfWorkstation() {
+        var laptop = self.outside
+        laptop.isWorkstation = true
+        var checks = PeerChecks(own: ("alpha", Endpoint(ipv4: 0x0A00_0001, port: 7946), "1"), peers: [laptop])
+        #expect(!checks.findings().contains { $0.what.contains("come from") })
+        checks.advertisedFault = .elsewhere("198.51.100.1")
+        #expect(checks.findings().contains { $0.what.contains("come from") })
+    }
+
     @Test("a member that this node cannot dial has a wrong address only if it has found that itself")
     func unconfirmedAddressOfPeer() {
         var peer = self.peer("beta")

@@ -1,7 +1,7 @@
 internal import MeshCore
 
 /// Which members can dial this node at one of its addresses.
-public struct AddressTrial: Sendable {
+struct AddressTrial: Sendable {
     let address: Endpoint
     private let reachedBy: Set<NodeID>
     private let missedBy: Set<NodeID>
@@ -28,7 +28,7 @@ public struct AddressTrial: Sendable {
     }
 
     /// The members whose dials count. Workstations come and go, so they count only if there is no server among them.
-    public static func witnesses<Peer>(among others: [Peer], isWorkstation: (Peer) -> Bool) -> [Peer] {
+    static func witnesses<Peer>(among others: [Peer], isWorkstation: (Peer) -> Bool) -> [Peer] {
         let servers = others.filter { !isWorkstation($0) }
         return servers.isEmpty ? others : servers
     }
