@@ -61,10 +61,16 @@ extension Runtime {
     ///   - remembered: how many other members this node knew before it restarted. It waits for enough to make a majority.
     ///     A new node has no copy of its own, so it waits without a limit for at least one answer.
     ///   - grace: how long it waits for members that are missing or silent.
+    ///   - preferred: members that are asked first. The others are asked only if none of these is current.
     /// - Returns: the members that have answered.
     @discardableResult
-    public func catchUp(remembered: Int, grace: Duration) async throws -> [NodeID] {
+    public func catchUp(remembered: Int, grace: Duration, preferring preferred: [NodeID] = []) async throws -> [NodeID]
+    {
         let deadline = MonotonicClock.now + grace
+        if !preferred.isEmpty, preferred.count < self.members.count - 1 {
+            let answers = await self.fetch(from: preferred.prefix(Self.catchUpPeersMax))
+            if answers.values.contains(true) { return Array(answers.keys) }
+        }
         while true {
             let peers = self.members.filter { $0 != self.localNode }.shuffled().prefix(Self.catchUpPeersMax)
             let answers = await self.fetch(from: peers)

@@ -8,7 +8,7 @@ internal import MeshTransport
 struct ClockKeeper {
     private static let peersMax = 4
     private static let period = Duration.seconds(5)
-    /// How often the node looks whether its own clock or its peers have changed, which makes it compare at once.
+    /// How often the node looks whether its own clock has changed or it has new peers, which makes it compare early.
     private static let glance = Duration.milliseconds(250)
     /// How long a starting node waits for the mesh's time.
     private static let startGrace = Duration.seconds(5)
@@ -21,7 +21,7 @@ struct ClockKeeper {
     let logger = Logger(label: "clock")
 
     /// The members that follow this one by id, so that every member is asked by as many as it asks.
-    private var peers: [NodeID] {
+    var peers: [NodeID] {
         let members = self.runtime.members
         let local = self.runtime.localNode
         return Array((members.filter { $0 > local } + members.filter { $0 < local }).prefix(Self.peersMax))
@@ -57,9 +57,11 @@ struct ClockKeeper {
             }
             let error = agreement.error(of: own)
             let due = ContinuousClock.now + (clocks.count == peers.count ? Self.period : .seconds(1))
+            // Members that arrive in a mass join displace each other as peers, and each new peer costs a handshake.
+            let hasEnoughClocks = clocks.count == Self.peersMax
             repeat {
                 try await SharedTimer.sleep(atMost: Self.glance)
-            } while .now < due && peers == self.peers
+            } while .now < due && (hasEnoughClocks || peers == self.peers)
                 && abs(agreement.error(of: MeshTime.systemOrigin) - error) <= ClockAgreement.tolerance
         }
     }

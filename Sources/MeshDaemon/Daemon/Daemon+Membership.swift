@@ -56,7 +56,11 @@ extension Daemon {
 
     /// Fetches what this node answers from its own memory: definitions, API keys, the mesh's version and its workers.
     private func catchUp(_ workers: WorkerHub, remembered: Int) async throws {
-        let sources = try await self.runtime.catchUp(remembered: remembered, grace: Self.rejoinGrace)
+        // A new node has a stream to its seed, and needs one to each peer of its clock anyway.
+        let connected = await self.network.connectedMembers()
+        let preferred = remembered == 0 ? connected + self.clock.peers.filter { !connected.contains($0) } : []
+        let sources = try await self.runtime.catchUp(
+            remembered: remembered, grace: Self.rejoinGrace, preferring: preferred)
         try await self.clock.untilAgreed()
         // Without the version, a request to another member would wait for a mesh that may not be bootstrapped yet.
         if self.runtime.meshVersion >= MeshVersion.partitionKeys { await workers.fetchReports(of: sources) }
@@ -79,6 +83,8 @@ extension Daemon {
         await withDiscardingTaskGroup { group in
             let (changed, whenChanged) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
             group.addTask { await self.memory.keep(whenever: changed) }
+            // The members without replicas that were alive in the last list. One list covers all that arrived together.
+            var declining: Set<NodeID> = []
             for await event in self.network.events() {
                 switch event {
                 case .changed(let change, let member):
@@ -86,8 +92,11 @@ extension Daemon {
                     // Whose activations run there begin them elsewhere: that need not wait for the next look.
                     // Nor may a new member without replicas get ordinary work until then.
                     let declinesReplicas = member?.description.declinesReplicas == true
-                    if change.to == .dead || change.to == .left || declinesReplicas {
-                        self.runtime.membersChanged(await self.network.members().map { MeshMember($0, at: .now()) })
+                    if !declinesReplicas || change.from != nil { declining.remove(change.id) }
+                    if change.to == .dead || change.to == .left || declinesReplicas && !declining.contains(change.id) {
+                        let members = await self.network.members().map { MeshMember($0, at: .now()) }
+                        self.runtime.membersChanged(members)
+                        declining = Set(members.filter { $0.declinesReplicas && $0.isAlive }.map(\.id))
                     }
                     if change.from == .dead, change.to == .alive { self.runtime.updateDefinitions(of: change.id) }
                     whenChanged.yield()

@@ -35,7 +35,9 @@ struct EncryptionService: MeshService {
 
     /// Returns once the other members have told their keys, so that none is lost when those members are replaced.
     func catchUp() async throws {
-        while await !self.fetchKeys() { try await Task.sleep(for: .seconds(1)) }
+        while await !self.fetchKeys(preferring: self.network.connectedMembers()) {
+            try await Task.sleep(for: .seconds(1))
+        }
     }
 
     func open(_ encrypted: [UInt8]) -> [UInt8]? { self.key(of: encrypted)?.open(encrypted) }
@@ -47,13 +49,15 @@ struct EncryptionService: MeshService {
         return self.network.encryptionKeys.first { $0.id == id } ?? self.keys.first { $0.id == id }
     }
 
-    /// Asks up to eight members. Returns whether one has answered.
+    /// Asks up to eight members, the preferred ones first. Returns whether one has answered.
     @discardableResult
-    func fetchKeys() async -> Bool {
+    func fetchKeys(preferring preferred: [NodeID] = []) async -> Bool {
         // Members of the release before have no such service.
         guard self.mesh.supports(.encryptedWebhooks) else { return false }
+        let others = self.mesh.members.filter { $0 != self.mesh.localNode && !preferred.contains($0) }
+        let asked = (preferred + others.shuffled()).prefix(8)
         let told = await withTaskGroup(of: [UInt8]?.self) { group in
-            for member in self.mesh.members.filter({ $0 != self.mesh.localNode }).shuffled().prefix(8) {
+            for member in asked {
                 group.addTask {
                     try? await self.mesh.request(
                         [Encryption.Request.keys.rawValue], of: self.name, on: member, timeout: .seconds(3))

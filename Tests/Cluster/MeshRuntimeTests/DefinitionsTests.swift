@@ -28,6 +28,23 @@ import Testing
         }
     }
 
+    @Test("a node that catches up asks beyond the preferred members only if none of them is current")
+    func preferredSources() async throws {
+        try await self.withMesh(4) { _, nodes, _ in
+            let ids = nodes.map(\.runtime.localNode)
+            let preferred = [ids[1], ids[2]]
+            func sources() async throws -> Set<NodeID> {
+                Set(try await nodes[0].runtime.catchUp(remembered: 0, grace: .seconds(60), preferring: preferred))
+            }
+            nodes[1].runtime.isCatchingUp = true
+            let first = try await sources()
+            #expect(first.contains(ids[2]) && !first.contains(ids[3]))
+            nodes[2].runtime.isCatchingUp = true
+            let second = try await sources()
+            #expect(second.contains(ids[3]))
+        }
+    }
+
     @Test("a definition is known everywhere when applying it returns") func spread() async throws {
         try await self.withMesh(3) { _, nodes, _ in
             let views = try await nodes[0].runtime.apply([

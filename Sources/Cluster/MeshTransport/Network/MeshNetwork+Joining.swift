@@ -42,6 +42,12 @@ extension MeshNetwork {
         }
     }
 
+    /// The members with an open stream, in random order. Asking them costs no handshake.
+    public func connectedMembers() async -> [NodeID] {
+        let connected = await self.askStreams { Set($0.open.keys) } ?? []
+        return self.placeable.filter(connected.contains).shuffled()
+    }
+
     /// Somebody else may knock here first: of nodes that all wait for each other, one has to be let in.
     private func isJoined(within pause: Duration) async throws -> Bool {
         let deadline = Instant.now() + pause
