@@ -190,7 +190,7 @@ public final class Runtime: Sendable {
 
     /// Live activations, and messages that wait, on this node.
     public var load: (actors: Int, depth: Int) {
-        let reading = self.reading
+        let reading = self.partitions.load
         return (reading.activations, reading.depth)
     }
 

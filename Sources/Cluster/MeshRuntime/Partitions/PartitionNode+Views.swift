@@ -9,9 +9,18 @@ internal import Synchronization
 extension PartitionNode {
     /// What is in hand at the moment, for metrics.
     var reading: RuntimeReading {
+        var reading = self.load
+        reading.damagedReplicas = self.meta.damages.count
+        let health = self.health
+        reading.leaderlessPartitions = health.leaderless + health.stranded
+        reading.shortPartitions = health.short
+        return reading
+    }
+
+    /// The reading without the health of the partitions, which costs more than the rest.
+    var load: RuntimeReading {
         var reading = RuntimeReading(
-            requests: 0, depth: 0, activations: self.hosted.count, mailboxBytes: 0,
-            damagedReplicas: self.meta.damages.count)
+            requests: 0, depth: 0, activations: self.hosted.count, mailboxBytes: 0, damagedReplicas: 0)
         for lane in self.surroundings.lanes {
             let load = lane.service.load
             reading.requests += load.requests
@@ -25,9 +34,6 @@ extension PartitionNode {
             reading.depth += messages
             reading.mailboxBytes += bytes
         }
-        let health = self.health
-        reading.leaderlessPartitions = health.leaderless + health.stranded
-        reading.shortPartitions = health.short
         return reading
     }
 
