@@ -34,6 +34,8 @@ public struct HandlerKind: Sendable {
     /// An activation without messages ends after this time.
     public var idleTimeout: Duration
     public var retry = RetryPolicy.standard
+    /// Nil for an actor without methods. It is asked for each call, so it must be quick.
+    public var methods: @Sendable (ActorDefinition) -> MethodSet? = { _ in nil }
 
     public init(
         name: String, execution: Execution, mailboxLimit: Int = ActorDefinition.mailboxLimitDefault,

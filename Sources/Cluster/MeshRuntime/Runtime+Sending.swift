@@ -40,26 +40,38 @@ extension Runtime {
         // Who only sends waits to hear that it is accepted, however long the message itself may wait.
         let waitLimit = message.waitLimit ?? self.configuration.timeout
         let deadline = MonotonicClock.now + (want == .outcome ? limit ?? waitLimit : min(limit ?? waitLimit, waitLimit))
-        let letter = Letter(
-            message.path,
-            Envelope(
-                Message(
-                    id: id, sender: message.sender, body: message.body, deadline: expiry,
-                    idempotency: message.idempotencyKey.map { Fingerprint(ofKey: $0, path: message.path) }),
-                kind: kind, priority: message.priority, trace: message.trace),
-            notBefore: self.wallClock(after: message.delay))
-        let delivery: MessageRequest.Delivery = message.delivery == .ephemeral ? .ephemeral : .durable
+        var envelope = Envelope(
+            Message(
+                id: id, sender: message.sender, body: message.body, deadline: expiry,
+                idempotency: message.idempotencyKey.map { Fingerprint(ofKey: $0, path: message.path) }),
+            kind: kind, priority: message.priority, trace: message.trace)
+        let methods = kind == .ask ? self.partitions.hosted.kinds.methods(at: message.path) : nil
+        // A read stores nothing, so there is nothing that its key could find again.
+        if methods?.role(of: envelope) == .read { envelope.message.idempotency = nil }
+        let letter = Letter(message.path, envelope, notBefore: self.wallClock(after: message.delay))
+        let answer = await self.deliver(letter, message.delivery == .ephemeral ? .ephemeral : .durable, want, deadline)
+        guard let visible = methods?.visibleID(of: envelope), visible != id, case .outcome(_, let outcome) = answer
+        else {
+            return answer
+        }
+        return .outcome(visible, outcome)
+    }
+
+    /// Adds what this node knows to the reason for a refusal.
+    private func deliver(
+        _ letter: Letter, _ delivery: MessageRequest.Delivery, _ want: Requests.Want, _ deadline: Instant
+    ) async -> Answer {
         let answer = await self.attempt(letter, delivery, want, deadline)
         guard case .outcome(let id, .failed(let error)) = answer, error.accepted == .no else { return answer }
         if error.code == .notFound {
             // The leader may not have heard yet of a definition that this node knows. Frames to it keep their order.
-            guard let leader = self.partitions.leader(of: message.path), leader != self.directory.localID,
-                self.definitionTable.push(matching: message.path, to: leader)
+            guard let leader = self.partitions.leader(of: letter.path), leader != self.directory.localID,
+                self.definitionTable.push(matching: letter.path, to: leader)
             else { return answer }
             return await self.attempt(letter, delivery, want, deadline)
         }
         guard let obstacle = self.partitions.meta.obstacle else {
-            if error.hint.isEmpty, let reason = self.reasonForNoLeader(at: message.path) {
+            if error.hint.isEmpty, let reason = self.reasonForNoLeader(at: letter.path) {
                 var error = error
                 error.hint = reason
                 return .outcome(id, .failed(error))

@@ -75,6 +75,7 @@ extension ClusterSimulation {
             switch effect {
             case .start(let key): self.start(key, process)
             case .turn(let key, let order, let state): self.run(order, state, key, process)
+            case .turnAhead: preconditionFailure("no simulated program has methods")
             case .end(let key): self.later([.ended], key, process)
             case .tell(let frame, let group, let lead): self.send([frame], of: group, to: lead, from: process)
             }

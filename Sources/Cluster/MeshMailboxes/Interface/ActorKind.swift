@@ -23,6 +23,8 @@ public struct ActorKind: Hashable, Sendable {
     /// The node's own code sends its messages and handles their loss, so it gets neither dead letters for unheard
     /// errors nor long replies under keys.
     public var isSystem = false
+    /// Nil for an actor without methods.
+    public var methods: MethodSet?
 
     public static let mailboxLimitDefault = 10_000
     public static let noTurnLimit = Duration.seconds(366 * 86_400)

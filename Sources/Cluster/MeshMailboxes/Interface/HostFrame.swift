@@ -173,8 +173,8 @@ extension WireWriter {
         self.write(order.path)
         self.write(order.number)
         self.write(order.version)
-        self.write(
-            (order.isEphemeral ? 1 : 0) | (order.isCommitted ? 2 : 0) | (order.messageTry == nil ? 0 : 4) as UInt8)
+        let flags: UInt8 = (order.isEphemeral ? 1 : 0) | (order.isCommitted ? 2 : 0) | (order.messageTry == nil ? 0 : 4)
+        self.write(flags | (order.isRead ? 8 : 0) | order.basis.rawValue << 4)
         if let messageTry = order.messageTry {
             self.write(messageTry.offset.rawValue)
             self.write(messageTry.errors)
@@ -277,13 +277,15 @@ extension WireReader {
         let version = try self.read(UInt64.self)
         let flagsAt = self.offset
         let flags = try self.read(UInt8.self)
-        guard flags & ~7 == 0 else { throw WireError(.invalidValue, at: flagsAt) }
+        guard let basis = TurnOrder.Basis(rawValue: flags >> 4) else { throw WireError(.invalidValue, at: flagsAt) }
         let messageTry = flags & 4 == 0 ? nil : MessageTry(offset: try self.mailboxOffset(), errors: try self.read())
         // A limit of years is as good as one of a year, and does not overflow.
         let limit = Duration.milliseconds(Int64(min(try self.read(UInt64.self), 1 << 35)))
-        return TurnOrder(
+        var order = TurnOrder(
             activation: id, path: path, number: number, envelope: try self.envelope(), version: version,
             isEphemeral: flags & 1 != 0, isCommitted: flags & 2 != 0, state: nil, limit: limit, messageTry: messageTry)
+        (order.basis, order.isRead) = (basis, flags & 8 != 0)
+        return order
     }
 
     private mutating func placed() throws(WireError) -> PartitionRequest.Placed {

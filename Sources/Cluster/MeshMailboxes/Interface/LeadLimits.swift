@@ -41,6 +41,13 @@ public struct LeadLimits: Sendable {
     public var returnTime = (base: Duration.microseconds(100), each: Duration.microseconds(10))
     /// Turns of one activation that are run and not applied.
     public var turnsAheadMax = 64
+    /// Turns of one actor's methods that are ordered and not reported, while each takes less than `quickTurn`.
+    public var windowMax = 32
+    public var quickTurn = Duration.milliseconds(50)
+    /// Calls of methods are stored once their actor has ended no turn for this long. A larger call is always stored,
+    /// because it might not fit into one entry with its turn.
+    public var unstoredMax = Duration.milliseconds(100)
+    public var earlyCallBytesMax = 64 << 10
     /// Turns ordered and not reported: inline, and elsewhere.
     public var inlineTurnsMax = 64
     public var hostedTurnsMax = 1_024

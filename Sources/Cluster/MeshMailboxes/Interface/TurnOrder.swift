@@ -31,6 +31,14 @@ public struct ActivationID: Hashable, Comparable, Sendable {
 
 /// Run one turn: one message, on the state that the turns before it left.
 public struct TurnOrder: Hashable, Sendable {
+    /// How far the turns before it had come when it was ordered. It is not `committed` only for a method.
+    public enum Basis: UInt8, Sendable {
+        case committed
+        case reported
+        /// The host may still be running them. It runs this turn only if each of them `letsLaterTurnsRun`.
+        case running
+    }
+
     public var activation: ActivationID
     public var path: ActorPath
     /// Within the activation, from 1.
@@ -48,6 +56,9 @@ public struct TurnOrder: Hashable, Sendable {
     public var limit: Duration
     /// Nil unless the message is committed and the mesh uses `MeshVersion.reliableActors`.
     public var messageTry: MessageTry?
+    public var basis = Basis.committed
+    /// A read-only method, which may change nothing except by a migration. It is ephemeral, but may be repeated.
+    public var isRead = false
 
     public init(
         activation: ActivationID, path: ActorPath, number: UInt64, envelope: Envelope, version: UInt64,
@@ -80,6 +91,15 @@ public struct TurnReport: Hashable, Sendable {
         case notBegun
         /// The host stops in good order, in the middle of the turn. No message is to blame for that either.
         case brokenOff
+
+        /// The turns that were ordered behind this one stay valid.
+        public var letsLaterTurnsRun: Bool {
+            switch self {
+            case .finished: true
+            case .failed(let failure, _): failure == .refusal
+            case .wantsCommit, .notBegun, .brokenOff: false
+            }
+        }
     }
 
     public var activation: ActivationID

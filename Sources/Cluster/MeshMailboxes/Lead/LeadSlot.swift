@@ -9,13 +9,16 @@ final class Arrival: Sendable {
     let session: Enqueue.Request?
     /// It has to be committed before it may run.
     let isRetry: Bool
+    /// A call of a read-only method. It never enters the log, and counts as ephemeral.
+    let isRead: Bool
     let byteCount: Int
     let messageCount: Int
 
-    init(letter: Letter, session: Enqueue.Request?, isRetry: Bool) {
+    init(letter: Letter, session: Enqueue.Request?, isRetry: Bool, isRead: Bool = false) {
         self.letter = letter
         self.session = session
         self.isRetry = isRetry
+        self.isRead = isRead
         self.byteCount = letter.envelope.message.byteCount
         self.messageCount = letter.messageCount
     }
@@ -59,7 +62,6 @@ struct Activation: Sendable {
     /// A read-only turn uses no turn number.
     var orders: UInt64 = 0
     var turns: UInt64 = 0
-    var running: Running?
     /// Its last turn is on its way to the log, and no other begins.
     var isEnding = false
     /// What the host has to know before its first turn.
@@ -69,12 +71,6 @@ struct Activation: Sendable {
     var isUncounted = false
     /// Keys of state after the last turn.
     var keys: Int
-
-    /// A turn that the host was ordered to run.
-    struct Running: Sendable {
-        var source: TurnSource
-        var messageTry: MessageTry?
-    }
 
     init(
         _ id: ActivationID, of kind: ActorKind, on host: Host, version: UInt64, expects: FencingToken?,
@@ -143,12 +139,18 @@ final class LeadSlot {
     /// An operator wants the next turn to run in a new activation.
     var mustRestart = false
     var phase = Phase.dormant
+    var running = TurnPipeline()
     var tail = MailboxTail()
     /// In the order in which they came.
     private(set) var arrivals: Deque<Arrival> = []
     /// Messages that they bring.
     private(set) var arriving = 0
+    /// When its calls are stored, unless a turn ends first.
+    var storeAt = Instant(nanoseconds: 0)
+    var isInStoreQueue = false
     var ephemerals: Deque<Arrival> = []
+    /// Calls of read-only methods, each with the ends of the mailbox's lanes when it came.
+    var waitingReads: Deque<(arrival: Arrival, behind: [MailboxOffset])> = []
     var ranEphemeral = false
     /// A message has entered its mailbox since this slot was made.
     var hasHadMail = false
@@ -181,8 +183,9 @@ final class LeadSlot {
     var moves: [HostMove] = []
     /// When a round to a quorum last confirmed that its turns may touch what is outside.
     var confirmedAt: Instant?
-    /// For operators: when its latest turn began, since when it has waited for an activation, and its latest error.
+    /// When its latest turn began.
     var turnBegan = Instant(nanoseconds: 0)
+    /// For operators: since when it has waited for an activation, and its latest error.
     var waitingSince: Instant?
     var lastError: String?
     var idleSince: Instant?
@@ -218,6 +221,7 @@ final class LeadSlot {
         if case .dormant = self.phase {
             return self.arrivals.isEmpty && self.ephemerals.isEmpty && self.tail.taken.isEmpty
                 && self.tail.reading == nil && self.enqueuing == 0 && self.unapplied == 0 && self.reads.isEmpty
+                && self.waitingReads.isEmpty
         }
         return false
     }

@@ -34,7 +34,18 @@ struct MailboxTail: Sendable {
     /// The message that is to be taken next.
     func next(in record: ActorRecord?) -> MailboxOffset? {
         guard let record else { return nil }
-        var next = record.first
+        return self.firstUntaken(from: record.first, in: record)
+    }
+
+    /// Whether a message before the end of its lane has not been given to a turn.
+    func hasUntaken(before ends: [MailboxOffset], in record: ActorRecord?) -> Bool {
+        record.map { record in
+            record.lanes.contains { self.firstUntaken(from: $0.first, in: record)?.precedes(ends) == true }
+        } ?? false
+    }
+
+    private func firstUntaken(from first: MailboxOffset?, in record: ActorRecord) -> MailboxOffset? {
+        var next = first
         while let offset = next, self.taken.contains(offset) {
             next = record.first(from: MailboxOffset(rawValue: offset.rawValue + 1))
         }

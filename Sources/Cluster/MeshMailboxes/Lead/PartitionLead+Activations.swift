@@ -212,10 +212,7 @@ extension PartitionLead {
         slot.lastHost = activation.host.node
         slot.idleSince = nil
         effects.put(.release(activation.id, path, on: activation.host))
-        if let running = activation.running {
-            self.capacity.endTurn(isInline: activation.kind.isInline, waking: &self.ring)
-            self.abandon(running.source, at: path, into: &effects)
-        }
+        self.abandonRunning(of: path, activation, into: &effects)
         let reads = slot.reads
         slot.reads = []
         for read in reads.reversed() {
@@ -231,6 +228,23 @@ extension PartitionLead {
         self.ring.add(path, class: 1)
     }
 
+    /// The running turns come to nothing, and their messages wait again. None of them is charged for it.
+    mutating func discardRunning(of path: ActorPath, isCharged: Bool = false, into effects: inout Effects) {
+        guard let slot = self.slots[path], let activation = slot.activation else { return }
+        if !isCharged { slot.isGivenBack = true }
+        self.abandonRunning(of: path, activation, into: &effects)
+        self.hosts.step(.reported, of: activation.id, at: self.appliedAt)
+        // The host has changed what it keeps of the actor.
+        self.endAfterTurns(of: path, into: &effects)
+    }
+
+    private mutating func abandonRunning(of path: ActorPath, _ activation: Activation, into effects: inout Effects) {
+        for running in (self.slots[path]?.running.removeAll() ?? []).reversed() {
+            self.capacity.endTurn(isInline: activation.kind.isInline, waking: &self.ring)
+            if !running.isStoring { self.abandon(running.source, at: path, into: &effects) }
+        }
+    }
+
     /// A turn whose end nobody will hear of: its message is tried again, once it is committed.
     mutating func abandon(_ source: TurnSource, at path: ActorPath, into effects: inout Effects) {
         switch source {
@@ -243,6 +257,13 @@ extension PartitionLead {
     /// An ephemeral message whose turn was run, and came to nothing. It is not run again; only of an inline kind is it certain
     /// that it did nothing.
     mutating func rejectEphemeral(_ arrival: Arrival, at path: ActorPath, into effects: inout Effects) {
+        guard !arrival.isRead else {
+            // Its router sends it again, and it then waits behind the messages of the turns that were lost.
+            let error = MeshError(
+                .unavailable, "the activation of \(path) ended during a read", accepted: .unknown,
+                retryAfter: self.limits.leaderPause)
+            return self.callers.reject(arrival.id, error, into: &effects)
+        }
         let isInline = self.slots[path]?.kind.isInline ?? false
         self.callers.reject(
             arrival.id,
@@ -334,8 +355,8 @@ extension PartitionLead {
     /// activation is enough: if it has worked since, it goes back.
     mutating func rest(_ path: ActorPath, at now: Instant, into effects: inout Effects) {
         guard let slot = self.slots[path] else { return }
-        guard case .live(let activation) = slot.phase else { return self.disposeIfIdle(path) }
-        guard activation.running == nil, slot.unapplied == 0, slot.reads.isEmpty else { return }
+        guard case .live = slot.phase else { return self.disposeIfIdle(path) }
+        guard slot.running.isEmpty, slot.unapplied == 0, slot.reads.isEmpty else { return }
         guard !self.capacity.isContended, !self.limits.buggify.forces(.idleActivationEvicted, at: now) else {
             return self.release(path, into: &effects)
         }

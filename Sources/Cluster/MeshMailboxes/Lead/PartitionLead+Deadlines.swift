@@ -15,6 +15,13 @@ extension PartitionLead {
             self.intake.leaveSlot(arrival, isEphemeral: true)
             self.callers.reject(arrival.id, self.expired(path, accepted: .no), into: &effects)
         }
+        while let arrival = slot.waitingReads.first?.arrival,
+            arrival.letter.envelope.message.isExpired(at: context.wall)
+        {
+            _ = slot.waitingReads.popFirst()
+            self.intake.leaveSlot(arrival, isEphemeral: true)
+            self.callers.reject(arrival.id, self.expired(path, accepted: .no), into: &effects)
+        }
         while let arrival = slot.arrivals.first, arrival.letter.envelope.message.isExpired(at: context.wall) {
             slot.takeArrival()
             self.intake.leaveSlot(arrival, isEphemeral: false)

@@ -25,6 +25,8 @@ extension LeadSlot: CustomStringConvertible {
             }
         text += ", \(self.tail), \(self.arrivals.count) arrivals, \(self.reads.count) reads"
         text += ", \(self.unapplied) unapplied"
+        if !self.running.isEmpty { text += ", \(self.running.count) running" }
+        if !self.waitingReads.isEmpty { text += ", \(self.waitingReads.count) reads waiting" }
         if self.enqueuing > 0 { text += ", \(self.enqueuing) enqueuing" }
         if let pausedUntil { text += ", paused until \(pausedUntil)" }
         if let obstacle { text += ", obstacle: \(obstacle)" }
@@ -34,8 +36,7 @@ extension LeadSlot: CustomStringConvertible {
 
 extension Activation: CustomStringConvertible {
     var description: String {
-        let running = self.running == nil ? "" : ", running"
-        return "on \(self.host.node.short), \(self.standing), \(self.orders) orders, \(self.turns) turns\(running)"
+        "on \(self.host.node.short), \(self.standing), \(self.orders) orders, \(self.turns) turns"
     }
 }
 

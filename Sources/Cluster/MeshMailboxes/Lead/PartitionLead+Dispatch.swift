@@ -49,7 +49,7 @@ extension PartitionLead {
             return self.notPlaced(path, id, at: context.now)
         }
         let next = self.dropExpired(at: path, slot, over: state, in: context, into: &effects)
-        guard next != nil || !slot.arrivals.isEmpty || !slot.ephemerals.isEmpty else {
+        guard next != nil || !slot.arrivals.isEmpty || !slot.ephemerals.isEmpty || !slot.waitingReads.isEmpty else {
             if case .live = slot.phase { slot.obstacle = nil }
             return self.rest(path, at: context.now, into: &effects)
         }
@@ -73,7 +73,7 @@ extension PartitionLead {
             self.activate(path, over: state, in: context, into: &effects)
         case .live(let activation) where activation.kind != slot.kind || slot.mustRestart:
             // Its definition or its code has changed: the next turn is another activation's.
-            if activation.running == nil { self.endAfterTurns(of: path, into: &effects) }
+            if slot.running.isEmpty { self.endAfterTurns(of: path, into: &effects) }
         case .live(let activation):
             self.runNext(of: path, activation, next, over: state, in: context, into: &effects)
         case .placing, .loading, .granting: break
@@ -85,7 +85,7 @@ extension PartitionLead {
         _ path: ActorPath, _ error: MeshError, over state: PartitionState, at now: Instant, into effects: inout Effects
     ) {
         guard let slot = self.slots[path] else { return }
-        while let arrival = slot.ephemerals.popFirst() {
+        while let arrival = slot.ephemerals.popFirst() ?? slot.waitingReads.popFirst()?.arrival {
             self.intake.leaveSlot(arrival, isEphemeral: true)
             self.callers.reject(arrival.id, error, into: &effects)
         }
@@ -113,23 +113,21 @@ extension PartitionLead {
         of path: ActorPath, _ activation: Activation, _ next: MailboxOffset?, over state: PartitionState,
         in context: LeadContext, into effects: inout Effects
     ) {
-        guard let slot = self.slots[path], activation.running == nil, !activation.isEnding,
+        guard let slot = self.slots[path], slot.running.allowsAnother, !activation.isEnding,
             slot.unapplied + slot.reads.count < self.limits.turnsAheadMax
         else { return }
         let owesPlace = self.capacity.isContended && activation.orders >= self.limits.turnsPerPlace
         if owesPlace || activation.orders > 0 && self.limits.buggify.forces(.busyActivationEvicted, at: context.now) {
-            return self.endAfterTurns(of: path, into: &effects)
+            if slot.running.isEmpty { self.endAfterTurns(of: path, into: &effects) }
+            return
         }
-        // A mobile turn builds only on committed state, so that the next leader can take it over.
-        if slot.kind.isMobile, slot.unapplied > 0 { return }
         // Until its grant is applied nobody knows the token.
         if case .riding = activation.standing { return }
         guard let source = self.source(of: slot, next, state.actor(path)) else { return }
-        // An earlier turn may take this tick back.
-        if source.envelope.kind == .timer, slot.unapplied > 0, self.tracksTicks(of: slot.kind) { return }
+        if !slot.running.isEmpty || slot.unapplied > 0, !self.mayRunAhead(source, slot) { return }
         if self.needsCommittedGrant(source, slot.kind), !self.isGranted(activation) {
             // Turns that were run before it was known have to be applied first.
-            guard activation.turns == 0 else { return }
+            guard activation.turns == 0, slot.running.isEmpty else { return }
             return self.grant(path, activation, for: source)
         }
         if !slot.kind.isInline {
@@ -146,6 +144,15 @@ extension PartitionLead {
         self.run(source, as: messageTry, at: path, activation, in: context, into: &effects)
     }
 
+    /// Whether the turn may begin before those before it are committed.
+    private func mayRunAhead(_ source: TurnSource, _ slot: LeadSlot) -> Bool {
+        // An earlier turn may take this tick back.
+        if source.envelope.kind == .timer, self.tracksTicks(of: slot.kind) { return false }
+        // The next leader can take a mobile turn over only if it builds on committed state. A quick one is just repeated.
+        guard slot.kind.isMobile || !slot.running.isEmpty else { return true }
+        return slot.running.window > 1 && slot.kind.isMethod(source.envelope) && (source.isRead || !source.isEphemeral)
+    }
+
     /// Only a handler that can act outside of the mesh needs it.
     private func messageTry(
         of source: TurnSource, _ kind: ActorKind, at path: ActorPath, over state: PartitionState
@@ -158,22 +165,27 @@ extension PartitionLead {
         let waiting = next.flatMap { slot.tail.body(of: $0) }
         // Ephemeral messages go first, for they are the ones that age; one that waits runs after each.
         if let arrival = slot.ephemerals.first, !(slot.ranEphemeral && waiting != nil) { return .ephemeral(arrival) }
-        if let waiting { return .waiting(waiting) }
-        guard next == nil, let arrival = slot.arrivals.first, self.mayRunAtOnce(arrival, slot, isIdle: true) else {
-            return nil
+        let call = slot.arrivals.first.flatMap { arrival in
+            next == nil && self.mayRunAtOnce(arrival, slot, isIdle: true)
+                && (slot.kind.isInline || self.intake.isNew(arrival)) ? arrival : nil
         }
-        return .arrival(arrival)
+        if let read = slot.waitingReads.first, !(slot.ranEphemeral && (waiting != nil || call != nil)),
+            !slot.tail.hasUntaken(before: read.behind, in: record)
+        {
+            return .ephemeral(read.arrival)
+        }
+        return waiting.map { .waiting($0) } ?? call.map { .arrival($0) }
     }
 
     /// One commit where one is enough: a message need not be in the log before its turn if nothing waits before it, if its
     /// turn leaves no trace but in the log, and if no try of it can have ended a leader.
     func mayRunAtOnce(_ arrival: Arrival, _ slot: LeadSlot, isIdle: Bool) -> Bool {
-        slot.kind.isInline && !arrival.isRetry && !arrival.isBatch && arrival.letter.notBefore == nil
-            && slot.enqueuing == 0 && isIdle
+        (slot.kind.isInline || self.isEarlyCall(arrival, slot)) && !arrival.isRetry && !arrival.isBatch
+            && arrival.letter.notBefore == nil && slot.enqueuing == 0 && isIdle
     }
 
     private func needsCommittedGrant(_ source: TurnSource, _ kind: ActorKind) -> Bool {
-        guard kind.isInline else { return true }
+        guard kind.isInline else { return !source.isRead }
         if case .waiting(let message) = source { return !message.isFresh }
         return false
     }
@@ -191,7 +203,13 @@ extension PartitionLead {
         var activation = before
         activation.orders += 1
         let isNear = activation.host.node == self.host.node
-        activation.running = Activation.Running(source: source, messageTry: messageTry)
+        let isFirst = slot.running.awaited == nil
+        let isCommitted = slot.unapplied == 0 || !kind.isMethod(source.envelope)
+        let running = TurnPipeline.Running(
+            source: source, number: activation.orders,
+            basis: !slot.running.isEmpty ? .running : isCommitted ? .committed : .reported,
+            isMethod: kind.isMethod(source.envelope), orderedAt: context.now, messageTry: messageTry)
+        slot.running.add(running)
         switch source {
         case .waiting(let message):
             self.withTail(of: path) { _ = $0.take(message.offset) }
@@ -199,33 +217,40 @@ extension PartitionLead {
         case .arrival(let arrival):
             slot.takeArrival()
             self.intake.leaveSlot(arrival, isEphemeral: false)
+            guard !kind.isInline else { break }
+            slot.ranEphemeral = false
+            self.callers.noteSeen(arrival.id)
         case .ephemeral(let arrival):
-            _ = slot.ephemerals.popFirst()
+            if arrival.isRead { _ = slot.waitingReads.popFirst() } else { _ = slot.ephemerals.popFirst() }
             self.intake.leaveSlot(arrival, isEphemeral: true)
             slot.ranEphemeral = true
             // From now on nobody knows what it has done, whatever becomes of this leader.
             if !kind.isInline { self.callers.mayTakeEffect(arrival.id) }
         }
-        effects.put(.run(self.order(source, at: path, activation), on: activation.host))
+        effects.put(.run(self.order(running, at: path, activation), on: activation.host))
         // One on its way to another node may get lost.
         if isNear { activation.state = nil }
         self.capacity.beginTurn(isInline: kind.isInline)
-        if !kind.isInline {
+        if !kind.isInline, isFirst {
             self.hosts.step(
                 .ordered(turnLimit: kind.turnLimit, on: activation.host), of: activation.id, at: context.now)
         }
         slot.phase = .live(activation)
         slot.idleSince = nil
         slot.pausedUntil = nil
-        slot.turnBegan = context.now
+        if slot.running.count == 1 { slot.turnBegan = context.now }
+        if slot.running.allowsAnother { self.ring.add(path, class: Int(source.envelope.priority.rawValue)) }
     }
 
-    func order(_ source: TurnSource, at path: ActorPath, _ activation: Activation) -> TurnOrder {
+    func order(_ running: TurnPipeline.Running, at path: ActorPath, _ activation: Activation) -> TurnOrder {
+        let source = running.source
         let isCommitted = if case .waiting = source { self.isGranted(activation) } else { false }
-        return TurnOrder(
-            activation: activation.id, path: path, number: activation.orders, envelope: source.envelope,
+        var order = TurnOrder(
+            activation: activation.id, path: path, number: running.number, envelope: source.envelope,
             version: activation.version, isEphemeral: source.isEphemeral, isCommitted: isCommitted,
-            state: activation.state, limit: activation.kind.turnLimit, messageTry: activation.running?.messageTry)
+            state: activation.state, limit: activation.kind.turnLimit, messageTry: running.messageTry)
+        (order.basis, order.isRead) = (running.basis, source.isRead)
+        return order
     }
 
     // MARK: Arrivals that do not run at once
@@ -239,11 +264,14 @@ extension PartitionLead {
             guard let slot = self.slots.find(path) else { continue }
             slot.isListed = false
             let record = state.actor(path)
-            while let arrival = slot.arrivals.first, !slot.kind.isInline || !self.isHeld(arrival, slot, record) {
+            // A message must not overtake the calls before it, and a send must not wait for them.
+            if !slot.kind.isInline, !slot.arrivals.allSatisfy({ self.isHeld($0, slot, record) }) {
+                self.storeCalls(of: path, slot)
+            }
+            while let arrival = slot.arrivals.first, slot.kind.isInline, !self.isHeld(arrival, slot, record) {
                 slot.takeArrival()
                 self.intake.leaveSlot(arrival, isEphemeral: false)
-                slot.enqueuing += arrival.messageCount
-                self.entries.gather(.enqueue(arrival, failure: nil))
+                self.enqueue(arrival, slot)
             }
             if !slot.arrivals.isEmpty { self.list(path, slot) }
             self.readNext(of: path, slot, record, at: now, into: &effects)
@@ -253,6 +281,7 @@ extension PartitionLead {
     /// Its turn is about to come, here or under the next leader: through the log it would only come later.
     private func isHeld(_ arrival: Arrival, _ slot: LeadSlot, _ record: ActorRecord?) -> Bool {
         guard self.mayRunAtOnce(arrival, slot, isIdle: slot.tail.next(in: record) == nil) else { return false }
+        guard slot.kind.isInline || slot.isInStoreQueue else { return false }
         return (self.mayBeginTurns || self.isLeftToHeir(slot)) && slot.pausedUntil == nil
             && !slot.awaitsFailure(self.limits.flaw) && !self.outbox.watches(arrival.letter.path)
             && slot.arrivals.count <= self.limits.arrivalsPerActorMax && !self.isErasing(arrival.letter.path)
@@ -367,4 +396,5 @@ extension LeadSlot {
 
 extension TurnSource {
     var isEphemeral: Bool { if case .ephemeral = self { true } else { false } }
+    var isRead: Bool { if case .ephemeral(let arrival) = self { arrival.isRead } else { false } }
 }

@@ -170,7 +170,7 @@ extension PartitionLead {
 }
 
 extension MailboxOffset {
-    fileprivate func precedes(_ ends: [MailboxOffset]) -> Bool {
+    func precedes(_ ends: [MailboxOffset]) -> Bool {
         ends.contains { $0.priority == self.priority && self < $0 }
     }
 }

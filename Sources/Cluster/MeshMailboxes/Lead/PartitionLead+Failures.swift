@@ -11,6 +11,14 @@ extension PartitionLead {
         if failure == .postponed { return self.postpone(source, at: path, error, at: context.now, into: &effects) }
         slot.failures += 1
         slot.lastError = clipped(error.message, toBytes: Failure.reasonBytesMax)
+        if case .ephemeral(let arrival) = source, arrival.isRead {
+            slot.failures = 0
+            guard failure != .refusal else {
+                // It has seen the state of the turns before it.
+                return self.commit(TurnResult(), .failed(error), of: source, at: path, in: context, into: &effects)
+            }
+            return self.callers.reject(arrival.id, error.afterLastAttempt("a read is tried once"), into: &effects)
+        }
         if case .ephemeral(let arrival) = source {
             self.noteIfUnheard(error, about: source, at: path, into: &effects)
             return self.callers.reject(arrival.id, error, into: &effects)

@@ -7,7 +7,7 @@ extension PartitionLead {
         guard let path = self.activations[id] else { return }
         self.slots[path]?.endReason = "its host did not have it any more"
         // The turns that it has reported still commit.
-        if self.slots[path]?.activation?.running == nil {
+        if self.slots[path]?.running.isEmpty == true {
             self.endAfterTurns(of: path, into: &effects)
         } else {
             self.end(path, into: &effects)
@@ -35,8 +35,10 @@ extension PartitionLead {
         while let alarm = self.hosts.nextAlarm(at: now) {
             switch alarm {
             case .ask(let id):
-                guard let path = self.activations[id], let activation = self.slots[path]?.activation else { continue }
-                effects.put(.check(id, path, order: activation.orders, on: activation.host))
+                guard let path = self.activations[id], let slot = self.slots[path], let host = slot.activation?.host,
+                    let awaited = slot.running.awaited
+                else { continue }
+                effects.put(.check(id, path, order: awaited.number, on: host))
             case .silent(let id):
                 guard let path = self.activations[id] else { continue }
                 self.slots[path]?.endReason = "its host said nothing of its turn for too long"
@@ -47,10 +49,12 @@ extension PartitionLead {
 
     /// The order did not arrive: once more. It is the same order, so it does no harm if it did.
     mutating func missing(_ id: ActivationID, order: UInt64, into effects: inout Effects) {
-        guard let path = self.activations[id], let activation = self.slots[path]?.activation,
-            let running = activation.running, activation.orders == order
+        guard let path = self.activations[id], let slot = self.slots[path], let activation = slot.activation,
+            let running = slot.running.awaited, running.number == order
         else { return }
-        effects.put(.run(self.order(running.source, at: path, activation), on: activation.host))
+        // The host may have gone on to later turns, and keeps only its last report.
+        guard order == activation.orders else { return self.discardRunning(of: path, into: &effects) }
+        effects.put(.run(self.order(running, at: path, activation), on: activation.host))
     }
 }
 

@@ -47,7 +47,7 @@ extension PartitionLead {
     ) {
         switch (work, outcome) {
         case (.enqueue(let arrival, let failure), .enqueue(let outcome)):
-            self.enqueued(arrival, failure, outcome, over: state, into: &effects)
+            self.enqueued(arrival, failure, outcome, over: state, in: context, into: &effects)
         case (.turn(let turn), .turn(let outcome)):
             self.applied(turn, nil, outcome, over: state, at: context.now, into: &effects)
         case (.turn(let turn), .enqueueAndTurn(let enqueued, let outcome)):
@@ -80,7 +80,7 @@ extension PartitionLead {
 
     private mutating func enqueued(
         _ arrival: Arrival, _ failure: PendingFailure?, _ outcome: EnqueueOutcome, over state: PartitionState,
-        into effects: inout Effects
+        in context: LeadContext, into effects: inout Effects
     ) {
         let path = arrival.letter.path
         let slot = self.slots.find(path)
@@ -97,6 +97,10 @@ extension PartitionLead {
                 slot?.unapplied += 1
                 self.withTail(of: path) { $0.take(message) }
                 self.entries.gather(.failure(failure, message))
+            } else if let slot, slot.running.isStoring(arrival) {
+                self.withTail(of: path) { $0.take(message) }
+                slot.running.stored(arrival, as: message)
+                self.takeEnds(of: path, slot, over: state, in: context, into: &effects)
             } else {
                 let limit = self.tailLimit
                 self.withTail(of: path) { $0.keep(message, countMax: limit.count, bytesMax: limit.bytes) }
@@ -104,6 +108,7 @@ extension PartitionLead {
             }
         } else {
             if failure != nil { slot?.failing -= 1 }
+            self.discardTurn(of: arrival, into: &effects)
             self.answer(arrival.id, at: path, outcome, over: state, into: &effects)
         }
         self.ring.add(path, class: Int(arrival.letter.envelope.priority.rawValue))
@@ -230,6 +235,7 @@ extension PartitionLead {
         case .enqueue(let arrival, let failure):
             if failure != nil { self.slots[arrival.letter.path]?.failing -= 1 }
             self.slots[arrival.letter.path]?.enqueuing -= arrival.messageCount
+            self.discardTurn(of: arrival, into: &effects)
             self.refuse(arrival, error, into: &effects)
             // Others may have waited for it.
             self.ring.add(arrival.letter.path, class: 1)

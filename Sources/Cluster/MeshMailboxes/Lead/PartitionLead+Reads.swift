@@ -4,6 +4,15 @@ internal import MeshRaft
 
 // Turns that only read. Their replies wait until what they saw is committed, and this leader is confirmed.
 extension PartitionLead {
+    /// Every acknowledged message is in the mailbox by now, or has had its turn. The read waits behind those alone.
+    mutating func takeRead(_ letter: Letter, _ slot: LeadSlot, over state: PartitionState) {
+        let arrival = Arrival(letter: letter, session: nil, isRetry: false, isRead: true)
+        let lanes = state.actor(letter.path)?.lanes.filter { !$0.isEmpty } ?? []
+        self.tally.accepted += 1
+        self.intake.enterSlot(arrival, isEphemeral: true)
+        slot.waitingReads.append((arrival, lanes.map { MailboxOffset($0.priority, $0.next) }))
+    }
+
     mutating func hold(
         _ arrival: Arrival, isEphemeral: Bool, _ outcome: Outcome, at path: ActorPath, _ activation: Activation,
         in context: LeadContext, into effects: inout Effects
@@ -81,5 +90,13 @@ extension LeadSlot {
     fileprivate func confirm(_ round: UInt64, at now: Instant) {
         self.confirmedAt = now
         for place in self.reads.indices where self.reads[place].round ?? .max <= round { self.reads[place].round = nil }
+    }
+}
+
+extension MessageRequest {
+    /// A node that does not know the method as read-only has sent a key or a session along, and gets an ordinary turn.
+    func isRead(of kind: ActorKind) -> Bool {
+        kind.methods?.role(of: self.letter.envelope) == .read && self.delivery == .durable && self.session == nil
+            && self.letter.envelope.message.idempotency == nil
     }
 }

@@ -39,7 +39,7 @@ extension PartitionLead {
         case .retry(let offset?), .skip(let offset, _, _):
             if record?.contains(offset) == true { return nil }
         case .retry(nil):
-            if self.slots[path]?.activation?.running?.source.isEphemeral != false { return nil }
+            if self.slots[path]?.running.first?.source.isEphemeral != false { return nil }
         }
         return MeshError(.conflict, "the message has left the mailbox of \(path) meanwhile")
     }

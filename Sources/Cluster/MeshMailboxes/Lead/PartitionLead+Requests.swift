@@ -28,7 +28,7 @@ extension PartitionLead {
             return self.lookUpRefused(into: &effects)
         }
         self.callers.add(request, accepted: .no, at: context.now)
-        self.take(request, slot)
+        self.take(request, slot, over: state, at: context.now, into: &effects)
         if self.limits.flaw == .acknowledgedBeforeCommit { self.callers.accept(id, into: &effects) }
         if case .ephemeral = request.delivery, request.letter.envelope.kind != .ask {
             // In hand is all that was asked for.
@@ -62,12 +62,12 @@ extension PartitionLead {
                 .overloaded, "\(self.limits.waitersMax) requests wait for an answer of \(self.partition)",
                 retryAfter: pause)
         }
-        if case .ephemeral = request.delivery {
-            guard slot.ephemerals.count < self.limits.ephemeralPerActorMax,
+        if request.delivery == .ephemeral || request.isRead(of: slot.kind) {
+            guard slot.ephemerals.count + slot.waitingReads.count < self.limits.ephemeralPerActorMax,
                 self.intake.ephemeralBytes + bytes <= self.limits.ephemeralBytesMax
             else {
                 throw MeshError(
-                    .overloaded, "the ephemeral messages waiting at \(path) have reached the memory limit",
+                    .overloaded, "the reads and ephemeral messages waiting at \(path) have reached the memory limit",
                     retryAfter: pause)
             }
             return
@@ -116,7 +116,11 @@ extension PartitionLead {
         return taken == 0 || taken + bytes <= self.limits.arrivalBytesMax
     }
 
-    private mutating func take(_ request: MessageRequest, _ slot: LeadSlot) {
+    private mutating func take(
+        _ request: MessageRequest, _ slot: LeadSlot, over state: PartitionState, at now: Instant,
+        into effects: inout Effects
+    ) {
+        guard !request.isRead(of: slot.kind) else { return self.takeRead(request.letter, slot, over: state) }
         let key = request.delivery == .durable ? request.letter.envelope.message.idempotency : nil
         // Which of two with one key is the message is known when the first is applied.
         let isRepeated = key.map { self.intake.has($0) } ?? false
@@ -132,6 +136,7 @@ extension PartitionLead {
         self.intake.enterSlot(arrival, isEphemeral: false)
         slot.add(arrival)
         self.list(request.letter.path, slot)
+        if slot.kind.methods != nil { self.holdOrStore(arrival, slot, over: state, at: now, into: &effects) }
     }
 
     mutating func list(_ path: ActorPath) { if let slot = self.slots[path] { self.list(path, slot) } }

@@ -89,6 +89,7 @@ extension PartitionLead {
         soonest.lower(to: self.callers.nextWake)
         soonest.lower(to: self.pauses.nextDue)
         soonest.lower(to: self.idle.nextDue)
+        soonest.lower(to: self.unstored.nextDue)
         soonest.lower(to: self.hosts.nextWake)
         soonest.lower(to: self.outbox.nextWake)
         soonest.lower(to: self.timers.nextWake)
@@ -106,6 +107,7 @@ extension PartitionLead {
         while let path = self.pauses.popDue(at: now) {
             self.lineUp(path, over: state)
         }
+        self.storeStalledCalls(at: now)
         self.endIdle(at: now, into: &effects)
         self.lookAfterHosts(at: now, into: &effects)
         if !self.outbox.isIdle { self.stepOutbox(.wake, over: state, at: now, into: &effects) }
@@ -133,6 +135,7 @@ extension PartitionLead {
         case .keys(let refused):
             self.callers.lookedUp(refused, answers, over: state, beside: self.intake, into: &effects)
             self.lookUpRefused(into: &effects)
+        case .key(let key, let path): self.lookedUp(key, of: path, isKnown: answers.first?.isEmpty != true)
         case nil: break
         }
     }

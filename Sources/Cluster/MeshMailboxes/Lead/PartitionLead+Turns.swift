@@ -3,21 +3,12 @@ internal import MeshRaft
 
 // The end of a turn: its result is checked, and gathered for the log.
 extension PartitionLead {
-    mutating func reported(
-        _ report: TurnReport, over state: PartitionState, in context: LeadContext, into effects: inout Effects
-    ) {
-        guard let path = self.activations[report.activation], let slot = self.slots[path],
-            case .live(var activation) = slot.phase, let running = activation.running,
-            activation.orders == report.number
-        else { return }
-        activation.running = nil
-        // The host has it, and changes it from now on.
-        activation.state = nil
-        self.slots[path]?.phase = .live(activation)
-        slot.obstacle = nil
-        self.capacity.endTurn(isInline: activation.kind.isInline, waking: &self.ring)
-        if !activation.kind.isInline { self.hosts.step(.reported, of: activation.id, at: context.now) }
-        switch report.end {
+    /// Returns whether the turns behind it may commit.
+    mutating func take(
+        _ end: TurnReport.End, of running: TurnPipeline.Running, at path: ActorPath, over state: PartitionState,
+        in context: LeadContext, into effects: inout Effects
+    ) -> Bool {
+        switch end {
         case .finished(let result):
             if let error = self.complaint(about: result, from: running.source, of: path, over: state) {
                 self.failed(
@@ -26,13 +17,16 @@ extension PartitionLead {
                 self.endAfterTurns(of: path, into: &effects)
             } else {
                 self.commit(result, .reply(result.reply), of: running.source, at: path, in: context, into: &effects)
+                return true
             }
         case .failed(let failure, let error):
             self.failed(failure, error, running.source, at: path, over: state, in: context, into: &effects)
             if failure.endsActivation { self.endAfterTurns(of: path, into: &effects) }
+            // A refusal that nobody hears becomes a dead letter first, and may have to wait for room.
+            return end.letsLaterTurnsRun && running.source.envelope.isErrorHeard
         case .notBegun:
             self.slots[path]?.endReason = "what should have run it there was gone"
-            if case .ephemeral(let arrival) = running.source {
+            if case .ephemeral(let arrival) = running.source, !arrival.isRead {
                 self.rerun(arrival, isEphemeral: true, at: path, isRetry: false)
             } else {
                 self.abandon(running.source, at: path, into: &effects)
@@ -44,7 +38,7 @@ extension PartitionLead {
             self.endUncounted(path, into: &effects)
         case .wantsCommit: self.commitFirst(running.source, at: path, over: state, in: context, into: &effects)
         }
-        self.lineUp(path, over: state)
+        return false
     }
 
     private mutating func endUncounted(_ path: ActorPath, into effects: inout Effects) {
@@ -61,7 +55,7 @@ extension PartitionLead {
     }
 
     /// Returns the error for a result that exceeds a limit.
-    private func complaint(
+    func complaint(
         about result: TurnResult, from source: TurnSource, of path: ActorPath, over state: PartitionState
     ) -> MeshError? {
         func complaint(_ what: String) -> MeshError {

@@ -61,6 +61,8 @@ public struct PartitionLead: GroupLead {
     var listed: [ActorPath] = []
     var pauses = DeadlineQueue<ActorPath>()
     var idle = DeadlineQueue<ActorPath>()
+    /// Actors with calls that are not stored yet.
+    var unstored = DeadlineQueue<ActorPath>()
     /// Actors that had messages when this term began, and are not in the ring yet.
     var recovering: RecoveryCursor?
     /// Those of them that had no definition. They are looked at again when definitions change.
@@ -222,7 +224,7 @@ extension PartitionLead {
         var activity = LeadActivity(
             isLive: slot.activation != nil, host: slot.activation?.host.node, obstacle: slot.obstacle,
             failures: slot.pausedUntil == nil ? 0 : slot.failures, moves: slot.moves)
-        if let source = slot.activation?.running?.source {
+        if let source = slot.running.first?.source {
             activity.turn = LeadActivity.RunningTurn(message: source.envelope.message.id, since: slot.turnBegan)
             if case .waiting(let message) = source { activity.turn?.offset = message.offset }
         }

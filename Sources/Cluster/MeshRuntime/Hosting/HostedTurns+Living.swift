@@ -69,7 +69,9 @@ extension HostedTurns {
     }
 
     private func serve(_ key: Key, by handler: any ActorHandler) async {
-        while case .run(let order, var state) = await self.nextCommand(for: key) {
+        var state = ActorState()
+        while case .run(let order, let given) = await self.nextCommand(for: key) {
+            state = given ?? state
             let end = await self.turn(order, &state, by: handler)
             self.step(.finished(end, state), of: key)
         }
@@ -119,10 +121,13 @@ extension HostedTurns {
 
     private func nextCommand(for key: Key) async -> Command {
         while true {
-            if let command = self.state.withLock({ $0.commands.removeValue(forKey: key) }) { return command }
+            let command = self.state.withLock {
+                $0.commands[key]?.isEmpty == false ? $0.commands[key]?.removeFirst() : nil
+            }
+            if let command { return command }
             await withCheckedContinuation { continuation in
                 let hasCommand = self.state.withLock { state in
-                    if state.commands[key] != nil { return true }
+                    if state.commands[key]?.isEmpty == false { return true }
                     state.sleepers[key] = continuation
                     return false
                 }

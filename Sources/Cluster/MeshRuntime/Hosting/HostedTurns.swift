@@ -12,13 +12,14 @@ final class HostedTurns: Sendable {
 
     /// What a program's task does next.
     enum Command: Sendable {
-        case run(TurnOrder, ActorState)
+        /// Without a state, it builds on the turn before it.
+        case run(TurnOrder, ActorState?)
         case end
     }
 
     struct State: Sendable {
         var residences: Residences
-        var commands: [Key: Command] = [:]
+        var commands: [Key: [Command]] = [:]
         /// Tasks that wait for a command.
         var sleepers: [Key: CheckedContinuation<Void, Never>] = [:]
         /// Programs that were told to end, and the tasks that wait for that.
@@ -92,7 +93,9 @@ final class HostedTurns: Sendable {
             switch effect {
             case .start(let key): self.start.yield(key)
             case .turn(let key, let order, let values): Self.command(.run(order, values), key, &state)
+            case .turnAhead(let key, let order): Self.command(.run(order, nil), key, &state)
             case .end(let key):
+                state.commands[key] = nil
                 state.ending.insert(key)
                 state.watchers.removeValue(forKey: key)?.resume()
                 Self.command(.end, key, &state)
@@ -103,7 +106,7 @@ final class HostedTurns: Sendable {
     }
 
     private static func command(_ command: Command, _ key: Key, _ state: inout State) {
-        state.commands[key] = command
+        state.commands[key, default: []].append(command)
         state.sleepers.removeValue(forKey: key)?.resume()
     }
 

@@ -44,6 +44,7 @@ struct RegisteredKinds: ActorKinds {
                         isMobile: !definition.placement.isEmpty)
                 case .named(let name, _): ActorKind(try self.hostedKind(named: name, at: path).kind)
                 }
+            kind.methods = self.methods(of: definition)
             kind.mailboxLimit = definition.mailboxLimit
             kind.retry = definition.retry ?? .standard
             kind.revision = Self.revision(of: applied)
@@ -58,16 +59,28 @@ struct RegisteredKinds: ActorKinds {
         return actor
     }
 
-    /// Whether a call needs no entry in the log.
-    func onlyReads(_ letter: Letter) -> Bool {
-        letter.envelope.kind == .ask && letter.envelope.message.idempotency == nil
-            && self.inlineActor(at: letter.path)?.onlyReads(letter.envelope.message.body) == true
+    /// Nil unless workers serve the path with a class that has methods.
+    func methods(at path: ActorPath) -> MethodSet? {
+        path.isReserved ? nil : self.definitions.resolve(path)?.definition.flatMap(self.methods)
     }
 
-    /// Only a call to an inline actor can be known to need little. Any other message waits in a mailbox.
+    private func methods(of definition: ActorDefinition) -> MethodSet? {
+        guard case .named(let name, _) = definition.handler, self.usesReliableActors else { return nil }
+        return self.installed.kind(named: name)?.methods(definition)
+    }
+
+    /// Whether a call needs no entry in the log.
+    func onlyReads(_ letter: Letter) -> Bool {
+        guard letter.envelope.kind == .ask, letter.envelope.message.idempotency == nil else { return false }
+        return self.inlineActor(at: letter.path)?.onlyReads(letter.envelope.message.body)
+            ?? (self.methods(at: letter.path)?.role(of: letter.envelope) == .read)
+    }
+
+    /// Only a read or a call to an inline actor can be known to need little. Any other message waits in a mailbox.
     func demand(of letter: Letter) -> MessageDemand {
         guard letter.envelope.kind == .ask, letter.notBefore == nil else { return .newWork }
-        return self.inlineActor(at: letter.path)?.demand(of: letter.envelope.message.body) ?? .newWork
+        return self.inlineActor(at: letter.path)?.demand(of: letter.envelope.message.body)
+            ?? (self.onlyReads(letter) ? .nothing : .newWork)
     }
 
     /// The definition of a hosted actor, and its handlers unless it is a program. An installed kind gets a

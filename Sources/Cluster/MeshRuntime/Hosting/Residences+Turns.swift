@@ -47,12 +47,17 @@ extension Residences {
         }
         if self.isKnown(order, key, into: &effects) { return }
         // Only what is under way comes to its end.
-        guard !self.isClosed, !self.turnsAway(isMobile: residence.isMobile, isPooled: residence.pool != nil, at: now)
+        guard !self.isClosed, !self.turnsAway(isMobile: residence.isMobile, isPooled: residence.pool != nil, at: now),
+            order.basis != .running || residence.mayRunAhead(order) && !self.owesRoom(key, at: now)
         else {
             let report = TurnReport(id, number: order.number, .notBegun)
             return effects.append(.tell(.report(report), key.group, to: lead))
         }
         self.residences[key]?.arriving = nil
+        if residence.phase == .running, order.basis == .running {
+            self.residences[key]?.ahead.append(order)
+            return effects.append(.turnAhead(key, order))
+        }
         guard residence.phase == .idle else {
             self.residences[key]?.next = order
             return
@@ -60,12 +65,12 @@ extension Residences {
         self.begin(order, key, into: &effects)
     }
 
-    /// The order came twice; or it asks, for a new leader, for the turn that the program is at or has just done. No leader
-    /// orders a turn of a mobile actor before the ones before it are applied, so the same message on the same version of the
-    /// actor is the same turn.
+    /// The order came twice; or it asks, for a new leader, for the turn that the program is at or has just done. The same
+    /// message on the same committed version of the actor is the same turn.
     private mutating func isKnown(_ order: TurnOrder, _ key: Key, into effects: inout [Effect]) -> Bool {
         guard let residence = self.residences[key] else { return false }
         let isFirst = order.state != nil
+        if residence.ahead.contains(where: order.isSame) { return true }
         if var running = residence.order, running.isSame(as: order) || isFirst && running.isSameTurn(as: order) {
             running.activation = order.activation
             running.number = order.number
@@ -112,7 +117,8 @@ extension Residences {
         if let (order, report) = residence.reported, order.activation == id, order.number == number {
             return tell(.report(report))
         }
-        for order in [residence.order, residence.next] where order?.activation == id && order?.number == number {
+        for order in [residence.order, residence.next] + residence.ahead
+        where order?.activation == id && order?.number == number {
             return tell(.renewed(id))
         }
         tell(.missing(id, order: number))
@@ -128,14 +134,16 @@ extension Residences {
         }
         // Whoever cannot be trusted with another message takes none.
         let isLast = end.isLast || residence.isGone
-        residence.order = nil
+        let isCutShort = !residence.ahead.isEmpty && (isLast || !end.letsLaterTurnsRun)
+        residence.order = residence.ahead.isEmpty || isCutShort ? nil : residence.ahead.removeFirst()
+        let dropped = isCutShort ? exchange(&residence.ahead, with: []).first : nil
         residence.idleSince = now
-        if residence.phase == .running { residence.phase = .idle }
+        if residence.phase == .running, residence.order == nil { residence.phase = .idle }
         residence.state = state
         let next = residence.next.take()
         self.residences[key] = residence
         // Nobody waits for it: it was released, or its place is a new leader's.
-        guard residence.phase == .idle else { return }
+        guard residence.isUp else { return }
         if let next {
             guard isLast else { return self.begin(next, key, into: &effects) }
             let report = TurnReport(next.activation, number: next.number, .notBegun)
@@ -149,12 +157,27 @@ extension Residences {
         }
         self.residences[key]?.reported = (order, report)
         effects.append(.tell(.report(report), key.group, to: residence.lead))
-        if isLast { return self.end(key, into: &effects) }
-        if self.isClosed || self.owesRoom(key, at: now) { self.end(key, into: &effects) }
+        if let dropped {
+            let report = TurnReport(dropped.activation, number: dropped.number, .brokenOff)
+            effects.append(.tell(.report(report), key.group, to: residence.lead))
+        }
+        if isLast || isCutShort { return self.end(key, into: &effects) }
+        if residence.order == nil, self.isClosed || self.owesRoom(key, at: now) { self.end(key, into: &effects) }
+    }
+}
+
+extension Residences.Residence {
+    /// The order before it was taken, and has not ended in a way that discards this one.
+    fileprivate func mayRunAhead(_ order: TurnOrder) -> Bool {
+        guard let before = self.ahead.last ?? self.order ?? self.reported?.order, self.next == nil else { return false }
+        return before.activation == order.activation && before.number &+ 1 == order.number
+            && (self.order != nil || self.reported?.report.end.letsLaterTurnsRun == true)
     }
 }
 
 extension Residences.TurnEnd {
+    var letsLaterTurnsRun: Bool { if case .report(let end) = self { end.letsLaterTurnsRun } else { false } }
+
     var isLast: Bool {
         switch self {
         // After an invalid result, the handler believes that a turn has committed which has not.
@@ -173,7 +196,7 @@ extension TurnOrder {
 
     fileprivate func isSameTurn(as other: TurnOrder) -> Bool {
         self.envelope.message.id == other.envelope.message.id && self.version == other.version
-            && self.isEphemeral == other.isEphemeral
+            && self.isEphemeral == other.isEphemeral && self.basis == .committed
     }
 }
 

@@ -52,6 +52,9 @@ public struct Residences: Sendable {
     public enum Effect: Sendable {
         case start(Key)
         case turn(Key, TurnOrder, ActorState)
+        /// A turn behind those that the program has not finished, on the state that they leave. The driver reports the
+        /// turns in order, and drops those behind one whose end does not `letsLaterTurnsRun`.
+        case turnAhead(Key, TurnOrder)
         /// Take the program down.
         case end(Key)
         case tell(HostFrame, GroupID, to: NodeID)
@@ -103,6 +106,8 @@ public struct Residences: Sendable {
         var arriving: (of: ActivationID, entries: [StorageEntry], bytes: Int)?
         /// What the program is at.
         var order: TurnOrder?
+        /// The same leader's later orders, which the program has been given too.
+        var ahead: [TurnOrder] = []
         /// Comes after it: another leader's, who does not want what the program is at.
         var next: TurnOrder?
         /// The last order and its report, kept for resending because the report may be lost in transit.
@@ -309,7 +314,7 @@ public struct Residences: Sendable {
         residence.lastOrder = 0
         // The same leader asks again because it has ended the activation; only a successor can want it to go on.
         let isFree = residence.activation == nil || isSuccessor
-        if residence.isUp, isFree, residence.revision == question.revision {
+        if residence.isUp, isFree, residence.ahead.isEmpty, residence.revision == question.revision {
             residence.activation = nil
             residence.next = nil
             residence.idleSince = now

@@ -10,9 +10,10 @@ public struct ActorContract: Codable, Hashable, Sendable {
         /// Of the object that has the arguments by name.
         public var inputSchema: JSONValue?
         public var outputSchema: JSONValue?
+        public var readonly: Bool?
 
         private enum CodingKeys: String, CodingKey {
-            case name, description
+            case name, description, readonly
             case inputSchema = "input_schema"
             case outputSchema = "output_schema"
         }
@@ -61,6 +62,8 @@ public struct ActorContract: Codable, Hashable, Sendable {
             max: .milliseconds(self.retry?.max ?? max(first, 300_000)), jitter: 10)
         return RetryPolicy(faultsUpTo: self.retry?.attempts ?? 10, backoff: backoff)
     }
+
+    var methodSet: MethodSet? { self.methods.map { MethodSet(reads: $0.filter { $0.readonly == true }.map(\.name)) } }
 
     /// It changes how the actor runs, and does not only describe it.
     public var hasRules: Bool { self.retryPolicy != nil || self.timeout != nil || self.version != nil }

@@ -77,8 +77,9 @@ public final class WorkerHub: Sendable {
         let actors = HandlerKind.Execution.hosted(WorkerActors(hub: self), activationsMax: 100_000) { _ in
             ActorPlacement()
         }
-        return MeshExtension(
-            handlers: [HandlerKind(name: WorkerActorSpec.kind, execution: actors)], services: [self, self.pipes])
+        var kind = HandlerKind(name: WorkerActorSpec.kind, execution: actors)
+        kind.methods = { self.spec(of: $0)?.contract?.methodSet }
+        return MeshExtension(handlers: [kind], services: [self, self.pipes])
     }
 
     /// Called on every node.

@@ -55,6 +55,9 @@ struct Callers {
     /// The message is on its way to the log or to a handler, so a failure can no longer say that it had no effect.
     func mayTakeEffect(_ id: MessageID) { self.waiters.note(.unknown, of: id) }
 
+    /// A worker gets the message before the log. Whatever refuses it later, nobody is told that it was not accepted.
+    func noteSeen(_ id: MessageID) { self.waiters.noteSeen(id) }
+
     // MARK: Answers
 
     /// The message is committed, or in memory if it is ephemeral.
@@ -74,6 +77,8 @@ struct Callers {
 
     /// Gives the error to every caller, also to those that wait only for the acceptance.
     mutating func reject(_ id: MessageID, _ error: MeshError, into effects: inout Effects) {
+        var error = error
+        if error.accepted == .no, self.waiters.wasSeen(id) { error.accepted = .unknown }
         self.answerAll(id, .outcome(id, .failed(error)), into: &effects)
     }
 

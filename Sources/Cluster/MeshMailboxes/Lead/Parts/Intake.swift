@@ -7,9 +7,18 @@ struct Intake: Sendable {
     private(set) var arrivalBytes = 0
     private(set) var ephemeralBytes = 0
     private var keys: [Fingerprint: Int] = [:]
+    /// Those that the disk does not have.
+    private var newKeys: Set<Fingerprint> = []
 
     /// Whether a message with this idempotency key is on its way to the log. A repeat must not run beside it.
     func has(_ key: Fingerprint) -> Bool { self.keys[key] != nil }
+
+    /// Whether the message is known not to repeat another under its key.
+    func isNew(_ arrival: Arrival) -> Bool {
+        arrival.letter.envelope.message.idempotency.map(self.newKeys.contains) ?? true
+    }
+
+    mutating func noteNew(_ key: Fingerprint) { if self.has(key) { self.newKeys.insert(key) } }
 
     mutating func take(_ arrival: Arrival) {
         self.messageCount += arrival.messageCount
@@ -21,6 +30,7 @@ struct Intake: Sendable {
         self.messageCount -= arrival.messageCount
         guard let key = arrival.letter.envelope.message.idempotency, let count = self.keys[key] else { return }
         self.keys[key] = count > 1 ? count - 1 : nil
+        if !self.newKeys.isEmpty { self.newKeys.remove(key) }
     }
 
     mutating func enterSlot(_ arrival: Arrival, isEphemeral: Bool) {

@@ -11,6 +11,8 @@ struct LeadQuestions: Sendable {
         case timers
         case erasure(ActorPath)
         case keys([RefusedRequest])
+        /// The key of a call that may run before it is stored.
+        case key(Fingerprint, ActorPath)
     }
 
     private var lastNumber: UInt64

@@ -29,6 +29,7 @@ struct Waiters {
         private var first: Waiter?
         private var others: [Waiter] = []
         var accepted: MeshError.Accepted
+        var wasSeen = false
 
         init(_ waiter: Waiter, at path: ActorPath, accepted: MeshError.Accepted) {
             self.path = path
@@ -88,6 +89,14 @@ struct Waiters {
 
     /// The message is under way to the log, or in it.
     func note(_ accepted: MeshError.Accepted, of id: MessageID) { self.entries[id]?.accepted = accepted }
+
+    /// A worker has got the message before the log.
+    func noteSeen(_ id: MessageID) {
+        guard let entry = self.entries[id] else { return }
+        (entry.wasSeen, entry.accepted) = (true, .unknown)
+    }
+
+    func wasSeen(_ id: MessageID) -> Bool { self.entries[id]?.wasSeen == true }
 
     /// The message is in the log: all are to be told, and those who asked for nothing else do not wait any longer.
     mutating func accept(_ id: MessageID, tell: (Requester) -> Void) {
