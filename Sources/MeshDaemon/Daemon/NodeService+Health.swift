@@ -28,10 +28,21 @@ extension NodeService {
 
     /// The last resort, since one of them may have left for good while this node was down.
     private func rememberedServers(besides members: [Member]) -> [ExpectedServer] {
-        guard self.runtime.isWithoutQuorum || self.lacksServers(among: members) else { return [] }
+        guard self.isAlone || self.runtime.isWithoutQuorum || self.lacksServers(among: members) else { return [] }
         return self.state.unmet(besides: members.map(\.description.id)).filter { !$0.declinesReplicas }.map {
             ExpectedServer(id: $0.id, name: $0.name, endpoint: $0.endpoint, holdsReplicas: true)
         }
+    }
+
+    private var isAlone: Bool { self.network.placeable.count <= 1 }
+
+    /// It comes before all other warnings, whose advice assumes that the missing members are down.
+    func isolationWarnings(_ roster: Roster) -> [Warning] {
+        guard self.isAlone, self.shutOut == nil, self.phase() == .joining || !roster.missing.isEmpty else { return [] }
+        let servers = roster.missing.map(\.description).map {
+            Isolation.Server(name: $0.name, endpoint: $0.endpoint, failure: self.network.dialFailure(of: $0.id))
+        }
+        return Isolation(servers: servers, seedFailures: self.network.seedFailures).warning.map { [$0] } ?? []
     }
 
     /// Unlike `mayHoldReplicas`, false for a member with `--no-replicas` whose role is not known yet.

@@ -57,6 +57,7 @@ struct NodeService: NodeControl {
         let isDegraded = self.isDegraded(roster, troubles)
         let views = self.views(of: roster.members, dispensable: await dispensable, at: now)
         let failing = await self.serving.troubles()
+        let isolation = self.isolationWarnings(roster).map(\.description)
         var status = StatusView(
             mesh: MeshView(
                 id: self.facts.cluster.description, name: "mesh-" + self.facts.cluster.description.prefix(8),
@@ -67,10 +68,11 @@ struct NodeService: NodeControl {
                 boot_epoch: self.facts.boot.epoch, uptime_s: (now - self.facts.started).inSeconds,
                 local_health: Int(await self.network.localHealth()), actors: load.actors, mailbox_depth: load.depth,
                 refused: self.network.refused,
-                warnings: self.warnings(
-                    of: members,
-                    with: troubles.members + self.warnings(about: failing) + troubles.runs
-                        + self.warnings(about: troubles.actors))
+                warnings: isolation
+                    + self.warnings(
+                        of: members,
+                        with: troubles.members + self.warnings(about: failing) + troubles.runs
+                            + self.warnings(about: troubles.actors))
                     + (self.absenceWarnings(roster) + self.partitionWarnings(roster, troubles)).map(\.description)),
             members: views)
         if self.runtime.isPaused { status.mesh.paused = true }

@@ -49,7 +49,7 @@ package enum Doctor {
         let absences = node.disk.refusal == nil ? roster.findings : []
         return DoctorView(
             node: node.facts.name, running: true,
-            findings: machine + (await extractors) + (await sandbox) + absences + self.joining(node)
+            findings: machine + (await extractors) + (await sandbox) + self.contact(of: node, roster) + absences
                 + (await peers)
                 + (await self.neighbours(of: node, links)) + (await self.warnings(of: node, members, roster, survey))
                 + KeyChecks.findings(await keys, node: node.facts.name) + (await secrets))
@@ -103,7 +103,11 @@ package enum Doctor {
         ]
     }
 
-    private static func joining(_ node: NodeService) -> [Finding] {
+    /// Whether the node is in touch with its mesh at all.
+    private static func contact(of node: NodeService, _ roster: Roster) -> [Finding] {
+        if let isolation = node.isolationWarnings(roster).first {
+            return [Finding(.problem, "members", node.facts.name, isolation.text, fix: isolation.fix)]
+        }
         guard node.phase() == .joining else { return [] }
         return [
             Finding(

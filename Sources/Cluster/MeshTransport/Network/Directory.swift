@@ -16,7 +16,10 @@ final class Directory: Sendable {
         var placeable: [NodeID] = []
         var relays: [NodeID: NodeID] = [:]
         var brokenLinks: [BrokenLink] = []
+        var dialFailures: [NodeID: DialFailure] = [:]
     }
+
+    private static let dialFailuresMax = 1024
 
     private let state = Mutex(State())
 
@@ -57,6 +60,17 @@ final class Directory: Sendable {
         get { self.state.withLock { $0.brokenLinks } }
         set { self.state.withLock { $0.brokenLinks = newValue } }
     }
+
+    /// Nil forgets the last failure.
+    func note(_ failure: DialFailure?, of node: NodeID) {
+        self.state.withLock { state in
+            // Most are of nodes that are long gone, and the next dial renews the others.
+            if state.dialFailures.count >= Self.dialFailuresMax { state.dialFailures = [:] }
+            state.dialFailures[node] = failure
+        }
+    }
+
+    func dialFailure(of node: NodeID) -> DialFailure? { self.state.withLock { $0.dialFailures[node] } }
 
     /// Whether a member that is not dead or gone, this node included, is to be found there.
     func isReachable(at endpoint: Endpoint) -> Bool {

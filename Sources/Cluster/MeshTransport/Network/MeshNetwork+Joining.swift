@@ -35,6 +35,12 @@ extension MeshNetwork {
         }
     }
 
+    /// Why each seed has missed its last dial, in a text that names the seed. This node itself is left out.
+    public var seedFailures: [HostAndPort: String] { self.state.withLock { $0.seedFailures } }
+
+    /// Why the last dial of a member has failed, unless a stream has opened since.
+    public func dialFailure(of node: NodeID) -> String? { self.directory.dialFailure(of: node)?.text }
+
     /// Tries all seeds once, at the same time. `stayAcquainted` reports those that refuse.
     public func greet(_ seeds: [HostAndPort]) async {
         await withDiscardingTaskGroup { group in
@@ -119,12 +125,19 @@ extension MeshNetwork {
     private func knock(at seed: HostAndPort, check: SeedCheck? = nil) async throws -> Knock {
         let endpoints: [Endpoint]
         do { endpoints = try await Resolver.resolve(seed) } catch {
+            self.state.withLock { $0.seedFailures[seed] = error.description }
             return .missed([error.description], refusal: nil)
         }
         var failures: [String] = []
+        var isSelf = false
         var refusal: TransportError?
         for endpoint in endpoints {
-            do { return .met(try await self.enter(through: endpoint, check: check)) } catch let failure as DialFailure {
+            do {
+                let id = try await self.enter(through: endpoint, check: check)
+                self.state.withLock { $0.seedFailures[seed] = nil }
+                return .met(id)
+            } catch let failure as DialFailure {
+                if case .refused(.isSelf) = failure { isSelf = true }
                 failures.append("\(seed)\(endpoints.count > 1 ? " at \(endpoint.address)" : ""): \(failure.text)")
                 if case .refused(.unknownKey) = failure, self.noteStranger(at: endpoint) { continue }
                 if case .refused(let reason) = failure, reason.isFinal {
@@ -138,6 +151,7 @@ extension MeshNetwork {
                 }
             }
         }
+        self.state.withLock { $0.seedFailures[seed] = isSelf ? nil : failures.joined(separator: "; ") }
         return .missed(failures, refusal: refusal)
     }
 

@@ -72,6 +72,7 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
         var keys: MeshKeys
         var address = Endpoint.nowhere
         var addressFault: AddressFault?
+        var seedFailures: [HostAndPort: String] = [:]
     }
 
     private static let leaveTimeout = TimeAmount.seconds(10)

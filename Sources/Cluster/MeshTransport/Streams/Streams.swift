@@ -25,6 +25,14 @@ enum DialFailure: Error, Sendable {
     case unreachable(String)
     case refused(StreamRefusal)
     case ended
+
+    init(connecting error: any Error) {
+        switch (error as? IOError)?.errnoCode {
+        case ECONNREFUSED: self = .connectionRefused
+        case ENETUNREACH, EHOSTUNREACH: self = .unreachable("no route leads there")
+        default: self = .unreachable("\(error)")
+        }
+    }
 }
 
 /// All streams of this node: at most one open per peer. Lives on one event loop.
@@ -176,6 +184,7 @@ final class Streams: StreamOwner {
             return
         }
         self.backOff(node)
+        if case .failure(let failure) = result, self.open[node] == nil { self.directory.note(failure, of: node) }
         // A refusal has crossed the link in both directions.
         if case .failure(.refused(let reason)) = result, reason.code != nil || reason == .unwelcome,
             self.relay.links.relay(to: node) == nil
@@ -259,8 +268,7 @@ final class Streams: StreamOwner {
             .connect(to: address)
             .assumeIsolated()
             .whenFailure { error in
-                let isRefused = (error as? IOError)?.errnoCode == ECONNREFUSED
-                self.complete(key, .failure(isRefused ? .connectionRefused : .unreachable("\(error)")))
+                self.complete(key, .failure(DialFailure(connecting: error)))
                 bound.value.close(.broken)
             }
     }
@@ -340,6 +348,7 @@ final class Streams: StreamOwner {
         self.handshakeLimiter.leave(connection)
         self.redials[id] = nil
         self.lost[id] = nil
+        self.directory.note(nil, of: id)
         self.events.lockedOut(id, nil)
         previous?.closeOnPurpose()
         self.relay.heard(id)
@@ -383,8 +392,10 @@ final class Streams: StreamOwner {
     func ended(_ connection: StreamConnection, because end: StreamEnd) {
         let key = ObjectIdentifier(connection)
         self.handshakeLimiter.leave(connection)
-        // Two honest nodes that connect to each other at once are nothing to warn of.
-        if case .refused(let refusal) = end, !connection.isInitiator || connection.isOpen, refusal != .duplicate {
+        // Two honest nodes that connect to each other at once are nothing to warn of, nor is a node among its own seeds.
+        if case .refused(let refusal) = end, !connection.isInitiator || connection.isOpen, refusal != .duplicate,
+            refusal != .isSelf
+        {
             self.refusals.count(.stream(refusal), at: .now(), connection.remoteAddress)
         }
         self.complete(key, .failure(Self.failure(end)))
