@@ -225,7 +225,7 @@ package struct Daemon: Sendable {
         self.boots.refuse(self.runtime.evictions)
         self.runtime.attach(self.network)
         let addresses = try await self.network.start(handler: self.runtime)
-        try await self.refuseToRunAsCopy(at: addresses.advertised)
+        try await self.refuseToRunAsCopy(at: addresses.held)
         let gateway = try self.gateway(agents, workers, tools, metrics, shared + [memoryRoutes])
         let (bound, whenBound) = AsyncStream.makeStream(of: [HTTPGateway.Address].self)
 

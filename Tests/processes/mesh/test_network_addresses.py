@@ -10,8 +10,11 @@ class VPN(NetworkCase):
         hosts = [self.network.namespace() for _ in range(3)]
         for number, host in enumerate(hosts, 1):
             host.plug(self.network.router(), f"192.168.{number}.20")
-            host.plug(self.network.core, f"100.64.{number}.2", device="vpn0", routes="100.64.0.0/10")
+            self.connect(host, f"100.64.{number}.2")
         return hosts
+
+    def connect(self, host: Host, address: str) -> None:
+        host.plug(self.network.core, address, device="vpn0", routes="100.64.0.0/10")
 
     def check(self, hosts: list[Host]) -> None:
         servers = self.form(self.mesh.nodes)
@@ -30,6 +33,40 @@ class VPN(NetworkCase):
         self.joiner("n2", hosts[1], hosts[:1])
         self.joiner("n3", hosts[2], hosts[:1])
         self.check(hosts)
+
+    def test_a_server_keeps_its_address_through_an_outage_and_a_restart_without_the_vpn(self) -> None:
+        hosts = self.sites()
+        servers = self.form(self.servers(hosts))
+        server, host = servers[2], hosts[2]
+        isolated = "this node reaches none of the other servers (n1 at 100.64.1.2:7946: Connect timeout"
+        host.unplug("vpn0")
+        self.assert_says(server, isolated)
+        self.assertEqual(server.status()["node"]["address"], host.endpoint)
+
+        server.kill()
+        server.start()
+        self.assert_says(server, isolated)
+        status = server.status()
+        self.assertEqual((status["mesh"]["health"], status["node"]["address"]), ("degraded", host.endpoint))
+        self.assertIn(isolated, status["node"]["warnings"][0])
+        self.assertNotIn("recover", self.diagnosis(server).partition(isolated)[0])
+
+        self.connect(host, host.address)
+        self.form(servers)
+        self.assert_addresses(servers, hosts)
+        self.assertNotIn("previous=100.64.3.2", server.log.read_text())
+        servers[0].kill()
+        self.assert_serves(server)
+
+    def test_a_first_join_without_the_vpn_shows_the_error_of_each_seed(self) -> None:
+        hosts = self.sites()
+        hosts[1].unplug("vpn0")
+        server = self.servers(hosts)[2]
+        server.start(wait=False)
+        server.wait_api()
+        self.assert_says(server, "(100.64.1.2:7946: nothing listens there; 100.64.2.2:7946: Connect timeout (3 s))")
+        server.wait_until("it has dialled itself", lambda: "is this node itself" in server.log.read_text())
+        self.assertNotIn("rejected incoming traffic", server.log.read_text())
 
 
 class PublishedPorts(NetworkCase):
@@ -67,6 +104,7 @@ class NewLease(NetworkCase):
         hosts[2].unplug()
         hosts[2].plug(self.network.core, "10.77.33.2")
         self.assert_addresses(servers, hosts)
+        servers[2].wait_until("addresses.json follows", lambda: servers[2].addresses["advertise"] == hosts[2].endpoint)
         self.assert_no_complaint(servers)
         self.assert_survives_any_loss(servers)
 

@@ -83,6 +83,11 @@ class NetworkCase(MeshCase):
             self.fail(f"{failure}\n{texts[-1]}")
         return texts[-1]
 
+    def assert_says(self, node: Node, *parts: str) -> None:
+        """`status` comes to warn of all parts, and `doctor` to report them as problems."""
+        for read in lambda: self.warnings(node), lambda: self.diagnosis(node, ["problem"]):
+            self.wait_for_text(f"{node.name} says {parts}", read, lambda text: all(part in text for part in parts))
+
     def assert_no_complaint(self, nodes: Sequence[Node]) -> None:
         for node in nodes:
             self.wait_for_text(

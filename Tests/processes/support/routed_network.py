@@ -69,9 +69,9 @@ class Host:
         self.ip(f"route add {routes} via {subnet[1]}")
         self.address = address
 
-    def unplug(self) -> None:
-        """Removes `eth0` with its address. No peer is told that its connections have ended."""
-        self.ip("link delete eth0")
+    def unplug(self, device: str = "eth0") -> None:
+        """Removes a device with its address. No peer is told that its connections have ended."""
+        self.ip(f"link delete {device}")
 
     @property
     def endpoint(self) -> str:

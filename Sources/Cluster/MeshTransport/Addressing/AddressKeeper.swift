@@ -95,15 +95,36 @@ struct AddressKeeper {
         return self.local.held(path.local) ?? route
     }
 
-    /// An address that the machine has lost is replaced without a check, since the streams have been lost with it.
-    /// It stays while there is no route to any member.
+    /// An address that the machine has lost is replaced only by one that an open stream to a witness uses.
+    ///
+    /// A route is no evidence: while a VPN is down, the route to its members is the default route, which misses them.
     private func replaceLostAddress(_ witnesses: [Witness], _ members: [MemberDescription]) {
-        guard self.local.held(self.network.address) == nil else { return }
-        var routes = witnesses.compactMap(\.route)
-        if routes.isEmpty { routes = members.map(\.endpoint).filter(\.isUseful).compactMap(self.local.route) }
-        guard let next = AddressTrial.candidates(among: routes).first else { return }
-        self.network.move(to: next, because: "the machine no longer has the previous address")
-        self.network.onStreams { $0.closeStranded() }
+        let network = self.network
+        if self.local.held(network.address) != nil {
+            // The address may have come back, while the handshakes still name the one of `callMembers`.
+            network.onStreams { $0.advertise(network.address) }
+            return
+        }
+        let used = witnesses.compactMap { self.local.held($0.path.local) }
+        if let next = AddressTrial.candidates(among: used).first {
+            network.move(to: next, because: "the machine no longer has the previous address")
+            network.onStreams { $0.closeStranded() }
+        } else if !LocalAddresses.isAssigned(network.address) {
+            self.callMembers(members)
+        }
+    }
+
+    /// Dials a few members from whatever address the machine has, so that one of them may become a witness.
+    ///
+    /// The handshake names that address, which tells a member that its old stream to this node is lost.
+    private func callMembers(_ members: [MemberDescription]) {
+        let held = self.local.initial
+        let called = Array(members.shuffled().prefix(Self.witnessesPerRoute))
+        self.network.onStreams { streams in
+            streams.advertise(held)
+            streams.closeStranded()
+            for member in called { streams.flush(member.id, at: member.endpoint) }
+        }
     }
 
     private func verdict(

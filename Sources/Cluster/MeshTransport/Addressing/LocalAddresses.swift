@@ -36,7 +36,7 @@ struct LocalAddresses {
     /// Also true if the interfaces cannot be listed, since that is no reason to give up an address.
     static func isAssigned(_ address: Endpoint) -> Bool { Self.assigned?.contains(address.with(port: 0)) ?? true }
 
-    private func usable(_ address: Endpoint) -> Endpoint? {
+    func usable(_ address: Endpoint) -> Endpoint? {
         address.isUseful && (self.bound.ipv4 == nil || address.ipv4 != nil) ? address.with(port: self.bound.port) : nil
     }
 

@@ -18,7 +18,8 @@ extension MeshNetwork {
     /// Takes the local address of the route to a seed, before the members learn of this node.
     /// A node that has joined already, or that still has the address of its last boot, keeps its address.
     func takeRoute(toSeed seed: Endpoint) async {
-        guard self.choosesAddress, self.address != self.configuration.lastAddress, await !self.isJoined(),
+        let keepsAddress = self.address == self.configuration.lastAddress && LocalAddresses.isAssigned(self.address)
+        guard self.choosesAddress, !keepsAddress, await !self.isJoined(),
             let bound = self.running?.addresses.bound, let route = LocalAddresses(bound: bound).route(to: seed)
         else { return }
         self.move(to: route, because: "the route to the seed uses it")

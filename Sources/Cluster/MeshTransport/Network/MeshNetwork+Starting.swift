@@ -26,7 +26,7 @@ extension MeshNetwork {
             }
         }
         do {
-            let addresses = Addresses(bound: binding.bound, advertised: try await self.advertised(binding))
+            let addresses = try await self.addresses(binding)
             let gossipBox = NIOLoopBoundBox<Gossip?>.makeEmptyBox(valueType: Gossip.self, eventLoop: gossipLoop)
             let streams = try await streamLoop.submit {
                 let streams = self.makeStreams(addresses, streamLoop, handler, gossipBox)
@@ -79,7 +79,7 @@ extension MeshNetwork {
         let context = StreamContext(
             identity: self.configuration.identity, cluster: self.configuration.cluster,
             keys: self.state.withLock { $0.keys },
-            hello: Hello(boot: self.configuration.boot, endpoint: addresses.advertised))
+            hello: Hello(boot: self.configuration.boot, endpoint: addresses.held))
         return Streams(
             context: context, outboxes: self.outboxes, loop: loop, directory: self.directory, handler: handler,
             admission: self.admission, events: events, refusals: self.refusals, logger: self.logger)
@@ -113,6 +113,15 @@ extension MeshNetwork {
         MemberDescription(
             id: self.localID, boot: self.configuration.boot, endpoint: endpoint, name: self.configuration.name,
             zone: self.configuration.zone, version: self.configuration.version, tags: tags)
+    }
+
+    /// A node with members keeps the address of its last boot even if the machine lacks it, as before a VPN is up.
+    private func addresses(_ binding: Binding) async throws -> Addresses {
+        let bound = binding.bound
+        let held = try await self.advertised(binding)
+        let last = self.configuration.advertise == nil && bound.isUnspecified ? self.configuration.lastAddress : nil
+        return Addresses(
+            bound: bound, advertised: last.flatMap(LocalAddresses(bound: bound).usable) ?? held, held: held)
     }
 
     private func advertised(_ binding: Binding) async throws -> Endpoint {

@@ -54,6 +54,9 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
         public var bound: Endpoint
         /// At the start. `MeshNetwork.address` follows changes.
         public var advertised: Endpoint
+        /// The same, unless `advertised` is the last boot's address and the machine lacks it. Then it is an address
+        /// that the machine has, by which a copy of a data directory is told from its original.
+        public var held: Endpoint
     }
 
     /// What exists between `start` and the end of `run`.
