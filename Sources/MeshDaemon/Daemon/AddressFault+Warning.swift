@@ -7,6 +7,7 @@ internal import MeshTransport
 // A node advertises the fault of its own address, so that `status` shows it on every node.
 extension AddressFault {
     private static let sourcePrefix = "from "
+    private static let portPrefix = "port "
 
     init?(advertisedBy member: Member) {
         guard let value = member.capabilities.first(where: { $0.key == AdvertisedField.addressFault })?.value else {
@@ -17,6 +18,9 @@ extension AddressFault {
         case "closed": self = .closed
         case _ where value.hasPrefix(Self.sourcePrefix):
             self = .elsewhere(printable(String(value.dropFirst(Self.sourcePrefix.count))))
+        case _ where value.hasPrefix(Self.portPrefix):
+            guard let port = UInt16(value.dropFirst(Self.portPrefix.count)) else { return nil }
+            self = .otherPort(port)
         default: return nil
         }
     }
@@ -26,11 +30,18 @@ extension AddressFault {
         case .elsewhere(let source): Label(AdvertisedField.addressFault, Self.sourcePrefix + source)
         case .taken: Label(AdvertisedField.addressFault, "taken")
         case .closed: Label(AdvertisedField.addressFault, "closed")
+        case .otherPort(let port): Label(AdvertisedField.addressFault, Self.portPrefix + String(port))
         }
     }
 
     func warning(about name: String, at endpoint: Endpoint) -> Warning {
         switch self {
+        case .elsewhere(let source) where endpoint.isLoopback:
+            Warning(
+                "\(name) advertises the loopback address \(endpoint), which members on other machines cannot dial",
+                fix: "start \(name) with --advertise set to an address that leads to it, such as \(source), and with a "
+                    + "--bind that is not loopback",
+                isGrave: true)
         case .elsewhere(let source):
             Warning(
                 "\(name) advertises \(endpoint), where members cannot dial it, and its connections come from \(source)",
@@ -41,6 +52,12 @@ extension AddressFault {
             Warning(
                 "\(name) advertises \(endpoint), but another node or program answers there",
                 fix: "start \(name) with --advertise set to the address and port that lead to it", isGrave: true)
+        case .otherPort(let port):
+            Warning(
+                "\(name) advertises port \(endpoint.port), where no member can dial it, but listens on port \(port)",
+                fix: "start \(name) with --advertise \(HostAndPort(host: endpoint.address, port: port)), "
+                    + "or forward port \(endpoint.port) to port \(port)",
+                isGrave: true)
         case .closed:
             Warning(
                 "no member can dial \(name) at \(endpoint), although its connections come from that address",

@@ -96,7 +96,8 @@ package enum Doctor {
         }
         let checks = PeerChecks(
             own: (node.facts.name, node.network.address, Daemon.version), peers: peers,
-            isWorkstation: links.workstations.contains(node.facts.id), advertisedFault: links.fault(of: node.facts.id))
+            isWorkstation: links.workstations.contains(node.facts.id), advertisedFault: links.fault(of: node.facts.id),
+            boundPort: node.network.boundPort)
         guard members.count > self.peersMax else { return checks.findings() }
         return checks.findings() + [
             Finding(.fine, "members", node.facts.name, "\(self.peersMax) of \(members.count) members were examined")

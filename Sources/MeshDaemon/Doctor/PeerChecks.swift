@@ -38,6 +38,7 @@ struct PeerChecks {
     let peers: [Peer]
     var isWorkstation = false
     var advertisedFault: AddressFault?
+    var boundPort: UInt16?
 
     func findings() -> [Finding] {
         guard !self.peers.isEmpty else { return [Finding(.fine, "members", self.own.name, "no other member to check")] }
@@ -71,7 +72,7 @@ struct PeerChecks {
     /// The dials of workstations do not count, since the servers that reach this node may be down.
     private var ownWrongAddress: AddressFault? {
         let dials = self.peers.filter { !$0.isWorkstation }.compactMap(\.report.dial)
-        let fault = dials.isEmpty ? self.advertisedFault : AddressFault(dials)
+        let fault = dials.isEmpty ? self.advertisedFault : AddressFault(dials, boundPort: self.boundPort)
         return fault?.isWrongAddress == true ? fault : nil
     }
 

@@ -39,7 +39,8 @@ struct LinkReportTests {
     }
 
     @Test(
-        "a wrong address explains lost datagrams and broken links", arguments: [AddressFault.elsewhere("::2"), .taken])
+        "a wrong address explains lost datagrams and broken links",
+        arguments: [AddressFault.elsewhere("::2"), .taken, .otherPort(7000)])
     func wrongAddress(fault: AddressFault) {
         let found = self.warnings(self.member(2, fault: fault, isStreamOnly: true), self.member(3, cutFrom: [2]))
         #expect(found.first == fault.warning(about: "n2", at: Endpoint(ipv4: 0x0A00_0002, port: 7946)))

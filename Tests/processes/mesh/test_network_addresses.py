@@ -108,6 +108,32 @@ class NewLease(NetworkCase):
         self.assert_no_complaint(servers)
         self.assert_survives_any_loss(servers)
 
+        servers[2].kill()
+        hosts[2].unplug()
+        hosts[2].plug(self.network.core, "10.77.34.2")
+        self.form(servers)
+        self.assert_addresses(servers, hosts)
+
+
+class Mistakes(NetworkCase):
+    def test_a_wrong_port_and_a_loopback_address_are_named(self) -> None:
+        hosts = self.hosts()
+        first = self.joiner("n1", hosts[0], hosts)
+        second = self.joiner("n2", hosts[1], hosts[:1], "--advertise", "127.0.0.1")
+        third = self.joiner("n3", hosts[2], hosts[:1], "--advertise", "10.77.3.2:7964")
+        self.form([first, second, third])
+        self.assert_says(first, "n2 advertises the loopback address", "port 7964", "--advertise 10.77.3.2:7946")
+        self.assert_says(third, "n2 advertises the loopback address", "port 7964", "--advertise 10.77.3.2:7946")
+        for node in first, third:
+            self.assertNotRegex(self.diagnosis(node), PORT_ADVICE)
+        self.assertIn("advertises a loopback address, but a seed", second.log.read_text())
+
+    def test_the_unspecified_address_is_refused_as_it_was_given(self) -> None:
+        node = self.node("n1", self.network.host("10.77.1.2"), "--advertise", "0.0.0.0")
+        node.start(wait=False)
+        self.assertEqual(node.process.wait(60), 1)
+        self.assertIn("cannot reach this node at '0.0.0.0':", node.log.read_text())
+
 
 class LoneNode(NetworkCase):
     def test_it_leaves_the_address_of_a_bridge_when_the_default_route_comes(self) -> None:

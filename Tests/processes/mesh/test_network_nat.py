@@ -73,3 +73,7 @@ class Servers(NetworkCase):
                     lambda read=read, server=server: read(server),
                     lambda text: "depends on n1 to relay between n2 and n3" in text and "--advertise" in text,
                 )
+        self.assert_says(
+            self.mesh.nodes[0],
+            "n2 advertises 192.168.2.20:7946, where members cannot dial it, and its connections come from 10.77.2.2",
+        )

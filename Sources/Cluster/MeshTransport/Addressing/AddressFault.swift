@@ -8,12 +8,17 @@ public enum AddressFault: Hashable, Sendable {
     case taken
     /// The IP address is right, but the port lets no member in.
     case closed
+    /// The IP address is right, but the node listens on this other port, to which nothing forwards.
+    case otherPort(UInt16)
 
     /// Nil unless all dials have failed. An address that only some members cannot dial is a fault of those links.
-    public init?(_ dials: [PathReport.Dial]) {
+    /// - Parameter boundPort: the port that the dialled node listens on, if that is known.
+    public init?(_ dials: [PathReport.Dial], boundPort: UInt16? = nil) {
         guard dials.allSatisfy(\.outcome.isFailure) else { return nil }
         if let source = dials.compactMap(\.otherSource).min() {
             self = .elsewhere(source.address)
+        } else if let boundPort, dials.contains(where: { $0.endpoint.port != boundPort }) {
+            self = .otherPort(boundPort)
         } else if dials.contains(where: { $0.outcome == .stranger }) {
             self = .taken
         } else if dials.contains(where: { $0.source != nil }) {

@@ -134,7 +134,8 @@ struct AddressKeeper {
         let failed = dials.values.filter(\.outcome.isFailure)
         // The fault of a workstation is no warning. It tells any member that cannot dial it that this is expected.
         var verdict = AddressRounds.Verdict(
-            address: address, fault: AddressFault(self.isWorkstation ? failed : Array(dials.values)))
+            address: address,
+            fault: AddressFault(self.isWorkstation ? failed : Array(dials.values), boundPort: self.local.bound.port))
         guard self.network.choosesAddress, !failed.isEmpty else { return verdict }
         let candidates = AddressTrial.candidates(among: witnesses.compactMap(\.route)).filter { $0 != address }
         var trials: [AddressTrial] = []

@@ -10,6 +10,9 @@ extension MeshNetwork {
     /// Why the members that were last asked could not dial `address`.
     public var addressFault: AddressFault? { self.state.withLock { $0.addressFault } }
 
+    /// The port that the node listens on.
+    public var boundPort: UInt16? { self.running?.addresses.bound.port }
+
     /// Whether the node listens on all addresses and was given none to advertise.
     var choosesAddress: Bool {
         self.configuration.advertise == nil && self.running?.addresses.bound.isUnspecified == true
@@ -23,6 +26,19 @@ extension MeshNetwork {
             let bound = self.running?.addresses.bound, let route = LocalAddresses(bound: bound).route(to: seed)
         else { return }
         self.move(to: route, because: "the route to the seed uses it")
+    }
+
+    /// Warns once. It is no error, since tunnels can make a loopback address work on other machines.
+    func warnIfLoopback(towardsSeed seed: Endpoint) {
+        guard !self.choosesAddress, self.address.isLoopback, !seed.isLoopback, !LocalAddresses.isAssigned(seed),
+            !self.hasWarnedOfLoopback.exchange(true, ordering: .relaxed)
+        else { return }
+        self.logger.warning(
+            "this node advertises a loopback address, but a seed is on another machine",
+            metadata: [
+                "address": "\(self.address)", "seed": "\(seed)",
+                "hint": "unless a tunnel leads there, give --advertise and --bind an address that the seed reaches",
+            ])
     }
 
     func move(to address: Endpoint, because reason: String) {

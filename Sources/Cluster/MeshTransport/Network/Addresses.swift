@@ -42,7 +42,7 @@ extension Endpoint {
         }
     }
 
-    var isLoopback: Bool { self.ipv4.map { $0 >> 24 == 127 } ?? (self.high == 0 && self.low == 1) }
+    public var isLoopback: Bool { self.ipv4.map { $0 >> 24 == 127 } ?? (self.high == 0 && self.low == 1) }
 
     /// 169.254/16 and fe80::/10: the latter name somebody only together with an interface, see `LinkScopes`.
     var isLinkLocal: Bool { self.ipv4.map { $0 >> 16 == 0xA9FE } ?? (self.high >> 54 == 0x3FA) }

@@ -132,6 +132,7 @@ extension MeshNetwork {
         var isSelf = false
         var refusal: TransportError?
         for endpoint in endpoints {
+            self.warnIfLoopback(towardsSeed: endpoint)
             do {
                 let id = try await self.enter(through: endpoint, check: check)
                 self.state.withLock { $0.seedFailures[seed] = nil }

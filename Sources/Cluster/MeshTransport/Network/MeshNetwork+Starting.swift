@@ -135,9 +135,10 @@ extension MeshNetwork {
         }
         let candidates = try await Resolver.resolveOwn(name).filter { isIPv6 || $0.ipv4 != nil }
         guard let chosen = candidates.first(where: { !$0.isUnspecified }) else {
+            let given = name.port == 0 ? name.host : name.description
             throw TransportError(
                 .cannotAdvertise,
-                "other nodes cannot reach this node at '\(name)': advertise an address that they can use")
+                "other nodes cannot reach this node at '\(given)': advertise an address that they can use")
         }
         self.warnIfLoopback(chosen, of: name)
         return name.port == 0 ? chosen.with(port: bound.port) : chosen

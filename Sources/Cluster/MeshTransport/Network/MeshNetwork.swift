@@ -93,6 +93,7 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
     let keyFrameCame: AsyncStream<(PeerFrame, NodeID)>.Continuation
     static let lockedOutMax = 1024
     let lockedOut = Mutex<[NodeID: StreamRefusal]>([:])
+    let hasWarnedOfLoopback = Atomic(false)
     /// Made by `init`, when there is a network that it can work with.
     private let exchange = Mutex<KeyExchange?>(nil)
     private let isSilent = Atomic(false)
