@@ -79,7 +79,7 @@ struct LinkReport {
         guard let port = self.members.first(where: { $0.description.id == self.local })?.description.endpoint.port
         else { return [] }
         return self.members.filter(\.isStreamOnly).map(\.description)
-            .filter { !self.hasWrongAddress($0) && !self.isUndialableWorkstation($0.id) }
+            .filter { !self.hasWrongAddress($0) && self.fault(of: $0.id) == nil }
             .map {
                 Warning(
                     "UDP to \($0.name) at \($0.endpoint) is blocked while its stream works",

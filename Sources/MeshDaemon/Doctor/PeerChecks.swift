@@ -42,8 +42,8 @@ struct PeerChecks {
 
     func findings() -> [Finding] {
         guard !self.peers.isEmpty else { return [Finding(.fine, "members", self.own.name, "no other member to check")] }
-        return self.answers() + self.wrongAddresses() + self.datagrams() + self.sizes() + self.dials() + self.clocks()
-            + self.versions()
+        return self.answers() + self.wrongAddresses() + self.datagrams() + self.sizes() + self.dials()
+            + self.outwardDials() + self.clocks() + self.versions()
     }
 
     private var answering: [Peer] { self.peers.filter { $0.report.roundTrip != nil } }
@@ -105,8 +105,9 @@ struct PeerChecks {
             }
             let own = self.own.endpoint.port
             let its = peer.endpoint.port
-            let passesThere = there.contains(.small) || !peer.isAddressable
-            let passesHere = here.contains(.small) || !self.isAddressable(from: peer)
+            // Where TCP does not answer either, UDP is not the cause, and the failed dial is reported.
+            let passesThere = there.contains(.small) || peer.report.outwardDial?.outcome.isFailure == true
+            let passesHere = here.contains(.small) || peer.report.dial?.outcome.isFailure == true
             switch (passesThere, passesHere) {
             case (true, true): return nil
             case (false, false):
@@ -131,10 +132,11 @@ struct PeerChecks {
         return [Finding(.fine, "udp", self.own.name, "passes both ways to \(self.passing.count) members")]
     }
 
-    /// Those with which small datagrams pass both ways.
+    /// Those with which small datagrams pass both ways. At an address that two nodes share, each receives its own.
     private var passing: [Peer] {
         self.answering.filter {
-            $0.report.arrivedHere.contains(.small) && $0.report.arrivedThere?.contains(.small) == true
+            $0.endpoint != self.own.endpoint && $0.report.arrivedHere.contains(.small)
+                && $0.report.arrivedThere?.contains(.small) == true
         }
     }
 
@@ -202,6 +204,17 @@ struct PeerChecks {
         return [
             Finding(.fine, "ports", "\(self.own.endpoint)", "\(reached) members can open a connection to this node")
         ]
+    }
+
+    /// Servers that answer only over a stream that they have opened, or through a relay.
+    private func outwardDials() -> [Finding] {
+        self.answering.filter(\.isAddressable).compactMap { peer -> Finding? in
+            guard let dial = peer.report.outwardDial, dial.outcome.isFailure else { return nil }
+            let fix =
+                dial.otherSource.map { "check --advertise on \(peer.name), whose connections come from \($0.address)" }
+                ?? "allow TCP port \(peer.endpoint.port) on \(peer.name) from this machine, or correct its --advertise"
+            return Finding(.problem, "ports", self.place(peer), "this node cannot open a connection to it", fix: fix)
+        }
     }
 
     // MARK: clocks and versions

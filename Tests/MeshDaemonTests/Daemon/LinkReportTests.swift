@@ -47,6 +47,18 @@ struct LinkReportTests {
         #expect(found.count == 3 && found.allSatisfy { $0.fix.contains("--advertise") && !$0.fix.contains("UDP") })
     }
 
+    @Test("a port that no member can dial gets no second warning for UDP")
+    func closed() {
+        let found = self.warnings(self.member(2, fault: .closed, isStreamOnly: true))
+        #expect(found.map { $0.text.hasPrefix("no member can dial n2") } == [true])
+    }
+
+    @Test("a loopback address is named as such")
+    func loopback() {
+        let warning = AddressFault.elsewhere("10.0.0.2").warning(about: "n2", at: Endpoint(ipv4: 0x7F00_0001, port: 1))
+        #expect(warning.text.contains("loopback address 127.0.0.1:1") && warning.fix.contains("such as 10.0.0.2"))
+    }
+
     @Test("blocked UDP at a right address names the port")
     func blocked() {
         let found = self.warnings(self.member(2, isStreamOnly: true))

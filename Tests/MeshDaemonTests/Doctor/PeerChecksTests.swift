@@ -137,6 +137,39 @@ struct PeerChecksTests {
         #expect(peer.wrongAddress == peer.advertisedFault)
     }
 
+    @Test("a server that this node cannot dial is a problem of TCP and not of UDP, and a workstation is none")
+    func outwardDial() {
+        var peer = self.peer("beta", there: [])
+        peer.report.outwardDial = PathReport.Dial(outcome: .unreachable, endpoint: peer.endpoint)
+        let found = self.bad(peer)
+        #expect(found.map(\.what) == ["this node cannot open a connection to it"])
+        #expect(found.allSatisfy { $0.severity == .problem && $0.fix.hasPrefix("allow TCP port 7947 on beta") })
+        peer.isWorkstation = true
+        #expect(self.bad(peer).isEmpty)
+    }
+
+    @Test("UDP is not blamed where a member cannot dial this node either")
+    func noAdviceOnUDP() {
+        #expect(self.bad(self.peer("beta", here: [], dial: .refused)).map(\.check) == ["ports"])
+    }
+
+    @Test("an advertised port that is not the bound one is named with it")
+    func otherPort() {
+        let own = ("alpha", Endpoint(ipv4: 0x0A00_0001, port: 7946), "1")
+        let checks = PeerChecks(own: own, peers: [self.peer("beta", here: [], dial: .refused)], boundPort: 7000)
+        let found = checks.findings().filter { $0.severity != .fine }
+        #expect(
+            found.map(\.what) == ["alpha advertises port 7946, where no member can dial it, but listens on port 7000"])
+        #expect(found.allSatisfy { $0.fix.contains("--advertise 10.0.0.1:7000") })
+    }
+
+    @Test("datagrams to an address that this node shares prove nothing")
+    func sharedAddress() {
+        let peer = self.peer("beta")
+        let findings = PeerChecks(own: ("alpha", peer.endpoint, "1"), peers: [peer]).findings()
+        #expect(!findings.contains { $0.check == "udp" || $0.check == "mtu" })
+    }
+
     @Test("a door that is shut, and another version")
     func closedPorts() {
         let found = self.bad(self.peer("beta", dial: .unreachable), self.peer("gamma", dial: .refused, version: "2"))

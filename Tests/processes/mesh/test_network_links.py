@@ -15,6 +15,16 @@ class Links(NetworkCase):
             self.assertNotRegex(text, "--advertise|TCP port")
         self.assert_survives_any_loss(servers)
 
+    def test_a_server_whose_tcp_port_is_blocked_is_named_by_the_others(self) -> None:
+        hosts = self.hosts()
+        hosts[2].add_rule("filter", "input", f"tcp dport {PORT} drop")
+        first = self.form(self.servers(hosts))[0]
+        self.wait_for_text("n1 warns", lambda: self.warnings(first), lambda text: "no member can dial n3" in text)
+        self.assertIn(
+            f"n3 at {hosts[2].endpoint}: this node cannot open a connection to it; allow TCP port {PORT} on n3",
+            self.diagnosis(first, ["problem"]),
+        )
+
     def test_ipv6_alone_is_enough(self) -> None:
         # The smallest MTU of IPv6 has exactly enough room for the largest datagram.
         hosts = [self.network.host(f"fd77:{number}::2", mtu=1280) for number in (1, 2, 3)]
