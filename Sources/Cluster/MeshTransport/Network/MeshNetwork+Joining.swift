@@ -212,6 +212,10 @@ extension MeshNetwork {
             guard now < deadline else { throw DialFailure.unreachable("it sent no membership information") }
             // If the seed has dialled this node at the same time, the question may have been lost with the closed stream.
             if now - askedAt >= .seconds(1) {
+                // The membership asks a node that it does not know only over an open stream.
+                guard await self.askStreams({ $0.open[seed] != nil }) == true else {
+                    throw DialFailure.unreachable("it closed the connection without an answer")
+                }
                 self.step(.exchange(seed))
                 askedAt = now
             }

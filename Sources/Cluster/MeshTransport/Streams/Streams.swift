@@ -398,7 +398,7 @@ final class Streams: StreamOwner {
         {
             self.refusals.count(.stream(refusal), at: .now(), connection.remoteAddress)
         }
-        self.complete(key, .failure(Self.failure(end)))
+        self.complete(key, self.outcome(of: connection, because: end))
         guard let (id, hello) = connection.peer, connection.isOpen else { return }
         self.relay.ended(id)
         // A stream that another took the place of is not the end of the peer.
@@ -438,8 +438,13 @@ final class Streams: StreamOwner {
         self.relay.ended(node)
     }
 
-    private static func failure(_ end: StreamEnd) -> DialFailure {
-        if case .refused(let refusal) = end { .refused(refusal) } else { .ended }
+    /// A dial that is refused as a duplicate has succeeded if the peer's own stream is open here. Another dial would be
+    /// refused for as long as that stream lasts.
+    private func outcome(of connection: StreamConnection, because end: StreamEnd) -> Result<NodeID, DialFailure> {
+        guard case .refused(let refusal) = end else { return .failure(.ended) }
+        guard refusal == .duplicate, let (id, hello) = connection.peer, self.open[id]?.peer?.hello.boot == hello.boot
+        else { return .failure(.refused(refusal)) }
+        return .success(id)
     }
 
     // MARK: upkeep

@@ -1,9 +1,10 @@
 import MeshCore
 import MeshMembership
-import MeshTransport
 import NIOCore
 import NIOPosix
 import Testing
+
+@testable import MeshTransport
 
 /// fe80::1%eth0, or nil where no interface has such an address.
 private let linkLocalHost: String? = ((try? System.enumerateDevices()) ?? []).lazy
@@ -81,6 +82,33 @@ struct JoiningTests {
         let seed = try await TestNode.start(self.mesh, port: address.port)
         try await joined
         #expect(node.network.placeable.count == 2)
+        for node in [seed, node] { await node.stop() }
+    }
+
+    @Test("a node joins at its first try over a stream that the seed has opened", arguments: [true, false])
+    func seedHasDialled(hasLowerID: Bool) async throws {
+        let identities = [NodeIdentity.generate(), .generate()].sorted { ($0.id < $1.id) == hasLowerID }
+        let seed = try await TestNode.start(self.mesh, identity: identities[0])
+        let node = try await TestNode.start(self.mesh, identity: identities[1])
+        // A seed does this when a stream breaks, as it does if the node has timed out at the end of the handshake.
+        seed.network.onStreams { $0.connect(to: node.addresses.bound) { _ in } }
+        try await eventually("the stream is open") { await seed.network.askStreams { $0.openCount } == 1 }
+        await node.network.greet([seed.seed])
+        #expect(node.network.seedFailures == [:])
+        #expect(node.network.placeable.count == 2)
+        for node in [seed, node] { await node.stop() }
+    }
+
+    @Test("a node does not wait for the answer of a seed whose stream has closed")
+    func seedHasClosed() async throws {
+        let seed = try await TestNode.start(self.mesh)
+        let node = try await TestNode.start(self.mesh)
+        _ = await seed.network.askGossip { $0.isSilent = true }
+        async let greeted: Void = node.network.greet([seed.seed])
+        try await eventually("the stream is open") { await seed.network.askStreams { $0.openCount } == 1 }
+        seed.network.onStreams { $0.open[node.id]?.closeOnPurpose() }
+        await greeted
+        #expect(node.network.seedFailures[seed.seed]?.hasSuffix("it closed the connection without an answer") == true)
         for node in [seed, node] { await node.stop() }
     }
 
