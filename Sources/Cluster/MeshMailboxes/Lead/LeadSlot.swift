@@ -133,7 +133,7 @@ final class LeadSlot {
     /// Messages that this leader has had run, and that wait again. Only of actors that are not inline.
     var begun: Set<MailboxOffset> = []
     /// What it was when its activation was asked for: the host may have begun that one's program.
-    var askedKind: ActorKind?
+    @Indirect var askedKind: ActorKind?
     /// Nobody answers at its path any more; its messages wait until somebody does.
     var isOrphan = false
     /// An operator wants the next turn to run in a new activation.
@@ -170,7 +170,7 @@ final class LeadSlot {
     /// Failures in a row, on whatever message.
     var failures = 0
     /// A message has failed for good, and waits for room among the dead letters.
-    var unburied: (offset: MailboxOffset, error: MeshError, isUnheardError: Bool)?
+    @Indirect var unburied: (offset: MailboxOffset, error: MeshError, isUnheardError: Bool)?
     /// Why it cannot run, if it cannot.
     var obstacle: String?
     /// The obstacle is that it could not be started.
@@ -215,6 +215,17 @@ final class LeadSlot {
 
     /// The first, which there is.
     func takeArrival() { self.arriving -= self.arrivals.removeFirst().messageCount }
+
+    /// Frees the storage of its empty queues, which is as large as their longest burst.
+    func shrink() {
+        self.running.shrink()
+        self.tail.shrink()
+        if self.arrivals.isEmpty { self.arrivals = [] }
+        if self.ephemerals.isEmpty { self.ephemerals = [] }
+        if self.waitingReads.isEmpty { self.waitingReads = [] }
+        if self.reads.isEmpty { self.reads = [] }
+        if self.begun.isEmpty { self.begun = [] }
+    }
 
     /// Nothing would be lost with it, if no message waits in the mailbox.
     var isDisposable: Bool {

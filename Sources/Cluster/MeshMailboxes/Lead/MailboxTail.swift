@@ -86,6 +86,11 @@ struct MailboxTail: Sendable {
     /// What was taken waits again, or is no longer in the mailbox.
     mutating func giveBack(_ offset: MailboxOffset) { self.taken.remove(offset) }
 
+    mutating func shrink() {
+        if self.bodies.isEmpty { self.bodies = [] }
+        if self.taken.isEmpty { self.taken = [] }
+    }
+
     // MARK: Reading back
 
     mutating func beginRead(_ id: UInt64, from first: MailboxOffset) { self.reading = (id, first) }

@@ -139,7 +139,7 @@ extension PartitionLead {
             entries.append(StorageEntry(key: PartitionKeys.stateKey(of: value.key, path: path), value: stored.bytes))
         }
         var activation = Activation(
-            id, of: slot.askedKind ?? slot.kind, on: host, version: record?.version ?? 0, expects: record?.token,
+            id, of: slot.askedKind.take() ?? slot.kind, on: host, version: record?.version ?? 0, expects: record?.token,
             state: entries)
         let inherited = self.inheritedHolder(record, in: context)
         let isInherited = slot.kind.isMobile && inherited == host
@@ -360,7 +360,10 @@ extension PartitionLead {
         guard !self.capacity.isContended, !self.limits.buggify.forces(.idleActivationEvicted, at: now) else {
             return self.release(path, into: &effects)
         }
-        if slot.idleSince == nil { self.slots[path]?.idleSince = now }
+        if slot.idleSince == nil {
+            slot.idleSince = now
+            slot.shrink()
+        }
         guard !slot.isInIdleQueue else { return }
         self.slots[path]?.isInIdleQueue = true
         self.idle.add(path, due: now + (slot.kind.idleAfter ?? self.limits.idleAfter))

@@ -137,6 +137,8 @@ extension Residences {
         let isCutShort = !residence.ahead.isEmpty && (isLast || !end.letsLaterTurnsRun)
         residence.order = residence.ahead.isEmpty || isCutShort ? nil : residence.ahead.removeFirst()
         let dropped = isCutShort ? exchange(&residence.ahead, with: []).first : nil
+        // An empty array keeps its capacity.
+        if residence.ahead.isEmpty { residence.ahead = [] }
         residence.idleSince = now
         if residence.phase == .running, residence.order == nil { residence.phase = .idle }
         residence.state = state
@@ -155,7 +157,7 @@ extension Residences {
         case .report(let end): report.end = end
         case .gone: self.noteExit(of: key, at: now, into: &effects)
         }
-        self.residences[key]?.reported = (order, report)
+        self.residences[key]?.reported = (order.withoutBody, report)
         effects.append(.tell(.report(report), key.group, to: residence.lead))
         if let dropped {
             let report = TurnReport(dropped.activation, number: dropped.number, .brokenOff)
@@ -190,6 +192,13 @@ extension Residences.TurnEnd {
 }
 
 extension TurnOrder {
+    /// Enough to recognize the order when it comes again.
+    fileprivate var withoutBody: TurnOrder {
+        var order = self
+        order.envelope = Envelope(Message(id: self.envelope.message.id, body: []))
+        return order
+    }
+
     fileprivate func isSame(as other: TurnOrder) -> Bool {
         self.activation == other.activation && self.number == other.number
     }

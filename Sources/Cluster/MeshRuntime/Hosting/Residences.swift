@@ -96,22 +96,22 @@ public struct Residences: Sendable {
         let forgottenAfter: Duration
         var phase = Phase.starting
         /// Waits for it to run; or for its successor, if it is ending.
-        var question: Question?
+        @Indirect var question: Question?
         /// Nil if it is of nobody who leads now.
         var activation: ActivationID?
         var state = ActorState()
         /// Whose state that is.
         var stateOf: ActivationID?
         /// A state on its way here, in pieces.
-        var arriving: (of: ActivationID, entries: [StorageEntry], bytes: Int)?
+        @Indirect var arriving: (of: ActivationID, entries: [StorageEntry], bytes: Int)?
         /// What the program is at.
-        var order: TurnOrder?
+        @Indirect var order: TurnOrder?
         /// The same leader's later orders, which the program has been given too.
         var ahead: [TurnOrder] = []
         /// Comes after it: another leader's, who does not want what the program is at.
-        var next: TurnOrder?
-        /// The last order and its report, kept for resending because the report may be lost in transit.
-        var reported: (order: TurnOrder, report: TurnReport)?
+        @Indirect var next: TurnOrder?
+        /// The last order, without its message's body, and its report, which may be lost in transit and asked for again.
+        @Indirect var reported: (order: TurnOrder, report: TurnReport)?
         var idleSince: Instant
         /// The program has ended, though its turn has not.
         var isGone = false

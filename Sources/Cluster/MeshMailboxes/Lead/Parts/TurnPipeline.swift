@@ -47,6 +47,8 @@ struct TurnPipeline: Sendable {
         return self.turns
     }
 
+    mutating func shrink() { if self.turns.isEmpty { self.turns = [] } }
+
     mutating func resize(afterQuickTurn isQuick: Bool, upTo limit: Int) {
         self.window = isQuick ? min(2 * self.window, limit) : 1
     }
