@@ -7,6 +7,8 @@ public import MeshMailboxes
 public struct RuntimeConfiguration: Sendable {
     /// Programs that run on this node at once, a process each.
     public var workersMax = 256
+    /// Active built-in actors and actors in workers. Beyond it, the longest idle ones end.
+    public var activeActorsMax = 50_000
     /// Sends, calls and queries that wait for an answer.
     public var requestsMax = 100_000
     /// Between starts of a handler that cannot be started; doubles from the first to the last.

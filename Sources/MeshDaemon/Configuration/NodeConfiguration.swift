@@ -40,6 +40,8 @@ public struct NodeConfiguration: Sendable {
     public var maxRuns = 10_000
     /// Runs of one agent that may wait in the whole mesh.
     public var maxBacklog = 100_000
+    /// Actors that this node keeps active. Beyond it, the longest idle ones stop.
+    public var maxActiveActors = 50_000
     /// How long the runs that are started through this node are kept after their end.
     public var runRetention = Duration.seconds(7 * 86_400)
     public var sessionRetention: Duration?

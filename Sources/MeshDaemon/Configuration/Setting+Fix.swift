@@ -15,7 +15,7 @@ extension Setting {
         "join": "node-b.example:7946", "max-connections": "10000", "definitions": "/etc/meshnode/definitions",
         "push-host": "10.0.0.0/8", "file-host": "files.internal", "sandbox-environment": "/opt/analysis",
         "token-file": "/etc/meshnode/join.token", "max-runs": "10000", "max-backlog": "100000",
-        "run-retention": "24h", "session-retention": "90d", "no-replicas": "true",
+        "run-retention": "24h", "session-retention": "90d", "no-replicas": "true", "max-active-actors": "50000",
         "public-url": "https://mesh.example", "cors-origin": "https://app.example",
         "jwt-jwks": "https://login.example/jwks.json", "jwt-audience-claim": "client_id", "a2a-names": "camel",
         "jwt-role-claim": "roles", "jwt-role": "staff=invoker", "jwt-namespace-claim": "groups",

@@ -138,6 +138,10 @@ public struct Setting: Sendable {
             "max-backlog", "COUNT",
             "Runs of one agent that may wait in the whole mesh before starts get 429. Give all nodes the same. Default 100000.",
             \.maxBacklog, parse: count),
+        .value(
+            "max-active-actors", "COUNT",
+            "Actors that this node keeps in memory. Beyond it, the longest idle ones stop. Default 50000.",
+            \.maxActiveActors, parse: count),
         .one(
             "run-retention", "DURATION",
             "How long finished runs and their idempotency keys are kept, unless their agent has a retention. Give all nodes the same. Default 168h."

@@ -154,6 +154,7 @@ package struct Daemon: Sendable {
         journal.begin(boot: mesh.boot.epoch)
         var settings = RuntimeConfiguration()
         settings.workersMax = min(settings.workersMax, OpenFiles.programsMax)
+        settings.activeActorsMax = configuration.maxActiveActors
         var partitions = PartitionNode.Configuration(
             local: mesh.identity.id, boot: mesh.boot.epoch,
             placement: Placement(cluster: mesh.cluster, partitions: Self.partitionCount),

@@ -32,6 +32,7 @@ struct NodeOptions: ParsableArguments {
     @Option(help: .of("max-connections")) var maxConnections: String?
     @Option(help: .of("max-runs")) var maxRuns: String?
     @Option(help: .of("max-backlog")) var maxBacklog: String?
+    @Option(help: .of("max-active-actors")) var maxActiveActors: String?
     @Option(help: .of("run-retention")) var runRetention: String?
     @Option(help: .of("session-retention")) var sessionRetention: String?
     @Option(help: .of("push-host")) var pushHost: [String] = []
@@ -64,7 +65,8 @@ struct NodeOptions: ParsableArguments {
             "jwt-subject-claim": self.jwtSubjectClaim, "oidc-client-id": self.oidcClientID,
             "oidc-secret-file": self.oidcSecretFile, "oidc-scope": self.oidcScope, "oidc-token": self.oidcToken,
             "a2a-names": self.a2aNames, "max-connections": self.maxConnections, "max-runs": self.maxRuns,
-            "max-backlog": self.maxBacklog, "run-retention": self.runRetention,
+            "max-backlog": self.maxBacklog, "max-active-actors": self.maxActiveActors,
+            "run-retention": self.runRetention,
             "session-retention": self.sessionRetention, "profile": self.profile,
             "zone": self.zone, "nvml": self.nvml, "gpu-lister": self.gpuLister,
             "replicas": self.replicas, "memory": self.memory,

@@ -51,7 +51,8 @@ public struct LeadLimits: Sendable {
     /// Turns ordered and not reported: inline, and elsewhere.
     public var inlineTurnsMax = 64
     public var hostedTurnsMax = 1_024
-    /// Live activations. While others wait for a place, one gives its own up after so many turns.
+    /// Live activations of one partition. While others wait for a place, one gives its own up after so many turns.
+    /// The node's limit ends idle ones much earlier.
     public var activationsMax = 8_192
     public var turnsPerPlace: UInt64 = 64
     /// An activation without messages ends after this.

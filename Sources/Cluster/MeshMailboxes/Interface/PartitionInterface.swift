@@ -32,6 +32,8 @@ public enum PartitionRequest: Sendable {
     /// Actors of the kinds with these revisions stop pausing after failures. With `endsActivations`, their next turn
     /// runs in a new activation.
     case restart(revisions: Set<UInt64>, endsActivations: Bool)
+    /// The node has too many activations. Those of `PartitionLead.evictable` that have been idle since then or longer end.
+    case evict(idleSince: Instant)
     /// Finish the turns in flight, until then at most, and begin no other. If it is the last time, the node ends then, and with
     /// it the programs that it runs.
     case drain(by: Instant, isLast: Bool = false)

@@ -134,6 +134,7 @@ public struct PartitionLead: GroupLead {
             self.repair(path, by: repair, for: requester, over: state, into: &effects)
         case .watch(let path, let isOn): if isOn { self.watched.insert(path) } else { self.watched.remove(path) }
         case .restart(let revisions, let endsActivations): self.restart(revisions, endingActivations: endsActivations)
+        case .evict(let cutoff): self.evict(idleSince: cutoff, into: &effects)
         case .drain(let deadline, let isLast): self.handover.step(.drain(by: deadline, isLast: isLast))
         case .drainIfIdle(let deadline): self.handover.step(.drainIfIdle(by: deadline))
         case .resume: self.handover.step(.resume)
@@ -145,7 +146,7 @@ public struct PartitionLead: GroupLead {
         switch request {
         case .message, .refused, .openSession, .deadLetters, .erase, .repair, .delivery: true
         case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .drain, .drainIfIdle,
-            .resume, .restart, .watch:
+            .resume, .restart, .watch, .evict:
             false
         }
     }

@@ -119,6 +119,13 @@ final class HostedTurns: Sendable {
     /// Each call with `true` is followed by one with `false` if the node stays after all.
     func setLeaving(_ isLeaving: Bool) { self.state.withLock { $0.residences.departures += isLeaving ? 1 : -1 } }
 
+    /// Returns whether every pool is within the limit now.
+    func evictPooled(beyond limit: Int) -> Bool {
+        var fits = true
+        self.change { fits = $0.evictPooled(beyond: limit, at: self.clock().now, into: &$1) }
+        return fits
+    }
+
     /// Begins nothing more for anybody; turns that are under way may end.
     func retire() { self.change { $0.retire(into: &$1) } }
 

@@ -341,6 +341,28 @@ public struct Residences: Sendable {
         return true
     }
 
+    /// Ends the longest idle residences of each pool that exceeds the limit, and returns whether all are within it now.
+    /// It is for residences whose leader has changed or is on another node. A leader may still need one that has just worked.
+    public mutating func evictPooled(beyond limit: Int, at now: Instant, into effects: inout [Effect]) -> Bool {
+        var fits = true
+        for pool in self.occupancy.keys.compactMap(\.self).sorted() {
+            guard let occupancy = self.occupancy[pool], occupancy.count > limit else { continue }
+            var excess = -limit
+            var idle: [(Instant, GroupID, ActorPath)] = []
+            for (key, residence) in self.residences where residence.pool == pool && residence.phase != .ending {
+                excess += 1
+                guard residence.phase == .idle, residence.idleSince + Self.unusedAfter <= now else { continue }
+                idle.append((residence.idleSince, key.group, key.path))
+            }
+            guard excess > 0 else { continue }
+            for (_, group, path) in idle.sorted(by: <).prefix(excess) {
+                self.end(Key(group: group, path: path), into: &effects)
+            }
+            if excess > idle.count { fits = false }
+        }
+        return fits
+    }
+
     /// Somebody waits for room, and this one has had its own for long enough.
     func owesRoom(_ key: Key, at now: Instant) -> Bool {
         if self.configuration.buggify.forces(.programEvicted, at: now) { return true }

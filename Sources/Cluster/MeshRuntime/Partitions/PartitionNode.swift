@@ -88,8 +88,8 @@ public final class PartitionNode: Sendable {
         let results = CommandResults()
         let kinds = RegisteredKinds(definitions: definitions, installed: installed)
         let surroundings = PartitionSurroundings(
-            network: network, kinds: kinds, logger: logger, clock: configuration.clock, answer: answer, notify: notify,
-            done: { results.done($0, $1) })
+            network: network, kinds: kinds, evictor: ActivationEvictor(limit: ActivationLimit(runtime.activeActorsMax)),
+            logger: logger, clock: configuration.clock, answer: answer, notify: notify, done: { results.done($0, $1) })
         var configuration = configuration
         configuration.executors = configuration.executors.map { HandoffExecutor($0) }
         let marks = CommitMarkStore(storage: storage)
@@ -239,6 +239,7 @@ public final class PartitionNode: Sendable {
         await withDiscardingTaskGroup { group in
             group.addTask { await self.beginWhenChosen() }
             group.addTask { await self.marks.run() }
+            group.addTask { await self.surroundings.evictor.run(lanes: self.surroundings.lanes, hosted: self.hosted) }
             await self.hosted.run()
             group.cancelAll()
         }
@@ -309,6 +310,7 @@ public final class PartitionNode: Sendable {
                 guard Int(partition.index) < self.configuration.placement.partitions else {
                     throw WireError(.invalidValue, at: 0)
                 }
+                if case .place = body { self.surroundings.evictor.noteActivation() }
                 self.hosting.received(body, of: FirstGroups.group(of: partition), from: node)
             case .placement: self.meta.received(try PlacementFrame(decoding: frame.body), from: node)
             default: return false

@@ -102,6 +102,7 @@ final class PartitionService: ShardService {
             case .answer(let requester, let answer):
                 if let local = self.answer(requester, answer) { answers.append(local) }
             case .run(let order, let host):
+                if order.number == 1 { self.surroundings.evictor.noteActivation() }
                 guard let actor = self.kinds.inlineActor(at: order.path) else {
                     self.surroundings.hosting?.run(order, on: host, of: group)
                     continue

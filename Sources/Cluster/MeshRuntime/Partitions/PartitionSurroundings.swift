@@ -65,6 +65,7 @@ final class PartitionSurroundings: Sendable {
     private static let handover: UInt64 = 1 << 60
 
     let watchers = StateWatchers()
+    let evictor: ActivationEvictor
     private let connections = SetOnce<Connections>()
     private let forwarded = Counter(label: "meshnode_messages_forwarded_total")
     private let isRefusing = Atomic(false)
@@ -81,12 +82,14 @@ final class PartitionSurroundings: Sendable {
     private let logger: Logger
 
     init(
-        network: any PeerNetwork, kinds: RegisteredKinds, logger: Logger, clock: @escaping @Sendable () -> Moment,
+        network: any PeerNetwork, kinds: RegisteredKinds, evictor: ActivationEvictor, logger: Logger,
+        clock: @escaping @Sendable () -> Moment,
         answer: @escaping @Sendable (UInt64, Answer) -> Void, notify: @escaping @Sendable ([UInt8]) -> Void,
         done: @escaping @Sendable (UInt64, GroupCommandResult) -> Void
     ) {
         self.network = network
         self.kinds = kinds
+        self.evictor = evictor
         self.logger = logger
         self.clock = clock
         self.answer = answer

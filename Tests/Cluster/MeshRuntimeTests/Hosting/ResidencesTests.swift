@@ -281,6 +281,29 @@ extension [Residences.Effect] {
         #expect(node.step(.place(query, revision: 0, from: Node.second), of: other).starts == 1)
     }
 
+    @Test("a pool beyond the node's limit loses its longest idle, but none that has just worked") func beyondLimit()
+        throws
+    {
+        var node = try Node()
+        let keys = try ["/c", "/a", "/b"].map { Residences.Key(group: GroupID(2), path: try ActorPath($0)) }
+        for key in keys {
+            let query = PlacementQuery(id: Self.one, path: key.path)
+            node.step(
+                .place(query, revision: 0, pool: ActivationPool(name: "p", capacity: 9), from: Node.first), of: key)
+            node.step(.started, of: key)
+            node.now = node.now + .seconds(6)
+        }
+        func evict(beyond limit: Int, fits: Bool) -> [Residences.Key] {
+            var effects: [Residences.Effect] = []
+            let result = node.residences.evictPooled(beyond: limit, at: node.now, into: &effects)
+            #expect(result == fits)
+            return effects.compactMap { if case .end(let key) = $0 { key } else { nil } }
+        }
+        #expect(evict(beyond: 2, fits: true) == [keys[0]])
+        #expect(evict(beyond: 2, fits: true).isEmpty)
+        #expect(evict(beyond: 0, fits: false) == [keys[1]])
+    }
+
     @Test("a room is kept for the first in line only while it goes on asking", arguments: [true, false])
     func abandonedPlace(asksAgain: Bool) throws {
         var node = try Node(workersMax: 1)

@@ -1,0 +1,28 @@
+"""A node keeps at most --max-active-actors in memory, and those that it stops lose nothing."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+from fault_support import metric
+from repair_support import post, serve_actors
+from support import MeshCase, wait_until
+
+LIMIT = 20
+
+
+class ActiveActors(MeshCase):
+    def test_a_sweep_stays_within_the_limit_and_loses_nothing(self) -> None:
+        node = self.mesh.create("alpha", "--max-active-actors", str(LIMIT))
+        serve_actors(self.mesh, [node])
+
+        def add(number: int) -> tuple[int, int]:
+            counter = node.request("POST", f"/v1/call/meshnode/counter/c{number}", '{"add": 1}').json
+            return counter["value"], post(node, "call", f"/accounts/a{number}", "credit", amount=1)
+
+        def count(prefix: str) -> int:
+            return len(node.request("GET", f"/v1/actors?prefix={prefix}").json["actors"])
+
+        for total in 1, 2:
+            with ThreadPoolExecutor(8) as pool:
+                self.assertEqual(set(pool.map(add, range(100))), {(total, total)})
+            wait_until("the limit holds", lambda: count("/accounts") + count("/meshnode/counter") <= LIMIT)
+        wait_until("their hosts have let them go", lambda: metric(node, "meshnode_activations") < 2 * LIMIT)
