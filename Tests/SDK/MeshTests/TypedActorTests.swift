@@ -13,7 +13,7 @@ private struct Purse: TypedActor {
 
     static let path = "/purses/{user}"
     static let initialState = Coins()
-    static let methods: [any ActorMethod.Type] = [Add.self, Act.self]
+    static let methods: [any ActorMethod.Type] = [Add.self, Act.self, Look.self]
     static let privateMethods = [Undo.self]
     static let version = "2"
     static let turnPolicy = TurnPolicy(timeout: .seconds(3), retry: .init(attempts: 2))
@@ -68,6 +68,16 @@ private struct Act: ActorCommand {
             hangs.add(())
             _ = await Task { try await release.take().count }.result
         }
+    }
+}
+
+private struct Look: ActorMethod {
+    static let isReadOnly = true
+    var deed: Act.Deed?
+
+    func run(_ context: inout Purse.Context) async throws -> Int {
+        if let deed = self.deed { let _: Void = try await Act(deed: deed).run(&context) }
+        return context.state.balance
     }
 }
 
@@ -126,14 +136,17 @@ private func call(_ method: String, _ arguments: JSONValue = [:]) -> JSONValue {
 }
 private func act(_ deed: String) -> JSONValue { call("act", ["deed": .string(deed)]) }
 
-private func frame(_ body: JSONValue, kind: String = "ask", callback: JSONValue? = nil, state: JSONValue? = nil)
+private func frame(
+    _ body: JSONValue, kind: String = "ask", callback: JSONValue? = nil, state: JSONValue? = nil,
+    with fields: [String: JSONValue] = [:]
+)
     -> [UInt8]
 {
     var message: [String: JSONValue] = ["id": "m", "kind": .string(kind), "body": body, "timer": "t"]
     message["callback"] = callback
     var frame: [String: JSONValue] = ["type": "turn", "id": 7, "message": .object(message)]
     frame["state"] = state
-    return Array(JSONValue.object(frame).json.utf8)
+    return Array(JSONValue.object(frame.merging(fields) { $1 }).json.utf8)
 }
 
 extension Activation {
@@ -158,7 +171,8 @@ struct TypedActorTests {
             "type": "object", "properties": ["amount": ["type": "integer"], "note": optionalText],
             "required": ["amount"], "additionalProperties": false,
         ]
-        #expect(contract["methods"]?.array?.map { $0["name"] } == ["add", "act"])
+        #expect(contract["methods"]?.array?.map { $0["name"] } == ["add", "act", "look"])
+        #expect(contract["methods"]?.array?[2]["readonly"] == true)
         #expect(
             contract["methods"]?.array?[0] == [
                 "name": "add", "input_schema": arguments, "output_schema": ["type": "integer"],
@@ -311,6 +325,64 @@ struct TypedActorTests {
         #expect(try await plain.take(frame("timers"))["answer"]?["timers"]?.array?.count == 2)
         #expect(
             try await plain.take(frame(.null, kind: "timer"))["answer"]?["error"]?["details"] == ["type": "ActorError"])
+    }
+
+    @Test("the id of a run derives from the turn's seed")
+    func runSeed() async throws {
+        func run(seed: JSONValue) async throws -> JSONValue? {
+            try await first(frame(act("start"), with: ["run_seed": seed]))["set"]?["owner"]
+        }
+        #expect(try await run(seed: "m") == "cb6f442805d1e7a89563a61edc8db936")
+        #expect(try await run(seed: "m") != run(seed: "other"))
+    }
+
+    @Test(
+        "a read-only method is refused whatever it changes",
+        arguments: ["overflow", "disown", "delete", "send", "time", "start"])
+    func readOnly(deed: String) async throws {
+        var purse = try ServedActor(typed: Purse()).activate("/purses/ann", [])
+        let look = frame(call("look", ["deed": .string(deed)]), state: ["$version": "2", "balance": 3])
+        let error = try #require(try await purse.take(look)["answer"]?["error"])
+        #expect(error["code"] == "read_only" && error["final"] == true)
+        #expect(error["message"]?.text.hasPrefix("look of /purses/ann is read-only") == true)
+        #expect(try await purse.take(frame(call("look")))["answer"]?["reply"] == 3)
+    }
+
+    @Test("a read stores a migration, and nothing else")
+    func reads() async throws {
+        let read: JSONValue = ["type": "answer", "id": 7, "answer": ["id": "m", "reply": 0]]
+        for state in [[:], ["$version": "2", "rate": 2], ["$version": "3"]] as [JSONValue] {
+            #expect(try await first(frame(call("look"), state: state), newer: ["3"]) == read)
+        }
+        var purse = try ServedActor(typed: Purse()).activate("/purses/ann", [])
+        let migrated = try await purse.take(frame(call("look"), state: ["cents": 0]))
+        #expect(migrated["set"] == ["balance": 0, "$version": "2"] && migrated["delete"] == ["cents"])
+        #expect(try await purse.take(frame(call("look"))) == read)
+    }
+
+    @Test("turns that were sent ahead run behind a refusal, and are dropped behind a fault")
+    func turnsAhead() async throws {
+        let node = Turns()
+        let activation = try node.activation(of: ServedActor(typed: Purse()))
+        let add = call("add", ["amount": 1])
+        let turns = [(act("refuse"), false), (add, true), (act("fail"), true), (add, true), (add, false), (add, true)]
+        for (body, isAhead) in turns { activation.receive(frame(body, with: ["ahead": .bool(isAhead)]), type: "turn") }
+        let task = Task { await activation.serve() }
+        defer { task.cancel() }
+        var answers: [JSONValue?] = []
+        while answers.count < 5 { answers += try await node.frames.take().map { $0["answer"] } }
+        #expect(answers.map { $0?["reply"] ?? $0?["error"]?["code"] } == ["no_funds", 1, "not_found", 2, 3])
+    }
+
+    @Test("no queued turn begins after a drain or a stop", arguments: [true, false])
+    func queuedTurns(isDrain: Bool) async throws {
+        let node = Turns()
+        let activation = try node.activation(of: ServedActor(typed: Purse()))
+        activation.receive(frame(call("look")), type: "turn")
+        activation.receive(frame(call("look"), with: ["ahead": true]), type: "turn")
+        if isDrain { activation.drain() } else { activation.stop() }
+        await activation.serve()
+        #expect(try await node.frames.take().map { $0["type"] } == (isDrain ? ["answer", "stopped"] : ["stopped"]))
     }
 
     @Test("a turn that ignores its cancellation does not keep its activation from stopping")

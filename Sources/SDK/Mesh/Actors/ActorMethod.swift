@@ -36,6 +36,8 @@ public protocol ActorMethod<Actor>: ActorCall where Actor: TypedActor {
     static var description: String { get }
     /// The JSON Schema of the arguments. Nil derives it. Give one if `init(from:)` accepts more than one form.
     static var inputSchema: JSONValue? { get }
+    /// Whether it changes and sends nothing, so that a call needs no write to the log. A change is the refusal `read_only`.
+    static var isReadOnly: Bool { get }
 
     /// Executes one turn.
     func run(_ context: inout TypedActorContext<Actor>) async throws -> Reply
@@ -87,6 +89,8 @@ extension ActorMethod {
     public static var description: String { "" }
     /// Nil.
     public static var inputSchema: JSONValue? { nil }
+    /// False.
+    public static var isReadOnly: Bool { false }
 }
 
 extension ActorCommand {

@@ -64,6 +64,7 @@ extension ActorMethod {
         contract["description"] = self.description.isEmpty ? nil : .string(self.description)
         contract["input_schema"] = self.inputSchema?.exact ?? DerivedSchema.ofArguments(Self.self)
         contract["output_schema"] = DerivedSchema.of(Reply.self)
+        contract["readonly"] = self.isReadOnly ? true : nil
         return .object(contract)
     }
 

@@ -9,6 +9,7 @@ struct StoredState<Actor: TypedActor> {
     /// After the migration, and without the version.
     private let keys: JSONObject
     private let version: ExactJSON?
+    private let isMigrated: Bool
 
     /// Migrates the keys if an older version has stored them, and decodes them.
     init(_ stored: JSONObject, of actor: Actor, newerVersions: [String]) throws {
@@ -16,10 +17,24 @@ struct StoredState<Actor: TypedActor> {
         let found = keys.removeValue(forKey: Self.versionKey)
         let own = Actor.version.isEmpty ? nil : ExactJSON.string(Actor.version)
         let isNewer = found.map { newerVersions.contains($0.text) } ?? false
-        if !stored.isEmpty, found != own, !isNewer { keys = try Self.migrate(keys, from: found?.text, by: actor) }
+        self.isMigrated = !stored.isEmpty && found != own && !isNewer
+        if self.isMigrated { keys = try Self.migrate(keys, from: found?.text, by: actor) }
         self.keys = keys
         self.version = isNewer ? found : own ?? found
         self.value = try decodeState(keys, over: Actor.initialState)
+    }
+
+    /// All keys that are stored after the migration alone. Nil if there was none.
+    var migratedKeys: JSONObject? {
+        guard self.isMigrated else { return nil }
+        var keys = self.keys
+        keys[Self.versionKey] = self.version
+        return keys
+    }
+
+    /// A state that cannot be encoded differs too.
+    func differs(from state: Actor.State) throws -> Bool {
+        try !ExactJSON.object(fields(of: self.value)).hasSameBytes(as: try? .object(fields(of: state)))
     }
 
     /// All keys that are stored after the turn.

@@ -18,6 +18,19 @@ struct TypedTurn: Decodable {
         var starts: [ExactJSON] = []
         var timers: [TimerName: ExactJSON] = [:]
         var deletesState = false
+
+        /// One of the effects in words, if there is any.
+        var summary: String? {
+            if !self.sends.isEmpty { return "sent a message" }
+            if !self.starts.isEmpty { return "started a run" }
+            if !self.timers.isEmpty { return "set or canceled a timer" }
+            return self.deletesState ? "deleted the state" : nil
+        }
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case id, message, state
+        case runSeed = "run_seed"
     }
 
     @TaskLocal fileprivate static var isExecuting = false
@@ -25,6 +38,7 @@ struct TypedTurn: Decodable {
     var id: ExactJSON
     var message: Message
     var state: ExactJSON?
+    var runSeed: String?
 
     /// A client's request would take effect even if the turn failed, and a wait for an actor could deadlock.
     static func forbid(_ action: String, instead remedy: String) throws(AgentError) {
@@ -41,13 +55,15 @@ struct TypedActivation<Actor: TypedActor>: Activation {
     let keys: [String]
     let newerVersions: [String]
     var stored = JSONObject()
+    var hasFaulted = false
 
     mutating func answer(turn frame: [UInt8]) async throws -> [UInt8] {
         let turn = try JSON.decode(TypedTurn.self, from: frame)
         if let state = turn.state?.object { self.stored = state }
+        self.hasFaulted = false
         do {
             let (answer, keys) = try await TypedTurn.$isExecuting.withValue(true) {
-                try await self.execute(turn.message)
+                try await self.execute(turn.message, runSeed: turn.runSeed ?? turn.message.id)
             }
             var frame: Frame = ["type": "answer", "id": turn.id, "answer": .object(answer)]
             let changed = keys.filter { !$0.value.hasSameBytes(as: self.stored[$0.key]) }
@@ -62,11 +78,16 @@ struct TypedActivation<Actor: TypedActor>: Activation {
             }
             self.stored = keys
             return bytes
-        } catch { return TurnError(error).frame(activation: turn.id, message: turn.message.id) }
+        } catch {
+            self.hasFaulted = !(error is ActorRefusal)
+            return TurnError(error).frame(activation: turn.id, message: turn.message.id)
+        }
     }
 
     /// Returns the answer, and the keys that are stored once it commits.
-    private func execute(_ message: TypedTurn.Message) async throws -> (answer: Frame, keys: JSONObject) {
+    private func execute(_ message: TypedTurn.Message, runSeed: String) async throws -> (
+        answer: Frame, keys: JSONObject
+    ) {
         var answer: Frame = ["id": .string(message.id)]
         let body = message.body ?? .null
         let call: (any ActorMethod)?
@@ -79,8 +100,8 @@ struct TypedActivation<Actor: TypedActor>: Activation {
         }
         let state = try StoredState(self.stored, of: self.actor, newerVersions: self.newerVersions)
         var context = Actor.Context(
-            actor: self.actor, path: self.path, keys: self.keys, state: state.value, table: self.table, message: message
-        )
+            actor: self.actor, path: self.path, keys: self.keys, state: state.value, table: self.table,
+            message: message, runSeed: runSeed)
         if let call {
             let failure = context.error
             do { answer["reply"] = try await call.reply(in: &context) } catch let error as AgentError {
@@ -93,6 +114,14 @@ struct TypedActivation<Actor: TypedActor>: Activation {
             answer["reply"] = try await self.actor.receive(JSONValue(body), context: &context).exact
         }
         let effects = context.effects
+        if let method = call.map({ type(of: $0) }), method.isReadOnly {
+            if let deed = try effects.summary ?? (state.differs(from: context.state) ? "changed the state" : nil) {
+                throw ActorRefusal(
+                    "read_only", "\(method.name) of \(self.path) is read-only, but has \(deed)",
+                    hint: "remove isReadOnly, or move the change to another method")
+            }
+            return (answer, state.migratedKeys ?? self.stored)
+        }
         let timers = effects.timers.sorted { $0.key < $1.key }.map(\.value)
         for (name, list) in ["send": effects.sends, "start": effects.starts, "timers": timers] where !list.isEmpty {
             answer[name] = .array(list)

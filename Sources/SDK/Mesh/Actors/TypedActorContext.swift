@@ -17,6 +17,8 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
 
     let table: MethodTable<Actor>
     let message: TypedTurn.Message
+    /// The ids of its runs derive from it.
+    let runSeed: String
     var effects = TypedTurn.Effects()
 
     /// The value of the pattern's last placeholder, such as `ann`. It is empty if there is none.
@@ -90,7 +92,7 @@ public struct TypedActorContext<Actor: TypedActor>: Sendable {
         start["agent"] = .string(agent.name)
         start["input"] = try ExactJSON(input, as: "the input of \(agent.name)")
         start["session"] = session.map(ExactJSON.string)
-        let origin = ["actor-run", self.path, self.message.id, "\(self.effects.starts.count)"]
+        let origin = ["actor-run", self.path, self.runSeed, "\(self.effects.starts.count)"]
         self.effects.starts.append(.object(start))
         return SHA256.digest(of: origin.map { Array($0.utf8) })
     }

@@ -3,6 +3,9 @@ internal import MeshActors
 
 /// One active path of an actor.
 protocol Activation: Sendable {
+    /// Whether the last answer was a fault, after which the turns that were sent ahead of it must not run.
+    var hasFaulted: Bool { get }
+
     /// Executes a `turn` frame, and returns the `answer` frame. It throws only if it cannot read the frame.
     mutating func answer(turn frame: [UInt8]) async throws -> [UInt8]
 }
@@ -65,6 +68,9 @@ struct ServedActor: Sendable {
 }
 
 extension AnyVirtualActor.Activation: Activation {
+    /// An actor without methods gets no turn ahead.
+    var hasFaulted: Bool { false }
+
     mutating func answer(turn frame: [UInt8]) async throws -> [UInt8] {
         try await self.answer(frame) { TurnError($0, code: $1) }
     }

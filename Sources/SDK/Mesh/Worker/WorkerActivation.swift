@@ -2,9 +2,10 @@ internal import Logging
 internal import MeshAPI
 internal import MeshRuns
 internal import MeshSupport
+internal import Synchronization
 
-/// One activation of an actor in a worker. The node sends its turns one at a time.
-struct WorkerActivation: Work {
+/// One activation of an actor in a worker. It executes its turns one at a time, though the node may send some ahead.
+final class WorkerActivation: Work {
     private struct Message: Decodable { var id: String }
 
     /// How long a canceled turn has to end.
@@ -14,6 +15,8 @@ struct WorkerActivation: Work {
     private let writer: any FrameSink
     private let setup: WorkerSetup
     private let turns = Inbox<[UInt8]>()
+    private let isStopped = Atomic(false)
+    private let isDraining = Atomic(false)
 
     init(_ frame: Frame, writer: any FrameSink, setup: WorkerSetup) {
         self.frame = frame
@@ -53,7 +56,10 @@ struct WorkerActivation: Work {
         }
         var activation = try actor.activate(self.path, self.frame["newer_versions"]?.array?.map(\.text) ?? [])
         var turns = Inbox.Reader(self.turns)
-        while let turn = try await turns.next() {
+        while let turn = try await turns.next(), !self.isStopped.load(ordering: .relaxed) {
+            if activation.hasFaulted, Self.isAhead(turn) { continue }
+            // The node delivers the unanswered messages to a new activation.
+            if self.isDraining.load(ordering: .relaxed), Self.isAhead(turn) { return }
             let answer: [UInt8]
             do {
                 answer = try await DerivedKeys.deriving(from: Self.origin(ofTurn: turn, at: self.path)) {
@@ -79,7 +85,15 @@ struct WorkerActivation: Work {
     }
 
     func receive(_ frame: [UInt8], type: String) { if type == "turn" { self.turns.add(frame) } }
-    func stop() {}
+    func stop() { self.isStopped.store(true, ordering: .relaxed) }
+
+    /// Ends the activation before the next turn that was sent ahead.
+    func drain() { self.isDraining.store(true, ordering: .relaxed) }
+
+    private static func isAhead(_ frame: [UInt8]) -> Bool {
+        struct Turn: Decodable { var ahead: Bool? }
+        return (try? JSON.decode(Turn.self, from: outline(ofFrame: frame)))?.ahead == true
+    }
 
     private static func origin(ofTurn frame: [UInt8], at path: String) -> [String]? {
         struct Turn: Decodable {

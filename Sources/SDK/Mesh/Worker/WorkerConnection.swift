@@ -181,7 +181,7 @@ final class WorkerConnection: Sendable {
     /// The node cancels each piece of work separately, which a task group cannot do. `serve` waits for these tasks.
     private func begin(_ id: Int, _ work: some Work) {
         self.state.withLock { state in
-            if state.mustAsk { Self.revokeGrant(of: work) }
+            if state.mustAsk { Self.announceDrain(to: work) }
             let task = Task {
                 await work.serve()
                 self.state.withLock { $0.work[id] = nil }
@@ -191,14 +191,15 @@ final class WorkerConnection: Sendable {
         }
     }
 
-    private static func revokeGrant(of work: any Work) {
+    private static func announceDrain(to work: any Work) {
         (work as? WorkerRun)?.state.withLock { $0.grant.isRevoked = true }
+        (work as? WorkerActivation)?.drain()
     }
 
     private func drain() {
         self.state.withLock { state in
             state.mustAsk = true
-            for entry in state.work.values { Self.revokeGrant(of: entry.work) }
+            for entry in state.work.values { Self.announceDrain(to: entry.work) }
         }
         let loop = self.connection.channel.eventLoop
         // The node may have sent work before it saw the drain.
