@@ -18,6 +18,7 @@ export type ErrorCode =
   | "not_replayable"
   | "outcome_unknown"
   | "question_expired"
+  | "read_only"
   | "signal_timeout"
   | "step_timeout"
   | "suspended"

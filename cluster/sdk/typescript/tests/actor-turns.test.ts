@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
+import { setImmediate } from "node:timers";
 import { Activation } from "../src/actors/activation.ts";
 import { watchEventLoop } from "../src/actors/blocking.ts";
 import { checkCron } from "../src/actors/cron.ts";
@@ -45,6 +46,7 @@ const accountWith = (options: ActorOptions = {}) =>
     methods: {
       credit: method({ description: "Adds.", input: money, run: ({ amount }, ctx) => (ctx.state.balance += amount) }),
       act: method({ run: (_, ctx) => script(ctx) }),
+      look: method({ readonly: true, run: (_, ctx) => script(ctx) }),
       heard: method({ private: true, input: money, run: ({ amount }, ctx) => [amount, ctx.reply ?? ctx.error?.code] }),
     },
   });
@@ -68,7 +70,21 @@ function activate(definition: object = account, stored: object = {}, newer: stri
     script = body;
     return call("act");
   };
-  return { activation, frames, logged, deliver, call, act };
+  const look = (body: typeof script) => {
+    script = body;
+    return call("look");
+  };
+  /** Passes a turn, and does not wait for it. */
+  const pass = (id: string, $method: string, fields: object = { ahead: true }) => {
+    const body = { $method, args: $method === "credit" ? { amount: 1 } : {} };
+    activation.receive({ type: "turn", message: { id, kind: "ask", body }, ...fields } as { type: string });
+  };
+  /** The ids of the answered messages, or the types of other frames. */
+  const sent = async (count: number) => {
+    await until(`${count} frames are sent`, () => frames.length >= count);
+    return frames.map((frame) => frame.answer?.id ?? frame.type);
+  };
+  return { activation, link, frames, logged, deliver, call, act, look, pass, sent };
 }
 
 test("the contract lists the public methods, and closes their arguments", () => {
@@ -86,6 +102,7 @@ test("the contract lists the public methods, and closes their arguments", () => 
       methods: [
         { name: "credit", description: "Adds.", input_schema: { ...money, additionalProperties: false } },
         { name: "act", input_schema: { type: "object", properties: {}, additionalProperties: false } },
+        { name: "look", input_schema: { type: "object", properties: {}, additionalProperties: false }, readonly: true },
       ],
     },
   ]);
@@ -126,7 +143,7 @@ test("any text is one segment, in the node's spelling", async () => {
 
 test("a turn writes only what differs, and keeps unknown keys", async () => {
   const fresh = activate();
-  assert.deepEqual((await fresh.act((ctx) => ctx.state.balance)).set, {});
+  assert.deepEqual((await fresh.act((ctx) => ctx.state.balance)).set, undefined);
   assert.deepEqual((await fresh.call("credit", { amount: 5 })).set, { balance: 5, tags: [] });
   assert.deepEqual((await fresh.act((ctx) => ctx.state.tags.push("a"))).set, { tags: ["a"] });
   const old = await activate(account, { balance: 1, note: "n", later: 2n ** 60n }).act((ctx) => delete ctx.state.note);
@@ -191,7 +208,7 @@ test("only the method's own MeshError is final, and no failed turn changes the s
 test("callers reach only public methods, and timers and callbacks reach all", async () => {
   const { call, deliver } = activate();
   const refusals: [() => Promise<Frame>, string, RegExp][] = [
-    [() => call("heard", { amount: 1 }), "unknown_method", /no method 'heard'; it has credit, act$/],
+    [() => call("heard", { amount: 1 }), "unknown_method", /no method 'heard'; it has credit, act, look$/],
     [() => call("constructor"), "unknown_method", /no method 'constructor'/],
     [() => deliver({ body: "tea" }), "unknown_method", /only calls of its methods/],
     [() => call("credit"), "invalid_input", /must have 'amount'/],
@@ -283,7 +300,7 @@ test("state migrates once, and never backwards", async () => {
   assert.deepEqual((await activate(second).call("credit", { amount: 1 })).set, { balance: 1, tags: [], $version: "2" });
   for (const definition of [second, account]) {
     const back = await activate(definition, { tags: [], extra: 1, $version: "3" }, ["3"]).call("credit", { amount: 1 });
-    assert.deepEqual([back.set, back.delete], [{ balance: 1 }, []]);
+    assert.deepEqual([back.set, back.delete], [{ balance: 1 }, undefined]);
   }
   assert.deepEqual(seen, [undefined, undefined, "1"]);
 });
@@ -325,7 +342,7 @@ test("an unchanged field keeps what other code has stored in it, and gains its d
   const cart = actor({ path: "/carts/{user}", state, methods: { size, clear } });
   const { call } = activate(cart, { items: [{ name: "tea", count: 2, gift: true }] });
   const read = await call("size");
-  assert.deepEqual([read.answer.reply, read.set, read.delete], [1, {}, []]);
+  assert.deepEqual([read.answer.reply, read.set, read.delete], [1, undefined, undefined]);
   assert.deepEqual((await call("clear")).set, { items: [] });
   const filled = await activate(cart, { items: [{ name: "tea" }] }).call("size");
   assert.deepEqual(filled.set, { items: [{ name: "tea", count: 1 }] });
@@ -346,6 +363,107 @@ test("a stop aborts the turn, and does not wait for a method that ignores that",
   activation.receive({ type: "stop" });
   assert.equal(signal.aborted, true);
   assert.deepEqual(await ended, { type: "stopped", id: 7 });
+});
+
+test("turns that were sent ahead run in order, also behind a refusal", async () => {
+  const { pass, sent, frames } = activate();
+  script = () => new Promise((_, reject) => setTimeout(() => reject(new MeshError("no")), 1));
+  pass("a", "credit", { state: { balance: 5 } });
+  pass("b", "act");
+  pass("c", "credit");
+  assert.deepEqual(await sent(3), ["a", "b", "c"]);
+  assert.deepEqual(frames[2]?.set, { balance: 7 });
+});
+
+test("a fault drops the turns ahead, queued or coming, until one is not ahead", async () => {
+  const { pass, sent, frames } = activate();
+  script = () => JSON.parse("{");
+  pass("a", "act", { state: {} });
+  pass("b", "credit");
+  await sent(1);
+  pass("c", "credit");
+  pass("d", "credit", {});
+  pass("e", "credit");
+  assert.deepEqual(await sent(3), ["a", "d", "e"]);
+  assert.equal(frames[2]?.answer.reply, 2);
+});
+
+test("no queued turn begins after a stop, a drain, or too many turns", async () => {
+  for (const cause of ["stop", "drain", "flood"]) {
+    const { activation, link, pass, sent } = activate();
+    let count = 0;
+    script = () => {
+      count++;
+      if (cause === "stop") activation.receive({ type: "stop" });
+      if (cause === "drain") link.isDraining = true;
+      if (cause === "flood") for (let more = 0; more < 64; more++) pass("c", "act");
+    };
+    pass("a", "act", { state: {} });
+    pass("b", "act");
+    const expected = cause === "drain" ? ["a", "stopped"] : ["stopped"];
+    assert.deepEqual([await sent(expected.length), count], [expected, 1]);
+  }
+});
+
+test("a queue of slow turns lets the event loop run between them", async () => {
+  const { pass, sent, frames } = activate();
+  script = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+  const seen = new Promise((resolve) => setImmediate(() => resolve(frames.length)));
+  pass("a", "act", { state: {} });
+  pass("b", "act");
+  assert.deepEqual([await seen, await sent(2)], [1, ["a", "b"]]);
+});
+
+test("the id of a run derives from the turn's seed", async () => {
+  const { pass, sent, frames } = activate();
+  script = (ctx) => ctx.start("review", 4);
+  pass("a", "act", { run_seed: "seed" });
+  await sent(1);
+  assert.equal(frames[0]?.answer.reply, digest("actor-run", "/accounts/a%2F%C3%A9", "seed", "0"));
+});
+
+test("a read-only method is refused whatever it changes", async () => {
+  const { look, deliver } = activate(account, { balance: 3, tags: [] });
+  const deeds: [typeof script, string][] = [
+    [(ctx) => ctx.state.tags.push("a"), "changed the state"],
+    [(ctx) => (ctx.state = { balance: 3, tags: [], note: "" }), "changed the state"],
+    [(ctx) => void Object.assign(ctx.state, { note: new Date() }), "changed the state"],
+    [(ctx) => ctx.send(account.at("bob").act()), "sent a message"],
+    [(ctx) => ctx.start("review", 4), "started a run"],
+    [(ctx) => ctx.cancelTimer("t"), "set or canceled a timer"],
+  ];
+  for (const [body, deed] of deeds) {
+    const { error } = (await look(body)).answer;
+    assert.deepEqual([error.code, error.final], ["read_only", true]);
+    assert.equal(error.message, `look of /accounts/a%2F%C3%A9 is read-only, but has ${deed}`);
+  }
+  assert.equal((await deliver({ kind: "timer", body: { $method: "look" } })).answer.error.code, "read_only");
+  assert.deepEqual((await look((ctx) => ctx.state)).answer.reply, { balance: 3, tags: [] });
+});
+
+test("a read stores a migration, and nothing else", async () => {
+  const second = accountWith({ version: "2", migrate: ({ cents }) => ({ balance: Number(cents) / 100 }) });
+  const read = { type: "answer", id: 7, answer: { id: "m1", reply: 0 } };
+  for (const stored of [{}, { $version: "2" }, { $version: "3" }]) {
+    assert.deepEqual(await activate(second, stored, ["3"]).look((ctx) => ctx.state.balance), read);
+  }
+  const { look, call } = activate(second, { cents: 0 });
+  assert.deepEqual(await look(() => 0), { ...read, set: { balance: 0, $version: "2" }, delete: ["cents"] });
+  assert.deepEqual(await look(() => 0), read);
+  assert.deepEqual((await call("credit", { amount: 1 })).set, { balance: 1, tags: [] });
+});
+
+test("a state is checked once for each change", async () => {
+  let checks = 0;
+  const validate = (value: unknown) => ({ value: (++checks && value) as Wallet });
+  const describe = () => ({ type: "object" });
+  const state: StandardSchema<Wallet> = {
+    "~standard": { version: 1, vendor: "test", validate, jsonSchema: { input: describe, output: describe } },
+  };
+  const methods = { act: method({ run: (_, ctx: ActorContext<Wallet>) => script(ctx) }) };
+  const { act } = activate(actor({ path: "/carts/{user}", state, methods }), { tags: [] });
+  for (const _ of [1, 2, 3]) await act((ctx) => ctx.state.tags.push("a"));
+  assert.deepEqual([(await act((ctx) => ctx.state.tags.length)).answer.reply, checks], [3, 4]);
 });
 
 test("a blocked event loop is logged with its method", async (context) => {

@@ -74,6 +74,16 @@ const bank = actor({
         ctx.send(account.at("fees").debit({ amount }));
       },
     }),
+    total: method({
+      readonly: true,
+      run(_, ctx) {
+        is<string>()(ctx.params.region);
+        // @ts-expect-error: the method is read-only
+        ctx.state.total = 0;
+        return ctx.state.total;
+      },
+    }),
+    name: method({ readonly: true, run: (_, ctx: ActorContext<{ name?: string }>) => ctx.state.name ?? "" }),
     rating: method({ output: { enum: ["good", "bad"] }, run: (_, ctx) => (ctx.state.total > 0 ? "good" : "bad") }),
     // @ts-expect-error: the reply does not match `output`
     wrong: method({ output: { type: "number" }, run: () => "1" }),
@@ -107,6 +117,7 @@ is<boolean>()(await ann.audit());
 is<string>()(await ann.review());
 is<number>()(await client.call(review, 1));
 is<null>()(await client.actor(bank, "eu", "1").note({ amount: 1 }));
+is<number>()(await client.actor(bank, "eu", "1").total());
 is<"good" | "bad">()(await client.ask(bank.at("eu", "1").rating()));
 is<number>()(await client.actor(stock, "tea").take_out({ amount: 1 }));
 is<unknown>()(await client.actor(stock, "tea").clear());

@@ -1,6 +1,7 @@
 // One activation of an actor: calls a method for each `turn` frame, and answers it.
 
 import { AsyncLocalStorage } from "node:async_hooks";
+import { setImmediate } from "node:timers";
 import { currentTurn } from "../client/keys.ts";
 import { isFromSdk, MeshError, type WireError } from "../errors.ts";
 import { encode, isPlainObject } from "../values.ts";
@@ -12,7 +13,7 @@ import { parse } from "../worker/schema.ts";
 import { noteMethod } from "./blocking.ts";
 import type { ActorDefinition } from "./definition.ts";
 import { InvalidPath } from "./paths.ts";
-import { StoredState } from "./state.ts";
+import { type Draft, StoredState } from "./state.ts";
 import { ActorContext, type Envelope, type Turn } from "./turn.ts";
 
 export interface ActivateFrame {
@@ -27,11 +28,17 @@ interface TurnFrame {
   message: Envelope;
   state?: Fields | null;
   try?: string;
+  /** The node has sent it before it had the answer to the turn before. */
+  ahead?: boolean;
+  run_seed?: string;
 }
 
 /** How long an aborted method may take to end. JavaScript cannot interrupt one that ignores its signal. */
 const CLEANUP_MS = 1000;
 const DETAILS_BYTES_MAX = 16 << 10;
+const QUEUED_MAX = 64;
+/** For so long, queued turns follow each other at once, and their answers share a write to the socket. */
+const BURST_MS = 2;
 
 const running = new AsyncLocalStorage<Turn>();
 currentTurn.find = () => {
@@ -44,52 +51,86 @@ class Refusal extends Error {}
 
 export class Activation {
   readonly #link: Link;
-  readonly #frame: ActivateFrame;
+  readonly #id: number;
+  readonly #path: string;
   readonly #definition: ActorDefinition;
   readonly #state: StoredState;
   readonly #onEnd: () => void;
-  #turns = Promise.resolve();
+  /** The turns that have not begun. */
+  readonly #queue: TurnFrame[] = [];
+  /** Resolves when the queue is empty and its last turn has ended. */
+  #working: Promise<void> | undefined;
   /** That of the turn in progress. */
   #controller: AbortController | undefined;
+  /** The message of a fault is tried again first, so the turns that were sent ahead of that answer must not run. */
+  #hasFaulted = false;
   #isStopped = false;
 
   constructor(link: Link, frame: ActivateFrame, definition: ActorDefinition, onEnd: () => void) {
-    [this.#link, this.#frame, this.#definition, this.#onEnd] = [link, frame, definition, onEnd];
-    this.#state = new StoredState(definition, frame.path, frame.newer_versions ?? [], (line) => link.log(line));
+    [this.#link, this.#id, this.#path, this.#definition, this.#onEnd] = [link, frame.id, frame.path, definition, onEnd];
+    this.#state = new StoredState(definition, frame.path, frame.newer_versions ?? [], link);
   }
 
   receive(frame: { type: string }): void {
     if (frame.type === "stop") void this.stop();
-    else if (frame.type === "turn") this.#turns = this.#turns.then(() => this.#take(frame as TurnFrame));
+    if (frame.type !== "turn" || this.#isStopped) return;
+    // The node delivers the unanswered messages to a new activation.
+    if (this.#queue.push(frame as TurnFrame) > QUEUED_MAX) return void this.stop();
+    this.#working ??= Promise.resolve().then(() => this.#work());
   }
 
   async stop(): Promise<void> {
     if (this.#isStopped) return;
     this.#isStopped = true;
-    if (this.#controller) {
+    this.#queue.length = 0;
+    if (this.#controller && this.#working) {
       this.#controller.abort(
         new DOMException("the turn has timed out, or its actor has left this worker", "AbortError"),
       );
-      await within(CLEANUP_MS, this.#turns);
+      await within(CLEANUP_MS, this.#working);
     }
-    this.#link.send({ type: "stopped", id: this.#frame.id });
+    this.#link.send({ type: "stopped", id: this.#id });
     this.#onEnd();
   }
 
-  async #take({ message, state, try: attempt }: TurnFrame): Promise<void> {
-    if (this.#isStopped) return;
-    const [{ id, path }, definition] = [this.#frame, this.#definition];
+  async #work(): Promise<void> {
+    let began = performance.now();
+    for (let frame = this.#queue.shift(); frame; frame = this.#queue.shift()) {
+      if (frame.ahead && this.#hasFaulted) continue;
+      if (frame.ahead && this.#link.isDraining) await this.stop();
+      else await this.#take(frame);
+      if (this.#queue.length === 0 || performance.now() - began < BURST_MS) continue;
+      // Otherwise the answers, a `stop` and all other actors would wait for the whole queue.
+      await new Promise<void>((resolve) => setImmediate(resolve));
+      began = performance.now();
+    }
+    this.#working = undefined;
+  }
+
+  async #take({ message, state, try: attempt, run_seed: runSeed = message.id }: TurnFrame): Promise<void> {
+    const path = this.#path;
     if (state) this.#state.load(state);
     this.#controller = new AbortController();
-    const { signal } = this.#controller;
-    const keys = attempt === undefined ? undefined : new DerivedKeys(() => ["turn", path, message.id, attempt]);
-    const effects = { send: [], start: [], timers: new Map(), unsent: new Set<object>() };
-    const turn: Turn = { definition, path, message, signal, keys, ...effects, hasReturned: false };
+    this.#hasFaulted = false;
+    const turn: Turn = {
+      definition: this.#definition,
+      path,
+      message,
+      runSeed,
+      controller: this.#controller,
+      keys: attempt === undefined ? undefined : new DerivedKeys(() => ["turn", path, message.id, attempt]),
+      send: [],
+      start: [],
+      timers: new Map(),
+      unsent: new Set(),
+      hasReturned: false,
+    };
     let fields: Fields;
     try {
       fields = await running.run(turn, () => this.#handle(turn));
     } catch (error) {
-      if (!(error instanceof Refusal || this.#isStopped)) {
+      this.#hasFaulted = !(error instanceof Refusal);
+      if (this.#hasFaulted && !this.#isStopped) {
         this.#link.log(
           `a turn of ${path} failed: ${(error instanceof Error && error.stack) || describeError(error).message}`,
         );
@@ -97,7 +138,7 @@ export class Activation {
       fields = { answer: { id: message.id, error: described(error) } };
     }
     [turn.hasReturned, this.#controller] = [true, undefined];
-    if (!this.#isStopped) this.#link.send({ type: "answer", id, ...fields });
+    if (!this.#isStopped) this.#link.send({ type: "answer", id: this.#id, ...fields });
   }
 
   /** Returns the fields of the `answer` frame. */
@@ -109,7 +150,7 @@ export class Activation {
     const context = new ActorContext(turn, draft.state);
     const what = `${name} of ${turn.path}`;
     let result: unknown;
-    turn.signal.throwIfAborted();
+    if (this.#isStopped) throw turn.controller.signal.reason;
     const noteEnd = noteMethod(what);
     try {
       result = await handler(args, context);
@@ -122,19 +163,22 @@ export class Activation {
       turn.hasReturned = true;
       noteEnd();
     }
+    if (handler.options.readonly) checkUnchanged(turn, draft, context.state, what);
     const [unsent] = turn.unsent;
     if (unsent) throw new TypeError(`${what} has made the call ${unsent}, but never sent it; pass it to ctx.send`);
     const output = await parse(handler.options.output, result, `the reply of ${what}`, "invalid_output");
     const reply = JSON.parse(encode(output, `the reply of ${what}`, "invalid_output"));
-    const changes = await draft.changes(context.state);
-    this.#state.commit(changes);
-    const lists = Object.entries({ send: turn.send, start: turn.start, timers: [...turn.timers.values()] });
-    return { answer: { id, reply, ...Object.fromEntries(lists.filter(([, list]) => list.length > 0)) }, ...changes };
+    const changes = handler.options.readonly ? draft.commitMigration() : await draft.commit(context.state);
+    const answer: Fields = { id, reply };
+    if (turn.send.length > 0) answer.send = turn.send;
+    if (turn.start.length > 0) answer.start = turn.start;
+    if (turn.timers.size > 0) answer.timers = [...turn.timers.values()];
+    return { answer, ...changes };
   }
 
   /** A raw body passes no check of the node, so only this keeps callers from private methods and wrong arguments. */
   async #resolve({ kind, body, callback }: Envelope) {
-    const [{ methods, handlers }, { path }] = [this.#definition, this.#frame];
+    const [{ methods, handlers }, path] = [this.#definition, this.#path];
     const isOwn = kind !== "ask" && kind !== "tell";
     const { $method, args = {} } = Object(kind === "reply" || kind === "failure" ? callback : body);
     const name = typeof $method === "string" ? $method.slice(0, 80) : "";
@@ -153,6 +197,18 @@ export class Activation {
       throw cause instanceof MeshError ? new Refusal("", { cause }) : cause;
     }
   }
+}
+
+/** Refuses the turn of a read-only method that has done more than read. */
+function checkUnchanged({ send, start, timers }: Turn, draft: Draft, state: unknown, what: string): void {
+  let deed: string;
+  if (send.length > 0) deed = "sent a message";
+  else if (start.length > 0) deed = "started a run";
+  else if (timers.size > 0) deed = "set or canceled a timer";
+  else if (draft.differsFrom(state)) deed = "changed the state";
+  else return;
+  const hint = "remove `readonly: true`, or move the change to another method";
+  throw new Refusal("", { cause: new MeshError("read_only", `${what} is read-only, but has ${deed}`, { hint }) });
 }
 
 /** The `error` of an answer. The stack goes only to the worker's log, since the details reach the caller. */

@@ -16,6 +16,11 @@ export type Method<Context = ActorContext, Types extends MethodTypes = MethodTyp
   readonly "~types": Types;
 };
 
+/** The context of a read-only method. The compiler refuses an assignment to a field of its state. */
+type Reading<Context> = Context extends { state: infer State }
+  ? ActorContext<Readonly<State>, Context extends ActorContext<State, infer Path> ? Path : string>
+  : Context;
+
 type Sent<T> = T extends void ? null : T;
 /** With a schema the reply is not inferred, since that would widen the literals of an enum to `string`. */
 type Body<Args, Context, O, R> = [O] extends [undefined]
@@ -37,6 +42,7 @@ export function method<
   const O extends Schema | undefined = undefined,
   const Private extends boolean = false,
   R = unknown,
+  const IsReadonly extends boolean = false,
 >(definition: {
   /** It tells operators and models what the method does. */
   description?: string;
@@ -45,7 +51,14 @@ export function method<
   output?: O;
   /** Only the actor's own timers and callbacks can call it. */
   private?: Private;
-  run: Body<I extends Schema ? Parsed<I> : Record<string, never>, Context, O, R>;
+  /** It changes and sends nothing, so a call needs no write to the log. A change is refused with `read_only`. */
+  readonly?: IsReadonly;
+  run: Body<
+    I extends Schema ? Parsed<I> : Record<string, never>,
+    [IsReadonly] extends [true] ? Reading<Context> : Context,
+    O,
+    R
+  >;
 }): Method<
   Context,
   {
@@ -54,10 +67,10 @@ export function method<
     isPrivate: [Private] extends [true] ? true : false;
   }
 > {
-  checkOptions(definition, "description input output private run", "a method");
+  checkOptions(definition, "description input output private readonly run", "a method");
   const { run, ...options } = definition;
   if (typeof run !== "function") throw new TypeError("a method needs a function: run(args, ctx) { ... }");
-  return Object.assign((args: never, ctx: Context) => run(args, ctx), { options }) as never;
+  return Object.assign((args: never, ctx: Context) => run(args, ctx as never), { options }) as never;
 }
 
 /**

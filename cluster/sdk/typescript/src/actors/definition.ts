@@ -40,7 +40,7 @@ export interface ActorOptions {
 /** What `method` returns at run time. */
 interface Handler {
   (args: unknown, ctx: object): unknown;
-  readonly options: Signature & { private?: boolean };
+  readonly options: Signature & { private?: boolean; readonly?: boolean };
 }
 
 const OPTIONS = "path state methods name description version migrate timeoutMs retry watchable mailboxLimit";
@@ -87,9 +87,15 @@ export class ActorDefinition extends ActorInterface {
       watchable: options.watchable,
       state_schema: state && this.state.json,
       methods: offered.map(({ name, description, parameters }) => {
-        const output = this.handlers.get(name)?.options.output;
+        const { output, readonly } = (this.handlers.get(name) as Handler).options;
         const outputSchema = output && jsonSchemaOf(output, "output", `the output of ${name} of ${path}`);
-        return { name, description, input_schema: parameters, output_schema: outputSchema };
+        return {
+          name,
+          description,
+          input_schema: parameters,
+          output_schema: outputSchema,
+          readonly: readonly ? true : undefined,
+        };
       }),
     };
   }

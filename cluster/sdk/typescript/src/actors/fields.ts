@@ -27,21 +27,24 @@ export class FieldSchema {
   }
 
   /** A library would drop an unknown field, which hides a misspelled name. */
+  checkNames(names: string[], what: string, code: ErrorCode): void {
+    const unknown = names.find((name) => !this.has(name));
+    if (unknown === undefined) return;
+    const known = Object.keys(this.#properties).join(", ") || "none";
+    throw sdkError(code, `${what} has the unknown field '${unknown.slice(0, 80)}'; the fields are: ${known}`);
+  }
+
   async parse(values: Values, what: string, code: ErrorCode): Promise<Values> {
-    const unknown = Object.keys(values).find((name) => !this.has(name));
-    if (unknown !== undefined) {
-      const known = Object.keys(this.#properties).join(", ") || "none";
-      throw sdkError(code, `${what} has the unknown field '${unknown.slice(0, 80)}'; the fields are: ${known}`);
-    }
+    this.checkNames(Object.keys(values), what, code);
     return (await parse(this.#schema, exact(values, what, code), what, code)) as Values;
   }
 
-  /** Parses a copy of the stored keys that it knows. A JSON Schema's defaults apply too, since an actor begins empty. */
+  /** Parses the stored keys that it knows, and may change their values. A JSON Schema's defaults apply too. */
   parseStored(stored: Values, what: string): Promise<Values> {
     const defaults = Object.entries(isStandard(this.#schema) ? {} : this.#properties)
       .filter(([, field]) => field.default !== undefined)
-      .map(([name, field]) => [name, field.default]);
+      .map(([name, field]) => [name, Object.hasOwn(stored, name) ? undefined : structuredClone(field.default)]);
     const known = Object.entries(stored).filter(([name]) => this.has(name));
-    return this.parse(structuredClone(Object.fromEntries([...defaults, ...known])), what, "invalid_state");
+    return this.parse(Object.fromEntries([...defaults, ...known]), what, "invalid_state");
   }
 }

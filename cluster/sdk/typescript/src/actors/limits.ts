@@ -19,6 +19,7 @@ export interface TimerOptions {
 }
 
 export function checkSize(value: string, what: string, bytesMax: number): void {
+  if (value.length * 3 <= bytesMax) return;
   const size = new TextEncoder().encode(value).length;
   if (size <= bytesMax) return;
   throw new RangeError(`${what} has ${size} bytes, and the limit is ${bytesMax}: '${value.slice(0, 80)}'`);

@@ -1,26 +1,37 @@
 // An actor's stored keys, and the typed state that a turn makes of them.
 
 import { MeshError, sdkError } from "../errors.ts";
-import { checkJson, exact, isPlainObject } from "../values.ts";
+import { checkJson, encode, exact, isPlainObject } from "../values.ts";
+import { Encoded, type Link } from "../worker/frames.ts";
 import type { ActorDefinition } from "./definition.ts";
 import { checkSize } from "./limits.ts";
 
 type Values = Record<string, unknown>;
 
+/** The JSON of each field. Texts are small, quick to compare, and safe from a method that fails halfway. */
+type Texts = ReadonlyMap<string, string>;
+/** Other code may have stored a value that JavaScript cannot write, such as an integer beyond 2^53. */
+type Entry = string | { readonly foreign: unknown };
+type Entries = ReadonlyMap<string, Entry>;
+
 /** The fields of an `answer` frame. */
-export interface StateChanges {
-  set: Values;
-  delete: string[];
+interface StateChanges {
+  set?: Encoded;
+  delete?: string[];
 }
 
 /** A turn's own copy of the state. */
 export interface Draft {
   state: Values;
-  /** Throws if the state that the method has left is not valid. */
-  changes(state: unknown): Promise<StateChanges>;
+  differsFrom(state: unknown): boolean;
+  /** Stores the state that the method has left. Throws if it is not valid. */
+  commit(state: unknown): Promise<StateChanges>;
+  /** Stores only what `migrate` has returned, if it was called. */
+  commitMigration(): StateChanges;
 }
 
 const VERSION = "$version";
+const NONE: Texts = new Map();
 /** The types of actors that have warned of a change after a rollback. */
 const warned = new WeakSet<ActorDefinition>();
 
@@ -28,69 +39,73 @@ export class StoredState {
   readonly #definition: ActorDefinition;
   readonly #path: string;
   readonly #what: string;
-  readonly #log: (line: string) => void;
+  readonly #link: Pick<Link, "log">;
   readonly #newerVersions: readonly unknown[];
-  #stored = new Map<string, unknown>();
+  /** Without the version. */
+  #stored: Entries = NONE;
+  #version: unknown;
+  /** What the schema makes of the stored keys, if that is known. */
+  #parsed: Texts | undefined;
 
-  constructor(
-    definition: ActorDefinition,
-    path: string,
-    newerVersions: readonly string[],
-    log: (line: string) => void,
-  ) {
-    [this.#path, this.#log] = [path, log];
+  constructor(definition: ActorDefinition, path: string, newerVersions: readonly string[], link: Pick<Link, "log">) {
+    [this.#path, this.#link] = [path, link];
     [this.#definition, this.#what, this.#newerVersions] = [definition, `the state of ${path}`, newerVersions];
   }
 
-  load(stored: Values): void {
-    this.#stored = new Map(Object.entries(stored));
-  }
-
-  commit(changes: StateChanges): void {
-    const from = this.#stored.get(VERSION);
-    const hasChanged = Object.keys(changes.set).length + changes.delete.length > 0;
-    if (hasChanged && this.#newerVersions.includes(from) && !warned.has(this.#definition)) {
-      warned.add(this.#definition);
-      this.#log(
-        `${this.#definition.path} has changed a state that its newer version ${from} has stored; \`migrate\` will not ` +
-          "run again, so that version sees the change only if it reads the same fields",
-      );
-    }
-    for (const [key, value] of Object.entries(changes.set)) this.#stored.set(key, value);
-    for (const key of changes.delete) this.#stored.delete(key);
+  load({ [VERSION]: version, ...stored }: Values): void {
+    this.#stored = new Map(Object.entries(stored).map(([key, value]) => [key, entryOf(value)]));
+    [this.#version, this.#parsed] = [version, undefined];
   }
 
   async open(): Promise<Draft> {
-    const [{ state: schema, version }, what] = [this.#definition, this.#what];
-    const from = this.#stored.get(VERSION);
-    const isOlder = version !== undefined && from !== version && !this.#newerVersions.includes(from);
-    const stored = Object.fromEntries([...this.#stored].filter(([key]) => key !== VERSION));
-    const base = isOlder && this.#stored.size > 0 ? await this.#migrated(stored, from) : stored;
-    // A library may give every actor the same object as a default.
-    const state = copyOf(await this.#parse(base, base !== stored), what);
-    const before = new Map(Object.entries(state).map(([key, value]) => [key, JSON.stringify(value)]));
-    const initial = this.#stored.size === 0 ? JSON.stringify(state) : undefined;
-    const changes = async (left: unknown) => {
-      const fields = copyOf(left, what);
-      await schema.parse(structuredClone(fields), what, "invalid_state");
-      if (JSON.stringify(fields) === initial) return { set: {}, delete: [] };
-      const next = new Map(Object.entries(fields));
-      // Other code may have stored keys that this does not know. So an unchanged field is written only to add defaults.
-      for (const [key, value] of Object.entries(base)) {
-        const isUnchanged = JSON.stringify(next.get(key)) === before.get(key);
-        if (!schema.has(key) || (isUnchanged && !includes(next.get(key), value))) next.set(key, value);
+    const [{ state: schema, version: own }, what] = [this.#definition, this.#what];
+    const isEmpty = this.#stored.size === 0 && this.#version === undefined;
+    const isOlder = own !== undefined && this.#version !== own && !this.#newerVersions.includes(this.#version);
+    const version = isOlder ? own : this.#version;
+    const base = isOlder && !isEmpty ? await this.#migrated() : this.#stored;
+    const isMigrated = base !== this.#stored;
+    const before = this.#parsed ?? (await (isEmpty ? this.#parse(base) : this.#parseStored(base, isMigrated)));
+    if (!isEmpty && !isMigrated) this.#parsed = before;
+    const differsFrom = (state: unknown) => {
+      try {
+        return !isSame(textsOf(state, what), before);
+      } catch {
+        return true;
       }
-      if (isOlder || from !== undefined) next.set(VERSION, isOlder ? version : from);
-      return this.#changesTo(next);
     };
-    return { state, changes };
+    const commit = async (state: unknown) => {
+      const after = textsOf(state, what);
+      schema.checkNames([...after.keys()], what, "invalid_state");
+      if (isEmpty && isSame(after, before)) return {};
+      const next = new Map<string, Entry>(after);
+      // Other code may have stored keys that this does not know. So an unchanged field is written only to add defaults.
+      for (const [key, entry] of base) {
+        const text = after.get(key);
+        if (text === entry) continue;
+        const isUnchanged = text === before.get(key);
+        if (!schema.has(key) || (isUnchanged && !includes(text && JSON.parse(text), copyOf(entry))))
+          next.set(key, entry);
+      }
+      // The check of the new state is also the next turn's parse of it.
+      return this.#store(next, version, isSame(next, base) ? before : await this.#parse(next));
+    };
+    const commitMigration = () => (isMigrated ? this.#store(base, version, before) : {});
+    return { state: valuesOf(before), differsFrom, commit, commitMigration };
   }
 
-  async #parse(values: Values, isMigrated: boolean): Promise<Values> {
+  /** The result is text, since a library may give every actor the same object as a default. */
+  async #parse(entries: Entries): Promise<Texts> {
+    const texts = textsOf(await this.#definition.state.parseStored(valuesOf(entries), this.#what), this.#what);
+    // Equal texts share their memory.
+    for (const [key, entry] of entries) if (texts.get(key) === entry) texts.set(key, entry);
+    return texts;
+  }
+
+  async #parseStored(entries: Entries, isMigrated: boolean): Promise<Texts> {
     try {
-      return await this.#definition.state.parseStored(values, this.#what);
+      return await this.#parse(entries);
     } catch (cause) {
-      if (!(cause instanceof MeshError) || this.#stored.size === 0) throw cause;
+      if (!(cause instanceof MeshError)) throw cause;
       const [source, fix] = isMigrated
         ? ["what `migrate` made of the stored data", "correct `migrate`"]
         : ["the stored data", "give the actor a new `version` with a `migrate` that converts it"];
@@ -100,19 +115,59 @@ export class StoredState {
     }
   }
 
-  async #migrated(stored: Values, from: unknown): Promise<Values> {
+  async #migrated(): Promise<Entries> {
     const { migrate } = this.#definition;
-    if (!migrate) return stored;
-    const result = await migrate(structuredClone(exact(stored, this.#what, "invalid_state")), from?.toString());
-    return copyOf(result, `${this.#what} after \`migrate\``);
+    if (!migrate) return this.#stored;
+    const result = await migrate(exact(valuesOf(this.#stored), this.#what, "invalid_state"), this.#version?.toString());
+    return textsOf(result, `${this.#what} after \`migrate\``);
   }
 
-  #changesTo(next: Map<string, unknown>): StateChanges {
-    const differs = (one: unknown, other: unknown) => one !== other && JSON.stringify(one) !== JSON.stringify(other);
-    const set = [...next].filter(([key, value]) => differs(value, this.#stored.get(key)));
-    for (const [key] of set) checkSize(key, `a key of ${this.#what}`, 1024);
-    return { set: Object.fromEntries(set), delete: [...this.#stored.keys()].filter((key) => !next.has(key)) };
+  #store(next: Entries, version: unknown, parsed: Texts): StateChanges {
+    const members: string[] = [];
+    for (const [key, entry] of next) {
+      if (entry === this.#stored.get(key)) continue;
+      checkSize(key, `a key of ${this.#what}`, 1024);
+      members.push(`${JSON.stringify(key)}:${entry}`);
+    }
+    if (version !== this.#version) members.push(`"${VERSION}":${JSON.stringify(version)}`);
+    const deleted = [...this.#stored.keys()].filter((key) => !next.has(key));
+    const changes: StateChanges = {};
+    if (members.length > 0) changes.set = new Encoded(`{${members.join(",")}}`);
+    if (deleted.length > 0) changes.delete = deleted;
+    if (changes.set || changes.delete) this.#warnOfRollback();
+    // A state without keys is that of a new actor, whose defaults each turn draws again.
+    const isEmpty = next.size === 0 && version === undefined;
+    [this.#stored, this.#version, this.#parsed] = [next, version, isEmpty ? undefined : parsed];
+    return changes;
   }
+
+  #warnOfRollback(): void {
+    if (!this.#newerVersions.includes(this.#version) || warned.has(this.#definition)) return;
+    warned.add(this.#definition);
+    this.#link.log(
+      `${this.#definition.path} has changed a state that its newer version ${this.#version} has stored; \`migrate\` ` +
+        "will not run again, so that version sees the change only if it reads the same fields",
+    );
+  }
+}
+
+function entryOf(value: unknown): Entry {
+  try {
+    return encode(value, "it");
+  } catch {
+    return { foreign: value };
+  }
+}
+
+const copyOf = (entry: Entry): unknown =>
+  typeof entry === "string" ? JSON.parse(entry) : structuredClone(entry.foreign);
+
+const valuesOf = (entries: Entries): Values =>
+  Object.fromEntries([...entries].map(([key, entry]) => [key, copyOf(entry)]));
+
+function isSame(one: Entries, other: Entries): boolean {
+  for (const [key, entry] of one) if (other.get(key) !== entry) return false;
+  return one.size === other.size;
 }
 
 /** Whether this JSON data differs from the old only by further keys. */
@@ -125,9 +180,11 @@ function includes(value: unknown, old: unknown): boolean {
 }
 
 /** Throws unless the state can be stored. */
-function copyOf(state: unknown, what: string): Values {
+function textsOf(state: unknown, what: string): Map<string, string> {
   if (!isPlainObject(state)) throw sdkError("invalid_state", `${what} must be a plain object`);
   if (VERSION in state) throw sdkError("invalid_state", `${what} has the key '${VERSION}', which is reserved`);
   checkJson(state, what, "invalid_state");
-  return JSON.parse(JSON.stringify(state));
+  const texts = new Map<string, string>();
+  for (const key of Object.keys(state)) if (state[key] !== undefined) texts.set(key, JSON.stringify(state[key]));
+  return texts;
 }

@@ -24,7 +24,10 @@ export interface Turn {
   readonly definition: ActorDefinition;
   readonly path: string;
   readonly message: Envelope;
-  readonly signal: AbortSignal;
+  /** The ids of its runs derive from it. */
+  readonly runSeed: string;
+  /** Its signal is costly to make, and is made on first use. */
+  readonly controller: AbortController;
   readonly send: object[];
   readonly start: object[];
   readonly timers: Map<string, { name: string; cancel?: true }>;
@@ -53,14 +56,10 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
   /** Change it in place, or assign another. */
   state: State;
   readonly path: string;
-  /** The values of the placeholders in `path`. */
-  readonly params: Params<Path>;
   /** The same when the message is delivered again. */
   readonly messageId: string;
   /** The caller's name, or the path of the actor that has sent the message. */
   readonly sender: string | undefined;
-  /** Aborts when the turn times out or the actor leaves this worker. Pass it to `fetch`. */
-  readonly signal: AbortSignal;
   /** In an `onError` callback, why the message or the run has failed. */
   readonly error: MeshError | undefined;
   readonly #turn: Turn;
@@ -68,11 +67,20 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
   /** @internal */
   constructor(turn: Turn, state: State) {
     const { message, path } = turn;
-    [this.#turn, this.state, this.path, this.signal] = [turn, state, path, turn.signal];
-    this.params = turn.definition.pattern.params(path) as Params<Path>;
+    [this.#turn, this.state, this.path] = [turn, state, path];
     this.messageId = message.id;
     this.sender = message.sender || undefined;
     this.error = message.kind === "failure" ? fromActor(message.body as WireError) : undefined;
+  }
+
+  /** The values of the placeholders in `path`. */
+  get params(): Params<Path> {
+    return this.#turn.definition.pattern.params(this.path) as Params<Path>;
+  }
+
+  /** Aborts when the turn times out or the actor leaves this worker. Pass it to `fetch`. */
+  get signal(): AbortSignal {
+    return this.#turn.controller.signal;
   }
 
   /** In an `onReply` callback, the reply or the run's output. */
@@ -122,7 +130,7 @@ export class ActorContext<State = Record<string, unknown>, Path extends string =
     const session = options.session === undefined ? undefined : text(options.session, "a session");
     const copy = JSON.parse(encode(input, `the input for '${name}'`));
     start.push({ agent: name, input: copy, session, ...this.#callbacks(options) });
-    return digest("actor-run", this.path, this.messageId, `${start.length - 1}`);
+    return digest("actor-run", this.path, this.#turn.runSeed, `${start.length - 1}`);
   }
 
   /**

@@ -1,5 +1,6 @@
 // One connection to a node, and the executions and activations that it has brought.
 
+import { Buffer } from "node:buffer";
 import { setImmediate } from "node:timers";
 import { type ActivateFrame, Activation } from "../actors/activation.ts";
 import type { ActorDefinition } from "../actors/definition.ts";
@@ -7,7 +8,7 @@ import { fromWire, MeshError, type WireError } from "../errors.ts";
 import { decode } from "../values.ts";
 import type { Definition } from "./definition.ts";
 import { Execution, within } from "./execution.ts";
-import type { Fields, Link, RunFrame } from "./frames.ts";
+import { type Fields, type Link, lineOf, type RunFrame } from "./frames.ts";
 import { clock } from "./grant.ts";
 import type { Socket } from "./socket.ts";
 
@@ -70,9 +71,9 @@ export class Connection implements Link {
   }
 
   #queue(frame: Fields): void {
-    const line = JSON.stringify(frame);
+    const line = lineOf(frame);
     if (line.length > BATCH_UNITS_MAX) {
-      if (new TextEncoder().encode(line).length > FRAME_BYTES_MAX) return void this.#refuse(frame);
+      if (Buffer.byteLength(line) > FRAME_BYTES_MAX) return void this.#refuse(frame);
       this.flush();
     }
     this.#unsent += this.#unsent ? `\n${line}` : line;

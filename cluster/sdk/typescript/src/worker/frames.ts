@@ -75,6 +75,24 @@ export interface RunFrame extends Frame {
   grant?: { seed: string; ask: string[]; open_max: number; spans?: boolean; record_input?: boolean };
 }
 
+/** JSON text as the `set` of a frame. A large state is then encoded only once. */
+export class Encoded {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+
+  toJSON(): unknown {
+    return JSON.parse(this.text);
+  }
+}
+
+export function lineOf(frame: Fields): string {
+  if (!(frame.set instanceof Encoded)) return JSON.stringify(frame);
+  return `${JSON.stringify({ ...frame, set: undefined }).slice(0, -1)},"set":${frame.set.text}}`;
+}
+
 /** An execution's way to its node. */
 export interface Link {
   readonly features: readonly string[];
