@@ -5,7 +5,6 @@ import contextlib
 import re
 import subprocess
 import sys
-import threading
 import time
 import types
 import uuid
@@ -26,66 +25,9 @@ from meshnode._derived_keys import digest
 from meshnode._worker import _activation
 from meshnode._worker._blocked_loop import watching_loop
 from meshnode.testing import FakeNode
+from turn_support import Account, Frame, Loose, Turns, Wallet
 
 T = TypeVar("T")
-Frame = dict[str, Any]
-
-
-class Wallet(BaseModel):
-    balance: int = 0
-    days: dict[int, date] = Field(default_factory=dict)
-
-
-class Account(Actor[Wallet], path="/accounts/{user}"):
-    @method
-    async def credit(self, amount: int, day: date | None = None) -> int:
-        self.state.balance += amount
-        if day is not None:
-            self.state.days[amount] = day
-        return self.state.balance
-
-    @method
-    def day_of(self, amount: int, /) -> tuple[date, bool]:
-        return self.state.days[amount], threading.current_thread() is threading.main_thread()
-
-    async def refund(self, amount: int) -> None:
-        self.state.balance += amount if self.ctx.error.code == "forbidden" else 0
-
-
-class Turns:
-    """Takes the place of a connection, and keeps the keys as a node does."""
-
-    _all: ClassVar[list["Turns"]] = []
-    """The event loop does not keep the task of an idle activation alive."""
-
-    def __init__(self, cls: type, state: Frame | None = None, newer: Any = (), old: bool = False, **options: Any):
-        (mesh := AgentMesh()).actor("/accounts/{user}", name="actor", **options)(cls)
-        self.features, self.state, self.ended = [] if old else ["actor_methods"], dict(state or {}), asyncio.Event()
-        self.frames: asyncio.Queue[Frame] = asyncio.Queue()
-        self._first = {"state": dict(self.state)}
-        self._all.append(self)
-        frame, connection = {"id": 1, "path": "/accounts/ann", "newer_versions": list(newer)}, self
-        self.activation = _activation.Activation(connection, frame, mesh._actors["actor"], lambda _: self.ended.set())  # type: ignore[arg-type]
-
-    def send(self, frame: Frame) -> None:
-        self.frames.put_nowait(frame)
-
-    def begin(self, body: Any, kind: str = "ask", **fields: Any) -> None:
-        message = {"id": "m1", "kind": kind, "body": body, **fields}
-        self.activation.receive({"type": "turn", "message": message, **self._first})
-        self._first = {}
-
-    async def turn(self, body: Any, kind: str = "ask", **fields: Any) -> Frame:
-        self.begin(body, kind, **fields)
-        frame = await self.frames.get()
-        self.state |= frame.get("set", {})
-        for key in frame.get("delete", ()):
-            del self.state[key]
-        answer: Frame = frame["answer"]
-        return answer
-
-    async def call(self, name: str, **args: Any) -> Frame:
-        return await self.turn({"$method": name, "args": args})
 
 
 async def error_of(action: Any, state: Any = Wallet) -> Frame:
@@ -300,12 +242,6 @@ async def test_a_refusal_is_an_error_that_the_handler_made() -> None:
     for action in (lambda _: Account.at(""), lambda _: Account.at("é" * 30), lambda self: self.ctx.send("/a//b")):
         error = await error_of(action)
         assert (error["code"], error["final"]) == ("invalid_input", True)
-
-
-@dataclass
-class Loose:
-    items: dict[Any, Any] = field(default_factory=dict)
-    secret: SecretStr | None = None
 
 
 @pytest.mark.parametrize(

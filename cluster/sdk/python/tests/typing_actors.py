@@ -53,6 +53,15 @@ class Account(Actor[Wallet]):
     def export(self) -> bytes:
         return b""
 
+    @method(readonly=True)
+    async def holds(self, amount: int) -> bool:
+        assert_type(self.statement(), str)
+        return self.state.balance >= amount
+
+    @method(readonly=True)
+    def statement(self) -> str:
+        return ""
+
     async def refund(self, amount: int) -> None:
         assert_type(self.ctx.error, MeshError)
         self.state.balance += amount
@@ -69,6 +78,8 @@ async def client() -> None:
     assert_type(ann.pay("bob", 5), ActorCall[Receipt])
     assert_type(await mesh.ask(ann.pay("bob"), timeout=5), Receipt)
     assert_type(await mesh.ask(ann.export()), bytes)
+    assert_type(await mesh.ask(ann.holds(5)), bool)
+    assert_type(await mesh.ask(ann.statement()), str)
     assert_type(await mesh.ask(Remote.at(7).ping()), str)
     assert_type(await mesh.ask(ActorCall("/accounts/ann", "credit", {"amount": 5}, returns=int)), int)
     assert_type(await mesh.ask(ActorCall("/accounts/ann", "credit")), Any)
@@ -80,6 +91,7 @@ async def client() -> None:
         assert_type(wallet, Wallet)
 
     ann.pay("bob", "5")  # type: ignore[arg-type]
+    ann.holds("5")  # type: ignore[arg-type]
     ann.pay()  # type: ignore[call-arg]
     ann.pay("bob", amont=5)  # type: ignore[call-arg]
     ann.withdraw(5)  # type: ignore[attr-defined]

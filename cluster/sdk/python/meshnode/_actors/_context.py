@@ -15,6 +15,7 @@ from .._values._targets import Target, agent_name
 from ._calls import ActorCall, naming_actor, take_call, take_message
 from ._limits import check_callback, check_message, check_recipient, check_start, check_timer
 from ._methods import BoundMethod
+from ._reads import write_in_read
 from ._state import State
 
 AnyCall = ActorCall[Any] | Awaitable[Any]
@@ -44,6 +45,9 @@ class ActorContext:
         self.outbox: list[dict[str, Any]] = []
         self.timers: list[dict[str, Any]] = []
         self._starts: list[dict[str, Any]] | None = None
+        self._run_seed: str | None = None
+        self._reader: str | None = None
+        """The title of the turn's method, if that is read-only."""
         self.is_stopping = False
         self._has_methods, self._is_node_old = has_methods, is_node_old
 
@@ -101,6 +105,7 @@ class ActorContext:
         `on_reply` and `on_error` are calls of this actor. One of them gets the outcome in a later turn, as `ctx.reply`
         or `ctx.error`. A class without methods gives `ask` instead, and gets it at its hook `on_reply` or `on_failure`.
         """
+        self._refuse_in_read("send a message")
         callbacks = self._callbacks(on_reply, on_error)
         if isinstance(to, ActorCall | BoundMethod) or inspect.iscoroutine(to):
             call = take_message(to, body, "ctx.send")
@@ -129,6 +134,7 @@ class ActorContext:
 
         `on_reply` and `on_error` are as in `send`.
         """
+        self._refuse_in_read("start a run")
         callbacks = self._callbacks(on_reply, on_error)
         self._require("ctx.start")
         if self._starts is None:
@@ -137,7 +143,7 @@ class ActorContext:
         start = given(agent=name, input=_copy(input, f"the input for '{name}'"), session=session, **callbacks)
         check_start(start, len(self._starts) + 1)
         self._starts.append(start)
-        return digest("actor-run", self.path, self.message_id, str(len(self._starts) - 1))
+        return digest("actor-run", self.path, self._run_seed or self.message_id, str(len(self._starts) - 1))
 
     def set_timer(
         self,
@@ -156,6 +162,7 @@ class ActorContext:
 
         It replaces a timer of the same name. With `replace=False`, such a timer stays as it is.
         """
+        self._refuse_in_read("set a timer")
         if isinstance(body, ActorCall | BoundMethod) or inspect.iscoroutine(body) or inspect.ismethod(body):
             body = self._own_call(body, f"the timer '{name}'")
         elif self._has_methods and isinstance(body, dict) and "$method" in body:
@@ -177,6 +184,7 @@ class ActorContext:
 
     def cancel_timer(self, name: str) -> None:
         """Removes the timer, if it is set, and also its tick if that waits in the mailbox."""
+        self._refuse_in_read("cancel a timer")
         self._change_timer(name, cancel=True)
 
     def _change_timer(self, name: str, **fields: Any) -> None:
@@ -200,6 +208,10 @@ class ActorContext:
             raise ValueError(f"{what} must call this actor, as in self.me.{call.method}(...), and not {call.path}")
         check_callback(call._body(), what)
         return call._body()
+
+    def _refuse_in_read(self, action: str) -> None:
+        if self._reader is not None:
+            raise write_in_read(self._reader, action)
 
     def _require(self, what: str) -> None:
         if self._is_node_old:

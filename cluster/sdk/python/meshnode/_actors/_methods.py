@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import Callable, Coroutine, Mapping
-from typing import Annotated, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
+from typing import Annotated, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
 from pydantic import ConfigDict, Field, PydanticUserError, TypeAdapter, create_model
 
@@ -26,8 +26,8 @@ class Method(Generic[P, R, Returned]):
     For type checkers `at` returns the class, so access through the class has the type that it has through `at`.
     """
 
-    def __init__(self, function: Callable[..., Any]) -> None:
-        self.function, self.__doc__ = function, function.__doc__
+    def __init__(self, function: Callable[..., Any], is_readonly: bool) -> None:
+        self.function, self.is_readonly, self.__doc__ = function, is_readonly, function.__doc__
 
     @overload
     def __get__(self, instance: None, owner: type, /) -> Callable[P, ActorCall[R]]: ...
@@ -41,13 +41,26 @@ class Method(Generic[P, R, Returned]):
         raise TypeError(f"a call needs an actor: write {owner}.at(...).{name}(...)")
 
 
+class Marker(Protocol):
+    """What `method(readonly=True)` returns."""
+
+    @overload
+    def __call__(
+        self, function: Callable[Concatenate[Any, P], Coroutine[Any, Any, R]], /
+    ) -> Method[P, R, Coroutine[Any, Any, R]]: ...
+    @overload
+    def __call__(self, function: Callable[Concatenate[Any, P], R], /) -> Method[P, R, R]: ...
+
+
 @overload
 def method(
     function: Callable[Concatenate[Any, P], Coroutine[Any, Any, R]], /
 ) -> Method[P, R, Coroutine[Any, Any, R]]: ...
 @overload
 def method(function: Callable[Concatenate[Any, P], R], /) -> Method[P, R, R]: ...
-def method(function: Callable[..., Any], /) -> Any:
+@overload
+def method(*, readonly: bool = False) -> Marker: ...
+def method(function: Any = _EMPTY, /, *, readonly: bool = False) -> Any:
     """Lets clients, runs and other actors call this method of an `Actor`. A plain `def` runs in a thread.
 
         @method
@@ -57,10 +70,17 @@ def method(function: Callable[..., Any], /) -> Any:
 
     The arguments and the reply travel as JSON, and are checked against the annotations. The docstring describes the
     method to operators and models. A method that only timers and callbacks call needs no mark.
+
+    A call of a method with `@method(readonly=True)` stores nothing, so it is faster. If such a method changes the
+    state, sends a message, sets a timer or starts a run, its caller gets the refusal `read_only`.
     """
+    if not isinstance(readonly, bool):
+        raise TypeError(f"readonly of @method is True or False, not {readonly!r}")
+    if function is _EMPTY:
+        return functools.partial(method, readonly=readonly)
     if not inspect.isfunction(function):
         raise TypeError(f"@method goes directly above a `def` or `async def` that takes self, not above {function!r}")
-    return Method(function)
+    return Method(function, readonly)
 
 
 class Signature:
@@ -69,6 +89,7 @@ class Signature:
     def __init__(self, owner: type, name: str, member: Any, names: Mapping[str, Any]) -> None:
         self.name, self.title = name, f"{owner.__name__}.{name}"
         self.is_marked = isinstance(member, Method)
+        self.is_readonly = self.is_marked and member.is_readonly
         function = member.function if self.is_marked else member
         self.description = inspect.getdoc(function) or ""
         whole = inspect.signature(function)
@@ -109,7 +130,8 @@ class Signature:
     @property
     def contract(self) -> dict[str, Any]:
         schemas = {"input_schema": self.input_schema, "output_schema": self._output_schema}
-        return {"name": self.name, "description": self.description, **schemas}
+        mark = {"readonly": True} if self.is_readonly else {}
+        return {"name": self.name, "description": self.description, **schemas, **mark}
 
     def named(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> dict[str, Any]:
         """A caller's arguments by name. The defaults are left to the code that executes the call."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from pydantic import BaseModel, PydanticUserError, RootModel, TypeAdapter, ValidationError
 
@@ -12,6 +12,13 @@ from .._errors import InvalidOutput
 from .._values import _json
 from .._values._losses import find_dropped_field, find_loss
 from ._state import warn_of_change
+
+
+class Dump(NamedTuple):
+    fields: dict[str, bytes]
+    """The JSON of each field, by key."""
+    values: dict[str, Any]
+    """The fields as Python data, such as dates."""
 
 
 class StateModel:
@@ -41,7 +48,7 @@ class StateModel:
         if self._adapter is None:
             return
         try:
-            written = self.dump(self._adapter.validate_json("{}"))
+            written = self.dump(self._adapter.validate_json("{}")).fields
         except ValidationError as error:
             fields = ", ".join(".".join(map(str, each["loc"])) or each["msg"] for each in error.errors())
             raise TypeError(
@@ -53,28 +60,51 @@ class StateModel:
 
     def load(self, stored: Mapping[str, Any]) -> Any:
         """An instance with the stored keys that the type knows. It raises `InvalidOutput`."""
-        known = {key: stored[key] for key in self.keys if key in stored}
-        return self._adapter and _json.convert(known, self._adapter, self._what, InvalidOutput)
+        return self.parse(_json.encode({key: stored[key] for key in self.keys if key in stored}))
 
-    def dump(self, state: Any) -> dict[str, Any]:
-        """The fields as JSON data, by key."""
-        if self._adapter is None:
-            return {}
+    def parse(self, stored: bytes) -> Any:
+        return None if self._adapter is None else _json.parse(stored, self._adapter, self._what, InvalidOutput)
+
+    def encode(self, state: Any) -> bytes:
+        """One JSON object, which may have lost a part of the state."""
         try:
-            data: dict[str, Any] = _json.decode(self._adapter.dump_json(state, **_AS_STORED))
+            return b"{}" if self._adapter is None else self._adapter.dump_json(state, **_AS_STORED)
         except ValueError as error:
             raise InvalidOutput(f"{self._what} cannot be serialised: {error}") from None
-        plain = self._adapter.dump_python(state, **_AS_STORED)
-        loss = None if _json.is_equal(plain, data) else find_loss(plain, data)
-        _json.refuse(loss or find_dropped_field(state, data), self._what, InvalidOutput)
-        return data
 
-    def warn_of_changes(self, state: Any, again: Any, keys: set[str]) -> None:
+    def dump(self, state: Any) -> Dump:
+        """It raises `InvalidOutput` if JSON would lose a part of the state."""
+        if self._adapter is None:
+            return Dump({}, {})
+        whole = self.encode(state)
+        try:
+            data = values = _json.decode(whole)
+        except ValueError as error:
+            raise InvalidOutput(f"{self._what} cannot be serialised: {error}") from None
+        if not _has_fields(state, data):
+            values = self._adapter.dump_python(state, **_AS_STORED)
+            loss = None if _json.is_equal(values, data) else find_loss(values, data)
+            _json.refuse(loss or find_dropped_field(state, data), self._what, InvalidOutput)
+        fields = encode_fields(data)
+        if _json.join(fields) != whole:  # A model may be set to write NaN, which is not JSON.
+            _json.encode_result(data, None, self._what)
+        return Dump(fields, values)
+
+    def warn_of_changes(self, written: Dump, again: Any, keys: set[str]) -> None:
         """Compares these fields with those of the instance that was read back. A bare `dict` restores no types."""
-        if self._adapter is not None:
-            written, read = (self._adapter.dump_python(each, **_AS_STORED) for each in (state, again))
+        if self._adapter is not None and not _has_fields(again, written.values):
+            read = self._adapter.dump_python(again, **_AS_STORED)
             for key in keys:
-                warn_of_change(key, written[key], read[key], "annotate the field with its whole type")
+                warn_of_change(key, written.values[key], read[key], "annotate the field with its whole type")
+
+
+def encode_fields(data: Mapping[str, Any]) -> dict[str, bytes]:
+    return {key: _json.encode(value) for key, value in data.items()}
+
+
+def _has_fields(state: Any, data: Mapping[str, Any]) -> bool:
+    """A shortcut for a state of plain data, which needs no closer look."""
+    return _json.is_equal(getattr(state, "__dict__", None), data)
 
 
 _AS_STORED: dict[str, Any] = {"by_alias": True, "round_trip": True, "warnings": False}

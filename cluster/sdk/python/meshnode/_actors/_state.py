@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, MutableMapping
+from collections.abc import Iterable, Iterator, Mapping, MutableMapping
 from typing import Any
 
+from .._errors import InvalidOutput
 from .._notices import warn_once
 from .._values import _json
 from .._values._losses import Loss
 from ._limits import check_key
+
+Changes = Mapping[str, bytes | None]
+"""The new JSON of each key. None stands for a deleted key."""
 
 
 class State(MutableMapping[str, Any]):
@@ -18,7 +22,8 @@ class State(MutableMapping[str, Any]):
         self._stored: dict[str, bytes] = {}
         self._current: dict[str, bytes] = {}
         self._open: dict[str, Any] = {}
-        self._touched: set[str] = set()
+        self._touched: dict[str, None] = {}
+        """An empty set would take three times the memory."""
 
     def __setattr__(self, name: str, value: Any) -> None:
         if name not in ("_stored", "_current", "_open", "_touched"):
@@ -37,12 +42,15 @@ class State(MutableMapping[str, Any]):
             check_key(key)
             self._current[key] = b"null"
         self._open[key] = value
-        self._touched.add(key)
+        self._touched[key] = None
 
     def __delitem__(self, key: str) -> None:
         del self._current[key]
         self._open.pop(key, None)
-        self._touched.add(key)
+        self._touched[key] = None
+
+    def __contains__(self, key: object) -> bool:
+        return key in self._current
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._current)
@@ -52,28 +60,45 @@ class State(MutableMapping[str, Any]):
 
     def load(self, state: Mapping[str, Any]) -> None:
         self._stored = {key: _json.encode(value) for key, value in state.items()}
-        self._current, self._open, self._touched = dict(self._stored), {}, set()
+        self._current, self._open, self._touched = dict(self._stored), {}, {}
 
-    def changes(self) -> dict[str, bytes | None]:
-        """What differs from the stored state; None stands for a deleted key."""
+    def _encoded(self, keys: Iterable[str]) -> dict[str, bytes]:
+        """The JSON of those of the keys that exist. It decodes nothing."""
+        current, opened = self._current, self._open
+        return {key: _json.encode(opened[key]) if key in opened else current[key] for key in keys if key in current}
+
+    def _put_encoded(self, key: str, data: bytes) -> None:
+        if key not in self._current:
+            check_key(key)
+        self._current[key], self._touched[key] = data, None
+        self._open.pop(key, None)
+
+    def changes(self) -> Changes:
+        """What differs from the stored state."""
+        current, stored = self._current, self._stored
         for key, value in self._open.items():
-            data = self._current[key] = _json.encode_result(value, None, f"the state '{key}'", all_fields=True)
-            if data != self._stored.get(key):
-                warn_of_change(key, value, _json.decode(data), "store JSON data, or use an Actor with a typed state")
-        keys = self._touched | self._open.keys()
-        return {key: self._current.get(key) for key in keys if self._current.get(key) != self._stored.get(key)}
+            what = f"the state '{key}'"
+            data = _json.encode_lossy(value, what, InvalidOutput)
+            if not _json.is_equal(value, read := _json.decode(data)):
+                _json.refuse(_json.loss_in(value, data), what, InvalidOutput)
+                if data != stored.get(key):
+                    warn_of_change(key, value, read, "store JSON data, or use an Actor with a typed state")
+            current[key] = data
+        return {key: current.get(key) for key in self._touched | self._open if current.get(key) != stored.get(key)}
 
-    def settle(self, changes: Mapping[str, bytes | None], *, is_committed: bool) -> None:
+    def settle(self, changes: Changes, *, is_committed: bool) -> None:
         """Forgets everything since the last commit, except for `changes`."""
-        keys = self._touched | self._open.keys() | changes.keys()
-        for key in keys:
+        for key in {*self._touched, *self._open, *changes}:
             value = changes[key] if key in changes else self._stored.get(key)
             for values in (self._current, self._stored) if is_committed else (self._current,):
                 if value is None:
                     values.pop(key, None)
                 else:
                     values[key] = value
-        self._open, self._touched = {}, set() if is_committed else set(changes)
+        self._open.clear()
+        self._touched.clear()
+        if changes and not is_committed:
+            self._touched.update(dict.fromkeys(changes))
 
 
 def warn_of_change(key: str, written: Any, read: Any, fix: str) -> None:

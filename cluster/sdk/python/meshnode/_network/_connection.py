@@ -62,6 +62,11 @@ class Connection:
         data = _json.encode(frame)
         if field is not None:
             data = b'%b,"%b":%b}' % (data[:-1], field.encode(), value)
+        self.send_encoded(data)
+
+    def send_encoded(self, data: bytes) -> None:
+        if self._writer.done():
+            return
         if not self._outbox:
             self._has_output.set()
             self._is_flushed.clear()

@@ -27,6 +27,11 @@ def decode(data: bytes | str) -> Any:
     return from_json(data)
 
 
+def join(members: Mapping[str, bytes]) -> bytes:
+    """The JSON of an object whose values are already encoded."""
+    return b"{%b}" % b",".join([b"%b:%b" % (to_json(key), data) for key, data in members.items()])
+
+
 def encode_input(value: Any, what: str) -> bytes:
     """JSON for something that a caller sends, or a typed error."""
     data = encode_lossy(value, what, InvalidInput)
@@ -48,7 +53,7 @@ def encode_result(value: Any, adapter: TypeAdapter[Any] | None, what: str, *, al
 def encode_lossy(value: Any, what: str, failure: Failure, adapter: TypeAdapter[Any] | None = None) -> bytes:
     """JSON with asterisks for a secret, and null for NaN."""
     try:
-        return _limited(encode(value) if adapter is None else adapter.dump_json(value, by_alias=True), what)
+        return limited(encode(value) if adapter is None else adapter.dump_json(value, by_alias=True), what)
     except ValueError as error:
         hint = "encode binary data as base64, or store it as an artifact" if "utf-8" in str(error) else _SERIALISABLE
         raise failure(f"{what} cannot be serialised: {error}", hint=hint) from None
@@ -164,7 +169,7 @@ _SERIALISABLE = "use JSON data, a dataclass or a pydantic model"
 _ANY: TypeAdapter[Any] = TypeAdapter(Any)
 
 
-def _limited(data: bytes, what: str) -> bytes:
+def limited(data: bytes, what: str) -> bytes:
     if len(data) > VALUE_BYTES_MAX:
         raise TooLarge(f"{what} has {len(data)} bytes; the limit is 16 MiB", hint="store it as an artifact")
     return data

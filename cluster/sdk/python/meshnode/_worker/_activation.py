@@ -4,18 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import contextlib
 import functools
 import logging
 import time
-from collections import deque
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple
+
+from pydantic import TypeAdapter
 
 from .. import _threads, _tracing
 from .._actors._calls import FEATURE
 from .._actors._context import ActorContext
+from .._actors._reads import write_in_read
+from .._actors._state import Changes
 from .._derived_keys import deriving
-from .._errors import InvalidInput, InvalidOutput, MeshError
+from .._errors import InvalidInput, InvalidOutput, MeshError, TooLarge
 from .._network._connection import Connection, Frame
 from .._notices import warn_once
 from .._values import _exceptions, _json
@@ -28,7 +32,25 @@ _STOP_HOOK_SECONDS = 10
 _CANCEL_SECONDS = 2
 
 
+class _Staged(NamedTuple):
+    """What the start hooks did. It outlasts failed turns and reads, and commits with the first turn that writes."""
+
+    state: Changes
+    outbox: Sequence[Frame]
+    timers: Sequence[Frame]
+    migration: Changes
+    """The part of `state` that came before the hooks, which a read commits too."""
+
+
+_NOTHING_STAGED = _Staged({}, (), (), {})
+
+
 class Activation:
+    """One task runs all hooks and turns, so that a context that `on_started` has entered can be left in `on_stopped`.
+
+    A worker may have tens of thousands of idle activations. An `asyncio.Queue` or a `deque` would double their size.
+    """
+
     def __init__(
         self, connection: Connection, frame: Frame, definition: ActorDefinition, on_end: Callable[[int], None]
     ) -> None:
@@ -39,21 +61,25 @@ class Activation:
             has_methods=definition.typed is not None,
             is_node_old=FEATURE not in connection.features,
         )
-        self._newer_versions: list[str] = frame.get("newer_versions") or []
-        self._turns: asyncio.Queue[Frame | None] = asyncio.Queue()
+        self._newer_versions: Sequence[str] = frame.get("newer_versions") or ()
+        self._turns: list[Frame] = []
+        """Those that have not begun. A node sends at most 64 ahead."""
+        self._wakeup: asyncio.Future[None] | None = None
         self._instance: Any = None
         self._restart_cause: Exception | None = None
-        self._restarts: deque[float] = deque()
+        self._restarts: list[float] = []
         self._crash: BaseException | None = None
         self._is_in_turn = self._is_stopped = self._has_ended = False
-        # What the start hooks did. It outlasts failed turns, and commits with the first that succeeds.
-        self._staged: tuple[dict[str, bytes | None], list[Any], list[Any]] = ({}, [], [])
+        self._has_faulted = False
+        """The last turn was a fault, so the node has discarded those that it had sent ahead."""
+        self._staged = _NOTHING_STAGED
         self._task = asyncio.create_task(self._run())
         self._task.add_done_callback(self._ended)
 
     def receive(self, frame: Frame) -> None:
         if frame["type"] == "turn":
-            self._turns.put_nowait(frame)
+            self._turns.append(frame)
+            self._wake()
         elif frame["type"] == "stop":
             self.stop()
 
@@ -62,7 +88,11 @@ class Activation:
             self._task.cancel()
             self._task.get_loop().call_later(_CANCEL_SECONDS, self._abandon)
         self._is_stopped = True
-        self._turns.put_nowait(None)
+        self._wake()
+
+    def _wake(self) -> None:
+        if self._wakeup is not None and not self._wakeup.done():
+            self._wakeup.set_result(None)
 
     def _abandon(self) -> None:
         """Ends the activation without its turn, if that has ignored the cancel. Nothing that it does will commit."""
@@ -76,16 +106,15 @@ class Activation:
         idle = policy.seconds if isinstance(policy, AfterIdle) else None
         try:
             while not self._context.is_stopping:
-                try:
-                    frame = await wait_for(self._turns.get(), idle)
-                except asyncio.TimeoutError:
+                if not self._turns and not self._is_stopped:
+                    self._wakeup = self._task.get_loop().create_future()
+                    try:
+                        await (self._wakeup if idle is None else wait_for(self._wakeup, idle))
+                    except asyncio.TimeoutError:
+                        break
+                if self._is_stopped:
                     break
-                if frame is None or self._is_stopped:
-                    break
-                self._is_in_turn = True
-                with _tracing.continuing(frame["message"].get("traceparent")):
-                    await self._turn(frame)
-                self._is_in_turn = False
+                await self._take(self._turns.pop(0))
         except KeyboardInterrupt:
             raise
         except BaseException as error:
@@ -95,68 +124,116 @@ class Activation:
         self._is_in_turn = False
         await self._retire()
 
+    async def _take(self, frame: Frame) -> None:
+        is_ahead = frame.get("ahead", False)
+        if not is_ahead or not (self._has_faulted or self._connection.is_draining):
+            self._has_faulted, self._is_in_turn = False, True
+            with _tracing.continuing(frame["message"].get("traceparent")):
+                await self._turn(frame)
+            self._is_in_turn = False
+        if self._connection.is_draining and self._definition.typed is not None:
+            self._context.stop()
+        elif self._turns:
+            # The answers of quick turns share a write, and other actors still get their turns.
+            await self._connection.pace()
+
     async def _turn(self, frame: Frame) -> None:
-        context = self._context
+        context, definition, typed = self._context, self._definition, self._definition.typed
         context.envelope = envelope = frame["message"]
         if frame.get("state") is not None:
+            if typed is not None and self._staged.state:  # The hooks' changes would overwrite a repair.
+                await self._retire()
             context.state.load(frame["state"])
         if self._instance is None:
             await self._start()
-        context.state.settle(self._staged[0], is_committed=False)
-        context.outbox, context.timers = list(self._staged[1]), list(self._staged[2])
-        context._starts = []
+        context.state.settle(self._staged.state, is_committed=False)
+        context.outbox, context.timers = list(self._staged.outbox), list(self._staged.timers)
+        context._starts, context._run_seed = [], frame.get("run_seed")
+        call = typed.call_in(envelope, envelope.get("body")) if typed else None
+        context._reader = typed.reader(call) if typed and call else None
         try:
-            message = self._message(envelope)
+            is_for_on_receive = call is None and envelope["kind"] in ("ask", "tell")
+            message = self._message(envelope, definition.message_adapter if is_for_on_receive else None)
             # The start hooks derive no keys, since they run before only some deliveries of a message.
             with deriving((lambda: ("turn", context.path, envelope["id"], frame["try"])) if "try" in frame else None):
-                reply = await self._dispatch(0, message)
-            adapter = self._definition.reply_adapter if self._is_for_on_receive(envelope) else None
-            reply = _json.decode(_json.encode_result(reply, adapter, f"the reply of {context.path}"))
-            changes = context.state.changes()
-            self._answer(reply, changes)
+                if context._reader is None:
+                    reply, migration = await self._dispatch(0, message), None
+                else:
+                    reply, migration = await self._read(context._reader, message)
+            if call is None or definition.middleware:  # A method's reply is JSON data already.
+                adapter = definition.reply_adapter if is_for_on_receive else None
+                reply = _json.decode(_json.encode_result(reply, adapter, f"the reply of {context.path}"))
+            if migration is None:
+                self._commit(reply)
+            else:
+                self._commit_read(reply, migration)
         except Exception as error:
-            self._send("answer", answer={"id": envelope["id"], "error": turn_error(error)})
-            context.state.settle(self._staged[0], is_committed=False)
-            context.is_stopping = False
-            if not is_refusal(error):
-                log.warning("a turn of %s failed", context.path, exc_info=error)
-            # A MeshError says nothing about the health of the instance.
-            if not isinstance(error, MeshError):
-                await self._supervise(error)
+            context._reader = None
+            await self._fail(error)
             return
         finally:
-            context._starts = None
-        context.state.settle(changes, is_committed=True)
-        self._staged = ({}, [], [])
-        policy = self._definition.stop
+            context._starts = context._run_seed = context._reader = None
+        policy = definition.stop
         if isinstance(policy, OneTime) or (isinstance(policy, AfterMessage) and policy.message == message):
             context.stop()
 
-    def _answer(self, reply: Any, changes: dict[str, bytes | None]) -> None:
+    async def _read(self, reader: str, message: Any) -> tuple[Any, Changes]:
+        """The reply of a read-only method, and the migration that has to commit before it."""
+        state, typed = self._context.state, self._definition.typed
+        assert typed is not None
+        migration = self._staged.migration or await typed.migrate(self._instance, self._newer_versions)
+        before = state.changes()
+        reply = await self._dispatch(0, message)
+        with contextlib.suppress(InvalidOutput, TooLarge):  # Only a new value can be invalid.
+            if state.changes() == before:
+                return reply, migration
+        raise write_in_read(reader, "change the state")
+
+    def _commit(self, reply: Any) -> None:
         context = self._context
-        answer = {"id": context.envelope["id"], "reply": reply}
+        changes = context.state.changes()
         effects = {"send": context.outbox, "timers": context.timers, "start": context._starts}
-        answer.update({name: each for name, each in effects.items() if each})
-        fields = {
-            "answer": answer,
-            "set": {key: _json.decode(value) for key, value in changes.items() if value is not None},
-            "delete": [key for key, value in changes.items() if value is None],
-        }
-        _json.encode_lossy(fields, f"the turn of {context.path}", InvalidOutput)
-        self._send("answer", **fields)
+        self._answer({"reply": reply, **{name: each for name, each in effects.items() if each}}, changes)
+        self._staged = _NOTHING_STAGED
+
+    def _commit_read(self, reply: Any, migration: Changes) -> None:
+        self._answer({"reply": reply}, migration)
+        if self._staged.migration:
+            self._staged = self._staged._replace(migration={})
+
+    def _answer(self, answer: Frame, changes: Changes) -> None:
+        context = self._context
+        frame = {"type": "answer", "id": self._id, "answer": {"id": context.envelope["id"], **answer}}
+        written = {key: value for key, value in changes.items() if value is not None}
+        if len(written) < len(changes):
+            frame["delete"] = [key for key in changes if key not in written]
+        what = f"the turn of {context.path}"
+        data = _json.encode_lossy(frame, what, InvalidOutput)
+        if written:
+            data = _json.limited(b'%b,"set":%b}' % (data[:-1], _json.join(written)), what)
+        if not self._has_ended:
+            self._connection.send_encoded(data)
+        context.state.settle(changes, is_committed=True)
+
+    async def _fail(self, error: Exception) -> None:
+        context = self._context
+        self._send("answer", answer={"id": context.envelope["id"], "error": turn_error(error)})
+        context.state.settle(self._staged.state, is_committed=False)
+        context.is_stopping = False
+        if not is_refusal(error):
+            self._has_faulted = True
+            log.warning("a turn of %s failed", context.path, exc_info=error)
+        # A MeshError says nothing about the health of the instance.
+        if not isinstance(error, MeshError):
+            await self._supervise(error)
 
     def _send(self, kind: str, **fields: Any) -> None:
         if not self._has_ended:
             self._connection.send({"type": kind, "id": self._id, **fields})
 
-    def _is_for_on_receive(self, envelope: Frame) -> bool:
-        typed = self._definition.typed
-        return envelope["kind"] in ("ask", "tell") and not (typed and typed.call_in(envelope, envelope.get("body")))
-
-    def _message(self, envelope: Frame) -> Any:
+    def _message(self, envelope: Frame, adapter: TypeAdapter[Any] | None) -> Any:
         if "body_base64" in envelope:
             return base64.b64decode(envelope["body_base64"])
-        adapter = self._definition.message_adapter if self._is_for_on_receive(envelope) else None
         try:
             return _json.convert(envelope.get("body"), adapter, f"the message to {self._context.path}", InvalidInput)
         except InvalidInput as error:
@@ -198,13 +275,18 @@ class Activation:
         context.outbox, context.timers = [], []
         context.state.settle({}, is_committed=False)
         self._instance = self._definition.cls()
+        migration: Changes = {}
         if typed is not None:
             self._instance._actor_context = context
         if typed is not None and self._definition.arities.keys() & {"on_restart", "on_started"}:
+            migration = await typed.migrate(self._instance, self._newer_versions)
             await typed.with_state(self._instance, self._newer_versions, self._call_start_hooks)
         else:
             await self._call_start_hooks()
-        self._staged = (context.state.changes(), context.outbox, context.timers)
+        # A hook may have set a migrated key back to its stored value, which is a change once a read has committed.
+        changes = {**dict.fromkeys(migration), **context.state._encoded(migration), **context.state.changes()}
+        staged = _Staged(changes, context.outbox, context.timers, migration)
+        self._staged = staged if any(staged) else _NOTHING_STAGED
 
     async def _call_start_hooks(self) -> None:
         if self._restart_cause is not None:
@@ -223,7 +305,7 @@ class Activation:
             self._context.stop()
         elif directive == "restart":
             while self._restarts and now - self._restarts[0] > budget.within_seconds:
-                self._restarts.popleft()
+                del self._restarts[0]
             self._restarts.append(now)
             if len(self._restarts) > budget.max_restarts:
                 self._crash = error

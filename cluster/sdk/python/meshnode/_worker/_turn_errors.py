@@ -6,6 +6,7 @@ import traceback
 from typing import Any
 
 from .._actors._awaited import await_hint
+from .._actors._reads import WriteInRead
 from .._errors import MeshError
 from .._values import _exceptions, _json
 
@@ -19,7 +20,7 @@ class Refusal(MeshError):
 
 def is_refusal(error: BaseException) -> bool:
     """Whether the handler's own code has made this MeshError. One that the SDK raised first is a fault."""
-    if isinstance(error, Refusal):
+    if isinstance(error, Refusal | WriteInRead):
         return True
     if not isinstance(error, MeshError):
         return False

@@ -51,14 +51,16 @@ class ActorRoutes:
         if (refusal := _check(actor, path, method, args)) or actor is None:
             return _refused(refusal)
         identity = f"{method} ".encode() + data
-        accepted, is_new = actor.keys.accept(headers.get("Idempotency-Key"), identity, now)
+        # A node stores no read, so it keeps no key for one, and does not retry its fault.
+        is_read = not is_send and method in actor.rules.reads
+        accepted, is_new = actor.keys.accept(None if is_read else headers.get("Idempotency-Key"), identity, now)
         if accepted.body != identity:
             return _refused(failure("conflict", f"this idempotency key was used at {path} with another body"))
         if is_new:
             message = Message("tell" if is_send else "ask", _body(method, args), id=accepted.id)
             message.on_end, message.is_awaited = accepted.answer.set_result, not is_send
             message.due = now + int(headers.get("Meshnode-Delay-Ms", 0)) / 1000
-            message.is_ephemeral = headers.get("Meshnode-Delivery") == "ephemeral"
+            message.is_ephemeral = is_read or headers.get("Meshnode-Delivery") == "ephemeral"
             if actor.rules.is_typed and not is_send:
                 message.expires = now + int(headers.get("Meshnode-Deadline-Ms", _DEADLINE_MS)) / 1000
             actor.post(message)

@@ -59,6 +59,7 @@ class Rules:
     def __init__(self, contract: Frame) -> None:
         self.is_typed = "methods" in contract or "retry" in contract
         self.timeout: float = contract.get("timeout_ms", _TIMEOUT_MS if "methods" in contract else math.inf) / 1000
+        self.reads = {each["name"] for each in contract.get("methods", ()) if each.get("readonly")}
         self._retry = _RETRY | contract.get("retry", {})
 
     def pause(self, faults: int) -> float | None:
