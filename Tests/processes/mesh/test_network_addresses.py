@@ -37,6 +37,8 @@ class VPN(NetworkCase):
     def test_a_server_keeps_its_address_through_an_outage_and_a_restart_without_the_vpn(self) -> None:
         hosts = self.sites()
         servers = self.form(self.servers(hosts))
+        # A server that another has dialled first begins with the address of its default route.
+        self.assert_addresses(servers, hosts)
         server, host = servers[2], hosts[2]
         isolated = "this node reaches none of the other servers (n1 at 100.64.1.2:7946: Connect timeout"
         host.unplug("vpn0")
