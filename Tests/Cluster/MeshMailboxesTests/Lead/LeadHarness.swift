@@ -19,6 +19,13 @@ struct TestKinds: ActorKinds {
         return kind
     }
 
+    /// Its method `get` only reads.
+    private var typed: ActorKind {
+        var kind = ActorKind(isInline: false, mailboxLimit: self.mailboxLimit, retry: self.retry, isMobile: true)
+        kind.methods = MethodSet(reads: ["get"])
+        return kind
+    }
+
     func kind(of path: ActorPath) throws(MeshError) -> ActorKind {
         let name = path.segments.first.map(String.init) ?? ""
         return switch self.changes.isDeleted(name) ? nil : name {
@@ -31,6 +38,7 @@ struct TestKinds: ActorKinds {
                 isInline: false, mailboxLimit: self.mailboxLimit, retry: self.retry, isPlaced: true, isMobile: true,
                 revision: self.revision + self.changes.revision)
         case "system": Self.system
+        case "typed": self.typed
         default: throw MeshError(.notFound, "nobody is at \(path)")
         }
     }
