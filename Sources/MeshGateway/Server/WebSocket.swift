@@ -47,6 +47,8 @@ struct WebSocket: WorkerSocket {
         let received = Atomic(0)
         let pulse = Mutex(SocketPulse())
         let sent = Mutex<(bytes: Int, last: EventLoopFuture<Void>?)>((0, nil))
+        /// `dispatch` is set while the reader waits. `queued` counts the messages that the reader has not received.
+        let reader = Mutex<(dispatch: (@Sendable ([UInt8]) -> [UInt8])?, queued: Int)>((nil, 0))
     }
 
     private static let messageBytesMax = 40 << 20
@@ -84,13 +86,37 @@ struct WebSocket: WorkerSocket {
     var pulse: SocketPulse { self.traffic.pulse.withLock { $0 } }
 
     func receive() async throws -> [[UInt8]] {
-        let messages = try await self.inbox.receive()
+        var messages: [[UInt8]] = []
+        defer { self.traffic.reader.withLock { $0 = (nil, $0.queued - messages.count) } }
+        messages = try await self.inbox.receive()
         let added = messages.reduce(0) { $0 + $1.count + 1 }
         if self.traffic.received.add(added, ordering: .relaxed).newValue >= Self.trafficBytesMax {
             let bytes = self.traffic.received.exchange(0, ordering: .relaxed)
             self.handler.eventLoop.execute { self.handler.value.consumed(bytes) }
         }
         return messages
+    }
+
+    func receive(dispatching dispatch: @escaping @Sendable ([UInt8]) -> [UInt8]) async throws -> [[UInt8]] {
+        self.traffic.reader.withLock { $0.dispatch = dispatch }
+        return try await self.receive()
+    }
+
+    /// The event loop empties the queue, so a frame wakes no task. Cancelling the task closes the connection.
+    func send(from frames: MessageQueue) async throws {
+        let loop = self.handler.eventLoop
+        let done = loop.makePromise(of: Void.self)
+        loop.execute {
+            let pump = FramePump(frames, done: done) { self.handler.value.write(.text, $0) }
+            let bound = NIOLoopBound(pump, eventLoop: loop)
+            frames.observe { loop.execute { bound.value.run() } }
+        }
+        try await withTaskCancellationHandler {
+            try await done.futureResult.get()
+        } onCancel: {
+            loop.execute { self.handler.value.close() }
+            done.fail(CancellationError())
+        }
     }
 
     /// Waits while the peer does not read. Cancelling the task closes the connection.
@@ -164,14 +190,22 @@ private final class WebSocketHandler: ChannelDuplexHandler {
             if frame.opcode == .pong { pulse.hasEverAnswered = true }
         }
         switch frame.opcode {
-        case .text, .binary:
-            let message = Array(buffer: frame.unmaskedData)
-            self.unreadBytes += message.count + 1
-            _ = try? self.inbox.offer(message)
+        case .text, .binary: self.deliver(Array(buffer: frame.unmaskedData))
         case .ping: if context.channel.isWritable { _ = self.write(.pong, frame.unmaskedData) }
         case .connectionClose: self.close()
         default: break
         }
+    }
+
+    private func deliver(_ message: [UInt8]) {
+        var message = message
+        if let dispatch = self.traffic.reader.withLock({ $0.queued == 0 ? $0.dispatch : nil }) {
+            message = dispatch(message)
+            guard !message.isEmpty else { return }
+        }
+        self.unreadBytes += message.count + 1
+        self.traffic.reader.withLock { $0.queued += 1 }
+        _ = try? self.inbox.offer(message)
     }
 
     func read(context: ChannelHandlerContext) {

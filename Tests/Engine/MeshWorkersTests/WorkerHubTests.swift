@@ -64,6 +64,8 @@ private final class Nodes: Sendable {
 private final class FakeWorker: WorkerSocket {
     private let pipe = Pipe()
     private let frames = MessageQueue()
+    /// Set while the node waits for a message.
+    let dispatch = Mutex<(@Sendable ([UInt8]) -> [UInt8])?>(nil)
 
     init(on hub: WorkerHub) {
         Task {
@@ -80,6 +82,17 @@ private final class FakeWorker: WorkerSocket {
     }
 
     func receive() async throws -> [[UInt8]] { try await self.pipe.incoming.receive() }
+    func receive(dispatching dispatch: @escaping @Sendable ([UInt8]) -> [UInt8]) async throws -> [[UInt8]] {
+        self.dispatch.withLock { $0 = dispatch }
+        defer { self.dispatch.withLock { $0 = nil } }
+        return try await self.receive()
+    }
+    /// Returns what the node leaves to its reading task.
+    func dispatched(_ text: String) async throws -> String {
+        try await WorkerHubTests.eventually { self.dispatch.withLock { $0 != nil } }
+        let dispatch = try #require(self.dispatch.withLock { $0 })
+        return String(decoding: dispatch(Array(text.utf8)), as: UTF8.self)
+    }
     func send(_ message: [UInt8]) async throws {
         for line in message.split(separator: 0x0A) { try await self.frames.send(Array(line)) }
     }
@@ -142,6 +155,53 @@ struct WorkerHubTests {
             #expect(try await answer.value?["output"]?.string == text)
             try await Self.eventually { first.workers.map(\.busy) == [0] }
         }
+    }
+
+    @Test("the socket's thread hands on frames until one needs the reading task, or their slot is full")
+    func dispatching() async throws {
+        try await Nodes.with { hub, _ async throws in
+            let worker = try await FakeWorker.attached(to: hub)
+            let always: (Duration) -> Bool = { _ in true }
+            try await hub.withChannel(to: .agent("a"), keepsWaiting: always) { channel in
+                try await channel.send(JSON.encode(["type": "run"]))
+                let id = try #require(try await worker.next()?["id"]?.json)
+                func frame(bytes: Int) -> String {
+                    #"{"type":"text","id":\#(id),"text":"\#(String(repeating: "x", count: bytes))"}"#
+                }
+                let small = frame(bytes: 1)
+                for obstacle in [#"{"type":"drain","id":\#(id)}"#, #"{"type":"text"}"#, "no JSON"] {
+                    let rest = "\(obstacle)\n\(small)"
+                    #expect(try await worker.dispatched("\(small)\n\(rest)") == rest)
+                    #expect(channel.incoming.take(bytesMax: .max) == [Array(small.utf8)])
+                }
+                #expect(try await worker.dispatched(frame(bytes: 70_000)).isEmpty == false)
+
+                while try channel.incoming.offer([UInt8](repeating: 0, count: 1 << 20)) {}
+                #expect(try await worker.dispatched(small) == small)
+                try await worker.say(small)
+                _ = try await channel.incoming.receive()
+                #expect(try await channel.incoming.receive() == [Array(small.utf8)])
+            }
+        }
+    }
+
+    @Test("a queue wakes its observer for the first message of a batch and at its end, and keeps its limit")
+    func observedQueue() throws {
+        let queue = MessageQueue(bytesMax: 250)
+        let wakes = Atomic(0)
+        let count = { wakes.load(ordering: .relaxed) }
+        queue.observe { wakes.add(1, ordering: .relaxed) }
+        let messages = (1...4).map { [UInt8](repeating: $0, count: 70) }
+        #expect(try messages.map { try queue.offer($0) } == [true, true, true, false])
+        #expect(count() == 2)
+        #expect(queue.take(bytesMax: 150) == Array(messages[..<2]))
+        #expect(queue.take(bytesMax: 1) == [messages[2]])
+        #expect(queue.take(bytesMax: 1) == [])
+        #expect(try queue.offer(messages[3]))
+        queue.finish()
+        #expect(count() == 4)
+        #expect(queue.take(bytesMax: 1) == [messages[3]])
+        #expect(queue.take(bytesMax: 1) == nil)
     }
 
     @Test("executions wait for a slot in order, up to a limit, and one that only waits uses none")

@@ -37,7 +37,8 @@ final class WorkerConnection: Sendable {
     private static let closeTimeout = Duration.seconds(2)
     /// A worker that has missed so many pings is frozen.
     private static let unansweredMax = 5
-    private static let messageBytes = 1 << 20
+    /// A larger message would keep the socket's thread from its other connections.
+    private static let dispatchedBytesMax = 64 << 10
 
     let node: String
     let outgoing = MessageQueue(bytesMax: 8 << 20)
@@ -85,7 +86,7 @@ final class WorkerConnection: Sendable {
                 }
             }
             group.addTask {
-                try? await self.write()
+                try? await self.socket.send(from: self.outgoing)
                 return true
             }
             group.addTask {
@@ -216,33 +217,14 @@ final class WorkerConnection: Sendable {
         for slot in self.state.withLock({ Array($0.slots.values) }) { _ = try? slot.incoming.offer(frame) }
     }
 
-    private func write() async throws {
-        while case let frames = try await self.outgoing.receive(), !frames.isEmpty {
-            var message: [UInt8] = []
-            for frame in frames {
-                message += message.isEmpty ? frame : [0x0A] + frame
-                if message.count >= Self.messageBytes { try await self.socket.send(exchange(&message, with: [])) }
-            }
-            if !message.isEmpty { try await self.socket.send(message) }
-        }
-    }
-
     private func read(_ purpose: Purpose) async throws {
         var wasGreeted = false
-        while case let messages = try await self.socket.receive(), !messages.isEmpty {
+        while case let messages = try await self.receive(wasGreeted: wasGreeted), !messages.isEmpty {
             for line in messages.flatMap({ $0.split(separator: 0x0A) }) {
                 let frame = Array(line)
-                guard let members = jsonMembers(of: frame) ?? self.members(ofBroken: frame), let range = members["type"]
-                else {
-                    let start = String(decoding: frame.prefix(64), as: UTF8.self)
-                    throw Self.violation("a frame is not a JSON object with a 'type': \(start)")
-                }
-                let type = Self.word(frame[range])
-                if let clock = WorkerClock(members["clock"].flatMap { Int64(Self.word(frame[$0])) }) {
-                    self.state.withLock { $0.clock = clock }
-                }
+                let (type, id, members) = try self.parse(frame)
                 if wasGreeted {
-                    try await self.route(frame, type: type, id: members["id"].flatMap { Int(Self.word(frame[$0])) })
+                    try await self.route(frame, type: type, id: id)
                     continue
                 }
                 guard type == "hello" else { throw Self.violation("the first frame is '\(type)' and not 'hello'") }
@@ -250,6 +232,37 @@ final class WorkerConnection: Sendable {
                 wasGreeted = true
             }
         }
+    }
+
+    private func receive(wasGreeted: Bool) async throws -> [[UInt8]] {
+        guard wasGreeted else { return try await self.socket.receive() }
+        return try await self.socket.receive { self.dispatch($0) }
+    }
+
+    /// Hands frames to their slots on the socket's thread. Returns the rest of the message, from the first frame that
+    /// needs the reading task.
+    private func dispatch(_ message: [UInt8]) -> [UInt8] {
+        guard message.count <= Self.dispatchedBytesMax else { return message }
+        for line in message.split(separator: 0x0A) {
+            let frame = Array(line)
+            guard let (type, id, _) = try? self.parse(frame), type != "drain", type != "inactive", let id,
+                let slot = self.state.withLock({ $0.slots[id] }), !slot.incoming.isFull
+            else { return Array(message[line.startIndex...]) }
+            self.hand(frame, type: type, to: slot)
+        }
+        return []
+    }
+
+    /// Also notes the worker's clock, if the frame has it.
+    private func parse(_ frame: [UInt8]) throws(MeshError) -> (type: String, id: Int?, members: [String: Range<Int>]) {
+        guard let members = jsonMembers(of: frame) ?? self.members(ofBroken: frame), let type = members["type"] else {
+            let start = String(decoding: frame.prefix(64), as: UTF8.self)
+            throw Self.violation("a frame is not a JSON object with a 'type': \(start)")
+        }
+        if let clock = WorkerClock(members["clock"].flatMap { Int64(Self.word(frame[$0])) }) {
+            self.state.withLock { $0.clock = clock }
+        }
+        return (Self.word(frame[type]), members["id"].flatMap { Int(Self.word(frame[$0])) }, members)
     }
 
     /// An actor's frame that is not valid JSON fails only its own turn. Nil for any other frame.
@@ -275,18 +288,24 @@ final class WorkerConnection: Sendable {
         case (_, let id?):
             // Frames may still arrive for an execution that has ended.
             guard let slot = self.state.withLock({ $0.slots[id] }) else { return }
-            var frame = frame
-            // The activation may be on another node, so the frame itself says how far its sender is trusted.
-            if !self.stamp.isEmpty, slot.target.isActor, let brace = frame.firstIndex(of: UInt8(ascii: "{")) {
-                frame.insert(contentsOf: self.stamp, at: brace + 1)
-            }
-            if type == "answer" { slot.noteAnswer() }
-            let isLast = type == "finish" || type == "stopped"
-            if isLast { slot.noteLastFrame() }
-            try? await slot.incoming.send(frame)
-            if isLast { slot.end() }
+            try? await slot.incoming.waitForRoom()
+            self.hand(frame, type: type, to: slot)
         default: throw Self.violation("the frame '\(type)' is unknown, or lacks a numeric 'id'")
         }
+    }
+
+    /// The caller has seen room in the slot's queue, and holds no lock.
+    private func hand(_ frame: [UInt8], type: String, to slot: WorkerSlot) {
+        var frame = frame
+        // The activation may be on another node, so the frame itself says how far its sender is trusted.
+        if !self.stamp.isEmpty, slot.target.isActor, let brace = frame.firstIndex(of: UInt8(ascii: "{")) {
+            frame.insert(contentsOf: self.stamp, at: brace + 1)
+        }
+        if type == "answer" { slot.noteAnswer() }
+        let isLast = type == "finish" || type == "stopped"
+        if isLast { slot.noteLastFrame() }
+        slot.incoming.append(frame)
+        if isLast { slot.end() }
     }
 
     private func greet(_ frame: [UInt8], version: String?, _ purpose: Purpose) async throws {

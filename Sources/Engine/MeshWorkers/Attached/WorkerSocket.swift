@@ -4,12 +4,30 @@ public import MeshAPI
 public protocol WorkerSocket: Sendable {
     /// Waits for messages. None means that the connection has ended.
     func receive() async throws -> [[UInt8]]
+    /// While the caller waits, `dispatch` may get a message first, on the socket's own thread. What it returns is
+    /// received instead, unless that is empty. So it sees no message before the caller is done with the earlier ones.
+    func receive(dispatching dispatch: @escaping @Sendable ([UInt8]) -> [UInt8]) async throws -> [[UInt8]]
     func send(_ message: [UInt8]) async throws
+    /// Sends the frames as the lines of messages, until the queue has ended and is empty.
+    func send(from frames: MessageQueue) async throws
     var pulse: SocketPulse { get }
 }
 
 extension WorkerSocket {
+    /// A message ends with the frame that brings it to this size.
+    package static var batchBytes: Int { 1 << 20 }
+
     public var pulse: SocketPulse { SocketPulse() }
+
+    public func receive(dispatching dispatch: @escaping @Sendable ([UInt8]) -> [UInt8]) async throws -> [[UInt8]] {
+        try await self.receive()
+    }
+
+    public func send(from frames: MessageQueue) async throws {
+        while try await frames.peek() != nil, let batch = frames.take(bytesMax: Self.batchBytes) {
+            try await self.send(Array(batch.joined(separator: [0x0A])))
+        }
+    }
 }
 
 /// How a peer answers the ping that it gets every second.
