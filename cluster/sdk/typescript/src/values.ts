@@ -14,8 +14,9 @@ const FIXES = new Map([
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== "object" || value === null) return false;
   const prototype = Object.getPrototypeOf(value);
-  // The second test admits the objects of another realm, as in a frame or a test runner.
-  return prototype === null || (Object.getPrototypeOf(prototype) === null && prototype.constructor?.name === "Object");
+  if (prototype === Object.prototype || prototype === null) return true;
+  // This admits the objects of another realm, as in a frame or a test runner.
+  return Object.getPrototypeOf(prototype) === null && prototype.constructor?.name === "Object";
 }
 
 /** Whether every language reads the number's JSON as the same number. From 1e21 on, it is written as a float. */
@@ -60,12 +61,20 @@ export function checkJson(value: unknown, what: string, code: ErrorCode = "inval
     if (typeof part === "string" ? part.isWellFormed() : typeof part === "number" && isExactNumber(part)) return;
     const isList = Array.isArray(part);
     if (path.length > DEPTH_MAX || !(isList || isPlainObject(part))) throw refusal(part, path, what, code);
-    for (const [key, item] of isList ? part.entries() : Object.entries(part)) {
-      visit(key);
-      path.push(key);
-      if (isList || item !== undefined) visit(item);
-      path.pop();
+    if (isList) {
+      for (let index = 0; index < part.length; index++) enter(index, part[index]);
+      return;
     }
+    for (const key of Object.keys(part)) {
+      visit(key);
+      const item = part[key];
+      if (item !== undefined) enter(key, item);
+    }
+  };
+  const enter = (key: string | number, item: unknown): void => {
+    path.push(key);
+    visit(item);
+    path.pop();
   };
   if (value !== undefined) visit(value);
 }

@@ -10,11 +10,14 @@ export class FieldSchema {
   readonly json: JsonSchema;
   /** Whether it takes fields that it does not list. */
   readonly isOpen: boolean;
+  /** Whether parsing may change a value. A JSON Schema only adds the defaults of missing fields. */
+  readonly converts: boolean;
   readonly #schema: Schema;
   readonly #properties: Record<string, JsonSchema>;
 
   constructor(schema: Schema, what: string) {
     this.#schema = schema;
+    this.converts = isStandard(schema);
     this.json = jsonSchemaOf(schema, "input", what);
     if (this.json.type !== "object") throw new TypeError(`${what} must be the schema of an object`);
     const { properties, additionalProperties } = this.json;
@@ -41,7 +44,7 @@ export class FieldSchema {
 
   /** Parses the stored keys that it knows, and may change their values. A JSON Schema's defaults apply too. */
   parseStored(stored: Values, what: string): Promise<Values> {
-    const defaults = Object.entries(isStandard(this.#schema) ? {} : this.#properties)
+    const defaults = Object.entries(this.converts ? {} : this.#properties)
       .filter(([, field]) => field.default !== undefined)
       .map(([name, field]) => [name, Object.hasOwn(stored, name) ? undefined : structuredClone(field.default)]);
     const known = Object.entries(stored).filter(([name]) => this.has(name));

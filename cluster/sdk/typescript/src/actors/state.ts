@@ -95,7 +95,9 @@ export class StoredState {
 
   /** The result is text, since a library may give every actor the same object as a default. */
   async #parse(entries: Entries): Promise<Texts> {
-    const texts = textsOf(await this.#definition.state.parseStored(valuesOf(entries), this.#what), this.#what);
+    const schema = this.#definition.state;
+    const state = await schema.parseStored(valuesOf(entries), this.#what);
+    const texts = textsOf(state, this.#what, schema.converts ? NONE : entries);
     // Equal texts share their memory.
     for (const [key, entry] of entries) if (texts.get(key) === entry) texts.set(key, entry);
     return texts;
@@ -179,12 +181,15 @@ function includes(value: unknown, old: unknown): boolean {
   return Object.entries(old).every(([key, each]) => Object.hasOwn(value, key) && includes(value[key], each));
 }
 
-/** Throws unless the state can be stored. */
-function textsOf(state: unknown, what: string): Map<string, string> {
+/** Throws unless the state can be stored. A field that has a text in `known` is not checked and encoded again. */
+function textsOf(state: unknown, what: string, known: Entries = NONE): Map<string, string> {
   if (!isPlainObject(state)) throw sdkError("invalid_state", `${what} must be a plain object`);
   if (VERSION in state) throw sdkError("invalid_state", `${what} has the key '${VERSION}', which is reserved`);
-  checkJson(state, what, "invalid_state");
   const texts = new Map<string, string>();
-  for (const key of Object.keys(state)) if (state[key] !== undefined) texts.set(key, JSON.stringify(state[key]));
+  for (const [key, value] of Object.entries(state)) {
+    const text = known.get(key);
+    if (typeof text !== "string") checkJson({ [key]: value }, what, "invalid_state");
+    if (value !== undefined) texts.set(key, typeof text === "string" ? text : JSON.stringify(value));
+  }
   return texts;
 }

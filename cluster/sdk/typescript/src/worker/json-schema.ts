@@ -41,52 +41,98 @@ export function target(reference: string, root: Keywords): Keywords | undefined 
 }
 
 /** Each begins with the path of the part that breaks the schema. */
-export function violations(schema: Keywords | boolean, value: unknown, root = schema as Keywords, path = ""): string[] {
-  if (typeof schema === "boolean") return schema ? [] : [`${path || "/"}: is not allowed`];
-  const found: string[][] = [];
-  const need = (holds: boolean, rule: string) => holds || found.push([`${path || "/"}: must ${rule}`]);
-  const within = (size: number, low: number | undefined, high: number | undefined, verb: string, unit = "") => {
-    need(size >= (low ?? size), `${verb} at least ${low}${unit}`);
-    need(size <= (high ?? size), `${verb} at most ${high}${unit}`);
-  };
-  const check = (inner: Keywords | undefined, part: unknown, below = "") =>
-    found.push(violations(inner ?? true, part, root, path + below));
-  const matches = (all: Keywords[]) => all.filter((each) => violations(each, value, root).length === 0).length;
-  const type = value === null ? "null" : Array.isArray(value) ? "array" : typeof value;
-  const types: string[] = [schema.type ?? type].flat();
-  need(
-    types.includes(type) || (types.includes("integer") && Number.isInteger(value)),
-    `be of the type ${types.join(" or ")}`,
-  );
-  const choices: string[] | undefined = ("const" in schema ? [schema.const] : schema.enum)?.map(canonical);
-  if (choices) need(choices.includes(canonical(value)), `be one of ${choices.join(", ")}`);
-  if (typeof value === "number") {
-    within(value, schema.minimum, schema.maximum, "be");
-    need(value > (schema.exclusiveMinimum ?? -Infinity), `be more than ${schema.exclusiveMinimum}`);
-    need(value < (schema.exclusiveMaximum ?? Infinity), `be less than ${schema.exclusiveMaximum}`);
-    const times = schema.multipleOf ? value / schema.multipleOf : 0;
-    need(Math.abs(times - Math.round(times)) < 1e-9, `be a multiple of ${schema.multipleOf}`);
-  } else if (typeof value === "string") {
-    if ("minLength" in schema || "maxLength" in schema) {
-      within([...value].length, schema.minLength, schema.maxLength, "have", " characters");
+export function violations(schema: Keywords | boolean, value: unknown, root = schema as Keywords): string[] {
+  const check = new Check(root);
+  check.value(schema, value);
+  return check.found;
+}
+
+/** One walk through a value. An actor's whole state passes it in each turn, so it makes texts only for violations. */
+class Check {
+  readonly found: string[] = [];
+  readonly #root: Keywords;
+  readonly #path: (string | number)[] = [];
+
+  constructor(root: Keywords) {
+    this.#root = root;
+  }
+
+  value(schema: Keywords | boolean, value: unknown): void {
+    if (schema === false) this.#fail("is not allowed");
+    if (typeof schema === "boolean") return;
+    const types: string | string[] | undefined = schema.type;
+    if (types && !(typeof types === "string" ? hasType(value, types) : types.some((each) => hasType(value, each)))) {
+      this.#fail(`must be of the type ${[types].flat().join(" or ")}`);
     }
-    if (schema.pattern) need(new RegExp(schema.pattern, "u").test(value), `match ${schema.pattern}`);
-  } else if (Array.isArray(value)) {
-    within(value.length, schema.minItems, schema.maxItems, "have", " items");
-    if (schema.uniqueItems) need(new Set(value.map(canonical)).size === value.length, "have no item twice");
-    for (const [index, item] of value.entries()) check(schema.prefixItems?.[index] ?? schema.items, item, `/${index}`);
-  } else if (isPlainObject(value)) {
-    const fields = new Map(Object.entries(value).filter(([, item]) => item !== undefined));
-    for (const name of schema.required ?? []) need(fields.has(name), `have '${name}'`);
-    for (const [name, item] of fields) {
-      const isListed = Object.hasOwn(schema.properties ?? {}, name);
-      check(isListed ? schema.properties[name] : schema.additionalProperties, item, `/${name}`);
+    const choices: string[] | undefined = ("const" in schema ? [schema.const] : schema.enum)?.map(canonical);
+    if (choices && !choices.includes(canonical(value))) this.#fail(`must be one of ${choices.join(", ")}`);
+    if (typeof value === "number") this.#number(schema, value);
+    else if (typeof value === "string") this.#string(schema, value);
+    else if (Array.isArray(value)) this.#list(schema, value);
+    else if (isPlainObject(value)) this.#object(schema, value);
+    if (schema.$ref) this.value(target(schema.$ref, this.#root) ?? true, value);
+    if (schema.allOf) for (const each of schema.allOf) this.value(each ?? true, value);
+    if (schema.anyOf && this.#matches(schema.anyOf, value) === 0) this.#fail("must match one of its alternatives");
+    if (schema.oneOf && this.#matches(schema.oneOf, value) !== 1)
+      this.#fail("must match exactly one of its alternatives");
+    if (schema.not !== undefined && this.#matches([schema.not], value) > 0)
+      this.#fail("must not match the schema under 'not'");
+  }
+
+  #number(schema: Keywords, value: number): void {
+    this.#within(value, schema.minimum, schema.maximum, "be");
+    if (!(value > (schema.exclusiveMinimum ?? -Infinity))) this.#fail(`must be more than ${schema.exclusiveMinimum}`);
+    if (!(value < (schema.exclusiveMaximum ?? Infinity))) this.#fail(`must be less than ${schema.exclusiveMaximum}`);
+    const times = schema.multipleOf ? value / schema.multipleOf : 0;
+    if (!(Math.abs(times - Math.round(times)) < 1e-9)) this.#fail(`must be a multiple of ${schema.multipleOf}`);
+  }
+
+  #string(schema: Keywords, value: string): void {
+    if ("minLength" in schema || "maxLength" in schema) {
+      this.#within([...value].length, schema.minLength, schema.maxLength, "have", " characters");
+    }
+    if (schema.pattern && !new RegExp(schema.pattern, "u").test(value)) this.#fail(`must match ${schema.pattern}`);
+  }
+
+  #list(schema: Keywords, items: unknown[]): void {
+    this.#within(items.length, schema.minItems, schema.maxItems, "have", " items");
+    if (schema.uniqueItems && new Set(items.map(canonical)).size < items.length) this.#fail("must have no item twice");
+    for (let index = 0; index < items.length; index++) {
+      this.#part(schema.prefixItems?.[index] ?? schema.items, items[index], index);
     }
   }
-  if (schema.$ref) check(target(schema.$ref, root), value);
-  for (const each of schema.allOf ?? []) check(each, value);
-  if (schema.anyOf) need(matches(schema.anyOf) > 0, "match one of its alternatives");
-  if (schema.oneOf) need(matches(schema.oneOf) === 1, "match exactly one of its alternatives");
-  if (schema.not !== undefined) need(matches([schema.not]) === 0, "not match the schema under 'not'");
-  return found.flat();
+
+  #object({ required, properties, additionalProperties }: Keywords, fields: Record<string, unknown>): void {
+    for (const name of required ?? []) {
+      if (!Object.hasOwn(fields, name) || fields[name] === undefined) this.#fail(`must have '${name}'`);
+    }
+    for (const name of Object.keys(fields)) {
+      const inner = properties && Object.hasOwn(properties, name) ? properties[name] : additionalProperties;
+      if (fields[name] !== undefined) this.#part(inner, fields[name], name);
+    }
+  }
+
+  #part(schema: Keywords | boolean | undefined, value: unknown, key: string | number): void {
+    this.#path.push(key);
+    this.value(schema ?? true, value);
+    this.#path.pop();
+  }
+
+  #within(size: number, low: number | undefined, high: number | undefined, verb: string, unit = ""): void {
+    if (!(size >= (low ?? size))) this.#fail(`must ${verb} at least ${low}${unit}`);
+    if (!(size <= (high ?? size))) this.#fail(`must ${verb} at most ${high}${unit}`);
+  }
+
+  #matches(schemas: Keywords[], value: unknown): number {
+    return schemas.filter((each) => violations(each, value, this.#root).length === 0).length;
+  }
+
+  #fail(problem: string): void {
+    this.found.push(`/${this.#path.join("/")}: ${problem}`);
+  }
+}
+
+function hasType(value: unknown, type: string): boolean {
+  if (type === "integer") return Number.isInteger(value);
+  return type === (value === null ? "null" : Array.isArray(value) ? "array" : typeof value);
 }
