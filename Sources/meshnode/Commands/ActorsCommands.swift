@@ -80,11 +80,14 @@ struct ActorsTypesCommand: DataDirectoryCommand {
                 .right("WAITING"), .right("DEAD"), .flexible("METHODS", min: 12),
             ])
             for type in view.types {
+                let methods = type.methods.compactMap { method in
+                    method["name"]?.string.map { method["readonly"] == true ? "\($0) (read-only)" : $0 }
+                }
                 table.add([
                     type.name, type.path, type.pinned.map { "\($0) (pinned)" } ?? type.version ?? "-",
                     type.handler == "worker" ? String(type.workers) : type.handler, String(type.waiting),
                     String(type.dead_letters),
-                    Human.text(type.methods.compactMap { $0["name"]?.string }.joined(separator: ", ")),
+                    Human.text(methods.joined(separator: ", ")),
                 ])
             }
             printLine(table.text(width: Terminal.width, color: Terminal.hasColor))

@@ -17,7 +17,7 @@ struct Order: TypedActor {
 
     static let path = "/orders/{id}"
     static let initialState = Notes()
-    static let methods: [any ActorMethod.Type] = [Reserve.self, Launch.self, Note.self]
+    static let methods: [any ActorMethod.Type] = [Reserve.self, Launch.self, Note.self, Peek.self]
     static let privateMethods = [Heard.self]
     static let isWatchable = true
 }
@@ -43,6 +43,17 @@ struct Note: ActorCommand {
     var text: String
 
     func run(_ context: inout Order.Context) { context.state.heard.append(self.text) }
+}
+
+struct Peek: ActorMethod {
+    static let isReadOnly = true
+
+    var clears: Bool?
+
+    func run(_ context: inout Order.Context) -> [String] {
+        if self.clears == true { context.state.heard = [] }
+        return context.state.heard
+    }
 }
 
 struct Heard: ActorCommand {

@@ -7,6 +7,7 @@ import json
 import os
 import subprocess
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from agent_support import AgentCase
@@ -92,6 +93,22 @@ class SwiftActors(AgentCase):
             )
         self.wait_state("/swift-accounts/cy", balance=1014, seen=["c:1-raise", "c:3-hang"])
         self.wait_state("/swift-accounts/bob", balance=986)
+
+    def test_a_busy_actor_books_each_call_once_through_faults(self) -> None:
+        def credit(number: int) -> Any:
+            transfer = f"busy-{number}-raise" if number % 16 == 5 else f"busy-{number}"
+            return self.call("/swift-accounts/busy", "credit", transfer=transfer, amount=1)
+
+        with ThreadPoolExecutor(16) as pool:
+            self.assertEqual(sorted(pool.map(credit, range(48))), list(range(1001, 1049)))
+
+    def test_a_read_only_method_is_listed_and_changes_nothing(self) -> None:
+        self.request("POST", "/v1/send/orders/read?method=note", {"text": "sent"}, status=202)
+        self.assertEqual(self.call("/orders/read", "peek", 422, clears=True)["error"]["code"], "read_only")
+        self.assertEqual(self.call("/orders/read", "peek"), ["sent"])
+        [order] = [each for each in self.get("/v1/actor-types")["types"] if each["name"] == "order"]
+        self.assertEqual([each["name"] for each in order["methods"] if each.get("readonly")], ["peek"])
+        self.assertIn("note, peek (read-only)", self.node.command("actors", "types").stdout)
 
     def test_an_actor_hears_from_a_python_actor(self) -> None:
         for count in 3, 99:

@@ -2169,7 +2169,10 @@ paths:
                       properties:
                         {name: {type: string}, path: {type: string}, handler: {enum: [worker, exec]}, description: {type: string},
                          namespace: {type: string}, version: {type: string}, pinned: {type: string},
-                         versions: {$ref: '#/components/schemas/Names'}, methods: {type: array, items: {type: object}},
+                         versions: {$ref: '#/components/schemas/Names'},
+                         methods: {type: array, items: {type: object, required: [name], properties:
+                           {name: {type: string}, description: {type: string}, readonly: {type: boolean},
+                            input_schema: {}, output_schema: {}}}},
                          state_schema: {type: object}, watchable: {type: boolean}, timeout_ms: {type: integer},
                          workers: {type: integer}, waiting: {type: integer}, dead_letters: {type: integer}}
                   missing: {$ref: '#/components/schemas/Names'}

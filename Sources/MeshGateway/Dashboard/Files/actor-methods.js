@@ -3,7 +3,7 @@
 import { api, randomID, withQuery } from "./api.js";
 import { h, keyed, patch } from "./dom.js";
 import { field, simplified } from "./form.js";
-import { card, notice, problem, value } from "./widgets.js";
+import { card, notice, problem, tag, value } from "./widgets.js";
 
 /** Shorter than the timeout of `api`, so that the node's own error arrives first. */
 const DEADLINE_MS = 30_000;
@@ -21,7 +21,7 @@ function failure(error) {
   ];
 }
 
-function methodForm(path, { name, description, input_schema: schema = {} }, didCall) {
+function methodForm(path, { name, description, readonly, input_schema: schema = {} }, didCall) {
   const input = Object.keys(simplified(schema).properties ?? {}).length > 0 && field(schema, "Arguments");
   const [outcome, button] = [h("div.stack", { role: "status" }), h("button.primary", `Call ${name}`)];
   // A call whose outcome is unknown keeps its key, so that calling again does not have the effect twice.
@@ -48,7 +48,8 @@ function methodForm(path, { name, description, input_schema: schema = {} }, didC
     }
   }
 
-  return h("details.method", h("summary", h("strong.mono", name), h("span.muted", description?.split("\n")[0])),
+  return h("details.method",
+    h("summary", h("strong.mono", name), h("span.muted", description?.split("\n")[0]), readonly && tag("Read-only")),
     h("form.details.stack", { onsubmit, "aria-label": name },
       description?.includes("\n") && h("p.prose.muted", description), input?.element, h("div.row", button), outcome));
 }

@@ -17,7 +17,7 @@ const workers = ({ handler, workers: count }) => (handler === "exec" ? tag("exec
 const typeColumns = (caller) => [
   ["Type", (type) => h(isAdmin(caller) ? "a.cover" : "div", { href: isAdmin(caller) && url`#/actors/${type.name}` },
     h("strong.clip", type.name), h("span.clip.mono.muted", type.path))],
-  ["Methods", (type) => type.methods?.map(({ name }) => name).join(", "), "wide fill"],
+  ["Methods", (type) => type.methods?.map(({ name, readonly }) => (readonly ? `${name} (read-only)` : name)).join(", "), "wide fill"],
   ["Version", (type) => [format.clip(type.pinned ?? type.version ?? "–", 16), type.pinned && [" ", tag("Pinned")]], "wide nowrap"],
   ["Served by", workers],
   ["Dead letters", (type) => format.number(type.dead_letters), "wide number"],

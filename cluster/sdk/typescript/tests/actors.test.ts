@@ -26,7 +26,7 @@ const account = actor({
   retry: { attempts: 3, delayMs: 5 },
   watchable: true,
   methods: {
-    get: method({ run: (_, ctx) => ({ user: ctx.params.user, ...ctx.state }) }),
+    get: method({ readonly: true, run: (_, ctx) => ({ user: ctx.params.user, ...ctx.state }) }),
     credit: method({
       description: "Adds money.",
       input: money,
@@ -249,6 +249,20 @@ test("a refusal reaches the caller with its own code, and commits nothing", asyn
   const raw = rawCall("/accounts/closed", { $method: "refund", args: { amount: 1 } });
   await assert.rejects(mesh.ask(raw), { code: "unknown_method" });
   assert.equal((await closed.get()).balance, 0);
+});
+
+test("a busy actor keeps its order through faults, and a read waits behind its sends", async () => {
+  const busy = mesh.actor(account, "busy");
+  const amounts = Array.from({ length: 40 }, (_, index) => index + 1);
+  faults.set("busy", 2);
+  const balances = await Promise.all(amounts.map(() => busy.credit({ amount: 1 })));
+  assert.deepEqual(
+    balances.sort((a, b) => a - b),
+    amounts,
+  );
+  faults.set("busy", 2);
+  await Promise.all(amounts.map(() => mesh.tell(account.at("busy").credit({ amount: 1 }))));
+  assert.equal((await busy.get()).balance, 80);
 });
 
 test("a fault is retried, and after the last try it frees its key", async () => {
