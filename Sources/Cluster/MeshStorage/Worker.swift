@@ -11,7 +11,10 @@ internal import MeshCore
 /// one `close` that joins it.
 @safe final class Worker<Job: Sendable>: @unchecked Sendable {
     private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
+    /// Ends a pause at `close`.
     private let condition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
+    /// Wakes the idle thread. After a wait for a condition, glibc would make one more system call to unlock the mutex.
+    private let wakeUp = UnsafeMutablePointer<sem_t>.allocate(capacity: 1)
     private var pending: [Job] = []
     private var isClosed = false
     /// Somebody is at the work: the thread, or one who lends himself.
@@ -37,6 +40,7 @@ internal import MeshCore
         self.name = name
         self.pause = pause
         unsafe pthread_mutex_init(self.mutex, nil)
+        unsafe sem_init(self.wakeUp, 0, 0)
         var attributes = pthread_condattr_t()
         unsafe pthread_condattr_init(&attributes)
         unsafe pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC)
@@ -58,6 +62,8 @@ internal import MeshCore
     deinit {
         unsafe pthread_cond_destroy(self.condition)
         unsafe pthread_mutex_destroy(self.mutex)
+        unsafe sem_destroy(self.wakeUp)
+        unsafe self.wakeUp.deallocate()
         unsafe self.condition.deallocate()
         unsafe self.mutex.deallocate()
     }
@@ -71,7 +77,7 @@ internal import MeshCore
         let mustWake = !isClosed && self.needsThread()
         unsafe pthread_mutex_unlock(self.mutex)
         // Not with the mutex held, or the thread would wake only to wait for that.
-        if mustWake { unsafe pthread_cond_signal(self.condition) }
+        if mustWake { unsafe sem_post(self.wakeUp) }
         return !isClosed
     }
 
@@ -120,7 +126,7 @@ internal import MeshCore
         if isLeft { self.habit.noteCrowd() }
         let mustWake = isLeft || self.isClosed
         unsafe pthread_mutex_unlock(self.mutex)
-        if mustWake { unsafe pthread_cond_signal(self.condition) }
+        if mustWake { unsafe sem_post(self.wakeUp) }
     }
 
     /// By whoever has set `isWorking`.
@@ -146,6 +152,7 @@ internal import MeshCore
         self.isClosed = true
         unsafe pthread_cond_signal(self.condition)
         unsafe pthread_mutex_unlock(self.mutex)
+        unsafe sem_post(self.wakeUp)
         if !wasClosed { pthread_join(self.thread, nil) }
     }
 
@@ -168,7 +175,9 @@ internal import MeshCore
         self.isWorking = false
         self.habit.note(took)
         while self.isWorking || self.lender != nil || (self.pending.isEmpty && !self.isClosed) {
-            unsafe pthread_cond_wait(self.condition, self.mutex)
+            unsafe pthread_mutex_unlock(self.mutex)
+            unsafe sem_wait(self.wakeUp)
+            unsafe pthread_mutex_lock(self.mutex)
         }
         self.isWorking = true
         defer { self.pending = [] }
