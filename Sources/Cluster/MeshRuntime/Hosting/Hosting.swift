@@ -16,13 +16,14 @@ final class Hosting: Sendable {
     private let network: any PeerNetwork
     private let clock: @Sendable () -> Moment
     /// To the lead of a partition here.
-    private let submit: @Sendable (PartitionRequest, Partition) -> Void
+    private let submit: @Sendable (PartitionRequest, Partition, RequestSource) -> Void
     /// To all leads here.
     private let submitToAll: @Sendable (PartitionRequest) -> Void
 
     init(
         local: NodeID, hosted: HostedTurns, kinds: RegisteredKinds, network: any PeerNetwork,
-        clock: @escaping @Sendable () -> Moment, submit: @escaping @Sendable (PartitionRequest, Partition) -> Void,
+        clock: @escaping @Sendable () -> Moment,
+        submit: @escaping @Sendable (PartitionRequest, Partition, RequestSource) -> Void,
         submitToAll: @escaping @Sendable (PartitionRequest) -> Void
     ) {
         self.local = local
@@ -67,7 +68,8 @@ final class Hosting: Sendable {
         switch HostingInput(frame, of: group, from: node, kinds: self.kinds) {
         case .residence(let input, let path): self.hosted.step(input, of: Residences.Key(group: group, path: path))
         case .placer(let input): self.step(input)
-        case .lead(let request): self.submit(request, partition)
+        case .lead(.turn(let report)): self.submit(.turn(report), partition, .reader)
+        case .lead(let request): self.submit(request, partition, .other)
         }
     }
 
@@ -98,7 +100,9 @@ final class Hosting: Sendable {
             switch effect {
             case .ask(let query, let group, let node): self.send(.place(query), of: group, to: node)
             case .tell(let id, let placed, let group):
-                if let partition = FirstGroups.partition(of: group) { self.submit(.placed(id, placed), partition) }
+                if let partition = FirstGroups.partition(of: group) {
+                    self.submit(.placed(id, placed), partition, .other)
+                }
             case .lost(let host): self.submitToAll(.hostGone(host))
             }
         }

@@ -110,7 +110,7 @@ public final class PartitionNode: Sendable {
         }
         self.hosting = Hosting(
             local: configuration.local, hosted: hosted, kinds: kinds, network: network, clock: configuration.clock,
-            submit: { _ = surroundings.submit($0, to: $1) }, submitToAll: { surroundings.submitToAll($0) })
+            submit: { _ = surroundings.submit($0, to: $1, from: $2) }, submitToAll: { surroundings.submitToAll($0) })
         let hub = LateHeartbeats()
         let lanes = Self.lanes(configuration, storage, network, kinds, surroundings, hub)
         let (chosen, choose) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingOldest(1))
@@ -385,7 +385,7 @@ public final class PartitionNode: Sendable {
             self.malformed.add(1, ordering: .relaxed)
             return
         }
-        guard !self.surroundings.submit(request, to: partition) else { return }
+        guard !self.surroundings.submit(request, to: partition, from: .reader) else { return }
         // To who asks a node that is about to end it is one that leads nothing any more.
         if self.surroundings.lane(of: partition)?.driver.isStopped == true {
             _ = self.surroundings.send(.answer(.elsewhere(nil)), number: requester.number, to: node)

@@ -75,9 +75,8 @@ final class PartitionService: ShardService {
     private func perform(_ effect: PartitionRouter.Effect, here: Bool) -> PartitionRouter.Input? {
         switch effect {
         case .submit(let request, let partition):
-            guard !self.surroundings.submit(request, to: partition, here: here), let number = request.number else {
-                return nil
-            }
+            let isTaken = self.surroundings.submit(request, to: partition, from: here ? .client : .other)
+            guard !isTaken, let number = request.number else { return nil }
             return .unsent(number)
         case .send(let frame, let number, let node):
             guard !self.surroundings.send(frame, number: number, to: node) else { return nil }

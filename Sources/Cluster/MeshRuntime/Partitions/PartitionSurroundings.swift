@@ -130,9 +130,9 @@ final class PartitionSurroundings: Sendable {
     }
 
     /// False if it was not taken.
-    func submit(_ request: PartitionRequest, to partition: Partition, here: Bool = false) -> Bool {
+    func submit(_ request: PartitionRequest, to partition: Partition, from source: RequestSource = .other) -> Bool {
         guard let lane = self.lane(of: partition) else { return false }
-        let offer = lane.driver.submit(.request(FirstGroups.group(of: partition), self.judged(request)), here: here)
+        let offer = lane.driver.submit(self.judged(request), to: FirstGroups.group(of: partition), from: source)
         return if case .taken = offer { true } else { false }
     }
 

@@ -55,6 +55,7 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
     private let clock: @Sendable () -> Moment
     private let heartbeats: @Sendable (HeartbeatAnswerOfShard) -> Void
     private let dropped = Atomic<Int>(0)
+    private let bursts = Mutex(BurstDetector())
 
     /// - Parameters:
     ///   - makeShard: called once; the shard is this driver's alone.
@@ -86,9 +87,20 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
     @discardableResult
     public func submit(_ input: Input, here: Bool = false) -> Offer { self.submit(input, isOwed: false, here: here) }
 
+    func submit(_ request: Lead.Request, to group: GroupID, from source: RequestSource) -> Offer {
+        let input = Input.request(group, request)
+        switch source {
+        case .client: return self.submit(input, isOwed: false, here: true, mayWrite: true)
+        case .other: return self.submit(input)
+        case .reader:
+            defer { self.bursts.withLock { $0.noteHandled(at: self.clock().now) } }
+            return self.submit(input, here: self.bursts.withLock { $0.isAlone(at: self.clock().now) })
+        }
+    }
+
     /// `isOwed`: an answer that the shard waits for, and that nobody would repeat. It is taken whatever else waits; there are
     /// no more of them than the shard has asked for.
-    private func submit(_ input: Input, isOwed: Bool, here: Bool = false) -> Offer {
+    private func submit(_ input: Input, isOwed: Bool, here: Bool = false, mayWrite: Bool = false) -> Offer {
         let offer = self.inbox.withLock { inbox -> (Offer, mustSchedule: Bool) in
             guard !inbox.isClosed else { return (.full, false) }
             if let input = inbox.urgent.extract(from: input) {
@@ -103,8 +115,7 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
         if case .full = offer.0 { self.dropped.add(1, ordering: .relaxed) }
         guard offer.mustSchedule else { return offer.0 }
         if here {
-            // A client waits for the disk anyhow; whoever reads a stream has others to read from.
-            if case .request = input {
+            if mayWrite {
                 self.storage.lend { self.executor.executeHere { self.takeTurn() } }
             } else {
                 self.executor.executeHere { self.takeTurn() }
