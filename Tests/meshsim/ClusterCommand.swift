@@ -33,6 +33,9 @@ struct ClusterCommand: AsyncParsableCommand {
     @Option(help: "Operations that clients begin in a virtual second, whether or not earlier ones are answered.")
     var operations = 100
 
+    @Flag(help: "Clients call, send to and read actors with methods instead, in bursts.")
+    var methods = false
+
     @Option(help: "Plant this bug, which an assertion or a check should find.")
     var flaw: PartitionFlawName?
 
@@ -66,6 +69,7 @@ struct ClusterCommand: AsyncParsableCommand {
     func run() async throws {
         var broken: [UInt64] = []
         var (asked, writes, reads, elections, moved, undecided) = (0, 0, 0, 0, 0, 0)
+        var paths: [MethodPath: Int] = [:]
         let before = (cpu: Console.processorTime, wall: ContinuousClock.now)
         await self.series.seedSeries.run {
             self.perform(self.scenario(seed: $0))
@@ -77,6 +81,7 @@ struct ClusterCommand: AsyncParsableCommand {
             elections += report.counters.elections
             moved += report.counters.removed
             undecided += report.counters.undecided
+            paths.merge(report.methodPaths, uniquingKeysWith: +)
             guard report.violation != nil else { return }
             broken.append(report.scenario.seed)
             // Whoever looks at one run has it as small as he wants it.
@@ -96,6 +101,7 @@ struct ClusterCommand: AsyncParsableCommand {
             if undecided > 0 { parts.append("undecided \(undecided)") }
             Console.say(summaryLine(runs: self.series.seeds, broken: broken, figures: parts))
         }
+        if self.methods { Console.say(MethodPath.allCases.map { "\($0) \(paths[$0] ?? 0)" }.joined(separator: " | ")) }
         if !broken.isEmpty { throw ExitCode(1) }
     }
 
@@ -109,6 +115,7 @@ struct ClusterCommand: AsyncParsableCommand {
         scenario.seed = seed
         scenario.duration = self.series.minutes.duration
         scenario.operations = self.operations
+        scenario.hasMethods = self.methods
         scenario.faults = self.series.faults.faults
         scenario.kept = self.keep?.places
         scenario.partitionFlaw = self.flaw?.flaw
@@ -176,7 +183,7 @@ extension ClusterScenario {
     fileprivate var commandLine: String {
         let size = "--nodes \(self.hosts) --groups \(self.groups) --shards \(self.shards) --seed \(self.seed)"
         let milliseconds = self.duration / .milliseconds(1)
-        let load = "--operations \(self.operations)"
+        let load = "--operations \(self.operations)" + (self.hasMethods ? " --methods" : "")
         let words = ["meshsim cluster", size, "--minutes \(milliseconds / 60_000) \(load)"]
         let kept = self.kept.map { "--keep \(PlaceList(places: $0))" }
         let workstations = self.workstations == 0 ? nil : "--workstations \(self.workstations)"

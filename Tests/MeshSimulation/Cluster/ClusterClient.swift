@@ -59,6 +59,7 @@ final class ClusterOperation {
         case add(counter: Int, Int64)
         /// Several in one batch; their numbers follow each other.
         case send([ChainActor.Stop])
+        case ledger(LedgerCall)
 
         var object: Object? {
             switch self {
@@ -67,6 +68,7 @@ final class ClusterOperation {
             case .queue(let index, _): .queue(index)
             case .add(let index, _): .counter(index)
             case .send(let stops): stops.first.map { .chain(Int($0.origin)) }
+            case .ledger(let call): .ledger(call.ledger)
             }
         }
     }
@@ -76,6 +78,7 @@ final class ClusterOperation {
         case queue(Int)
         case counter(Int)
         case chain(Int)
+        case ledger(Ledger)
 
         var path: ActorPath {
             switch self {
@@ -83,6 +86,7 @@ final class ClusterOperation {
             case .queue(let index): knownPath("/meshnode/queue/\(index)")
             case .counter(let index): knownPath("/meshnode/counter/\(index)")
             case .chain(let index): ChainActor.paths[index]
+            case .ledger(let ledger): ledger.path
             }
         }
     }
@@ -137,10 +141,14 @@ final class ClusterOperation {
         case .add(_, let addend): Array("{\"add\":\(addend)}".utf8)
         case .send(let stops):
             stops.count == 1 ? stops[0].encoded : (try? MessageBatch.body(of: stops.map(\.encoded))) ?? []
+        case .ledger(let call): call.request.body
         }
     }
 
+    var ledgerCall: LedgerCall? { if case .ledger(let call) = self.intent { call } else { nil } }
+
     var kind: Envelope.Kind {
+        if self.ledgerCall?.isSend == true { return .tell }
         guard case .send(let stops) = self.intent else { return .ask }
         return stops.count == 1 ? .tell : .batch
     }
@@ -149,10 +157,11 @@ final class ClusterOperation {
         switch self.intent {
         case .session, .add, .send, .register(_, .write), .queue(_, .push): true
         case .register, .queue: false
+        case .ledger(let call): call.isSend
         }
     }
 
-    /// Messages to chains are told, everything else is asked.
+    /// Messages to chains and sends to ledgers are told, everything else is asked.
     var isAsk: Bool { self.kind == .ask }
 
     /// Null is the value 0 of every history.

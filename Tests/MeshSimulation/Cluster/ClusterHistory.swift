@@ -14,7 +14,7 @@ struct ClusterHistory: Sendable {
         let call = Int64(operation.begun.nanoseconds)
         let answered = Int64(now.nanoseconds)
         switch (operation.intent, end) {
-        case (.session, _): break
+        case (.session, _), (.ledger, _): break
         case (.register(let index, let intent), let end):
             return self.record(intent, end, register: index, call: call, answered: answered)
         case (.queue(let index, let intent), let end):

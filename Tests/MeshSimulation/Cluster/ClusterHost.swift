@@ -78,6 +78,8 @@ final class ClusterProcess: PausableProcess {
     var placer: ActivationPlacer
     var residences: Residences
     var programs: [(key: Residences.Key, number: UInt64)] = []
+    /// The turns that wait in a program behind the one that it runs.
+    var turnsAhead: [Residences.Key: [TurnOrder]] = [:]
     var turns: SimulatedTurns
 
     init(on machine: ClusterHost, at place: Int, _ setup: NodeSetup, random: inout RandomSource) {

@@ -24,6 +24,8 @@ public struct ClusterScenario: Sendable {
     public var faults = ConsensusScenario.Faults.only([])
     /// Operations that clients begin in a virtual second, whether or not earlier ones are answered.
     public var operations = 100
+    /// Clients call actors with methods, instead of built-in actors and chains.
+    public var hasMethods = false
     /// The points that the fault `buggify` turns on; nil is half of them, by the seed. For tests only.
     public var points: [Buggify.Point]?
     /// A rule of consensus left out on purpose. For tests only; no command line reaches it.
@@ -88,6 +90,12 @@ public struct ClusterScenario: Sendable {
         limits.hostCheckInterval = .milliseconds(300)
         limits.tickInterval = .seconds(5)
         limits.flaw = self.partitionFlaw
+        guard self.hasMethods else { return limits }
+        limits.arrivalBytesMax = 16 << 10
+        limits.windowMax = 8
+        limits.hostedTurnsMax = self.isRoomy ? 16 : 4
+        limits.activationsMax = self.isRoomy ? 64 : 2
+        limits.turnsPerPlace = 16
         return limits
     }
 
@@ -180,6 +188,8 @@ public struct ClusterReport: Sendable {
     public let virtualTime: Duration
     public let hash: UInt64
     public let counters: ClusterCounters
+    /// How often each way was taken; empty in a scenario without methods.
+    public let methodPaths: [MethodPath: Int]
     /// How many faults the seed drew.
     public let faults: Int
 
@@ -190,6 +200,7 @@ public struct ClusterReport: Sendable {
         self.virtualTime = simulation.now - .zero
         self.hash = simulation.trace.hash
         self.counters = simulation.counters
+        self.methodPaths = simulation.ledgers.paths
         self.faults = simulation.plan.faults.count
     }
 }

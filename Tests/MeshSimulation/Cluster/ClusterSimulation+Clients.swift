@@ -18,7 +18,11 @@ extension ClusterSimulation {
     mutating func arrive() {
         guard self.now < self.scenario.quietAt else { return }
         let gapMax = Duration.nanoseconds(2_000_000_000 / self.scenario.operations)
-        self.queue.schedule(.arrival, at: self.now + self.random.duration(in: .zero...gapMax))
+        if self.scenario.hasMethods { self.disturb(self.ledgerLoad.ledger) }
+        let gap =
+            self.scenario.hasMethods
+            ? self.ledgerLoad.nextGap(upTo: gapMax, random: &self.random) : self.random.duration(in: .zero...gapMax)
+        self.queue.schedule(.arrival, at: self.now + gap)
         let client = self.idleClients.popMin() ?? self.clients.count
         if client == self.clients.count { self.clients.append(ClusterClient(number: client, name: self.newName())) }
         // What a resting group does not get the others do, if there are any.
@@ -56,15 +60,19 @@ extension ClusterSimulation {
             self.clients[client].sent[Int(last.origin)] = last.number
         }
         var message = Message(id: MessageID(using: &self.random), body: ClusterOperation.body(of: intent))
-        switch self.clients[client].manner {
+        let call = operation.ledgerCall
+        if let call { self.ledgers.began(call, at: self.now) }
+        // A node sends a read without a key or a session.
+        switch call?.isRead == true ? .plain : self.clients[client].manner {
         case .plain, .routed: break
-        case .keyed, .stubborn: message.idempotency = Fingerprint(ofKey: "\(self.lastValue)", path: path)
+        case .keyed, .stubborn:
+            message.idempotency = Fingerprint(ofKey: "\(call?.request.number ?? Int(self.lastValue))", path: path)
         case .session:
             operation.request = self.clients[client].sessions[partition].map {
                 Enqueue.Request(session: $0.id, number: $0.next)
             }
         }
-        operation.letter = Letter(path, Envelope(message, kind: operation.kind))
+        operation.letter = Letter(path, Envelope(message, kind: operation.kind, priority: call?.priority ?? .normal))
         return operation
     }
 
@@ -78,6 +86,10 @@ extension ClusterSimulation {
     private mutating func drawIntent(for client: Int) -> ClusterOperation.Intent {
         self.lastValue += 1
         let value = self.lastValue
+        if self.scenario.hasMethods {
+            let hasKey = [.keyed, .stubborn].contains(self.clients[client].manner)
+            return .ledger(self.ledgerLoad.draw(Int(value), hasKey: hasKey, random: &self.random))
+        }
         let generation = Int(self.now.nanoseconds) / Int(ClusterOperation.generation.nanoseconds)
         let register = generation * ClusterOperation.registers + self.drawObject(of: ClusterOperation.registers)
         let queue = generation * ClusterOperation.queues + self.drawObject(of: ClusterOperation.queues)
@@ -182,7 +194,8 @@ extension ClusterSimulation {
         operation.letter = letter
         operation.hasTimeUntil = self.now + .nanoseconds(limit.nanoseconds / 2)
         self.attempts[operation.attempt] = Attempt(client: client, host: host, life: process.life)
-        let isRead = if case .register(_, .read) = operation.intent { true } else { false }
+        let isRead =
+            if case .register(_, .read) = operation.intent { true } else { operation.ledgerCall?.isRead == true }
         let request = PartitionRouter.Request(
             number: operation.attempt, partition: partition, letter: letter, delivery: .durable,
             deadline: moment.now + limit, isRead: isRead && letter.envelope.message.idempotency == nil)
@@ -251,6 +264,7 @@ extension ClusterSimulation {
         else {
             return
         }
+        if case .failed(let error) = outcome, self.endsByRefusal(attempt.client, operation, error) { return }
         switch outcome {
         case .reply(let body): self.end(attempt.client, .done(body))
         case .failed(let error) where self.clients[attempt.client].manner == .stubborn:
@@ -280,7 +294,8 @@ extension ClusterSimulation {
         case .accepted:
             if !operation.isAsk { self.end(client, .done([])) }
         case .outcome(_, .reply(let body)): self.end(client, .done(body))
-        case .outcome(_, .failed(let error)): self.failed(client, operation, error)
+        case .outcome(_, .failed(let error)):
+            if !self.endsByRefusal(client, operation, error) { self.failed(client, operation, error) }
         case .session(let id?):
             self.clients[client].sessions[operation.partition] = ClusterClient.Session(id: id)
             self.counters.sessions += 1
@@ -299,6 +314,18 @@ extension ClusterSimulation {
         case .refused, .session(nil): self.again(client, after: .milliseconds(100))
         case .deadLetters, .erased, .repaired: break
         }
+    }
+
+    /// A ledger's refusal names the entry that it has seen, so it counts as a reply. Other errors are only checked here.
+    private mutating func endsByRefusal(_ client: Int, _ operation: ClusterOperation, _ error: MeshError) -> Bool {
+        guard let call = operation.ledgerCall else { return false }
+        self.narrate(0, operation.partition.group, "\(call.request) fails: \(error), accepted \(error.accepted)")
+        if error.accepted == .no, !operation.isUncertain {
+            self.watchLedgers { watch throws(LedgerWatch.Finding) in try watch.denied(call) }
+        }
+        guard let cause = error.cause, cause.isRefusal else { return false }
+        self.end(client, .done(Array(cause.code.utf8)))
+        return true
     }
 
     private mutating func failed(_ client: Int, _ operation: ClusterOperation, _ error: MeshError) {
@@ -340,6 +367,10 @@ extension ClusterSimulation {
         if let text = self.history.record(operation, end, by: client, at: self.now) {
             self.partitions.report("answers make sense", at: self.now, text)
         }
+        if let call = operation.ledgerCall {
+            let now = self.now
+            self.watchLedgers { watch throws(LedgerWatch.Finding) in try watch.ended(call, end, at: now) }
+        }
         self.idleClients.insert(client)
     }
 
@@ -354,7 +385,8 @@ extension ClusterSimulation {
         case .register(let index, let intent):
             if let answer = BuiltInAnswer(body) { self.clients[client].seen[index] = ValueID(answer.value) }
             if case .read = intent { self.counters.reads += 1 } else { self.counters.writes += 1 }
-        case .queue, .add, .send: self.counters.writes += 1
+        case .ledger(let call) where call.isRead: self.counters.reads += 1
+        case .queue, .add, .send, .ledger: self.counters.writes += 1
         }
     }
 }

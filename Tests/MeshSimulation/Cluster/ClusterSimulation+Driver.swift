@@ -117,6 +117,9 @@ extension ClusterSimulation {
         var inputs = exchange(&process.executors[executor].inputs, with: [])
         for round in 0...Self.inlineRoundsMax {
             for input in inputs {
+                if self.scenario.hasMethods, case .request(_, .message(let request)) = input {
+                    self.ledgers.received(request.letter, on: host, life: process.life)
+                }
                 shard.step(input, at: moment)
                 self.check(process, on: host)
             }
@@ -210,6 +213,11 @@ extension ClusterSimulation {
             case .applied(let entries, let group, let term, let isLeader):
                 self.checks.applied(entries, group: Int(group.number), in: term, on: host, at: self.now)
                 if isLeader { self.checkCopies(of: entries, group, on: host) }
+                guard self.scenario.hasMethods, group != FirstGroups.meta else { break }
+                let isCalm = self.plan.kinds.isEmpty
+                self.watchLedgers { watch throws(LedgerWatch.Finding) in
+                    try watch.applied(entries, of: group, isCalm: isCalm)
+                }
             case .asked(let request, let message, let raft):
                 self.checks.asked(request, message, group: Int(raft.group.number), of: raft, on: host)
             case .refused(let reason): self.checks.refused(reason, on: host, at: self.now)

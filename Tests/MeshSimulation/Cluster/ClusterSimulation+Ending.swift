@@ -10,6 +10,7 @@ extension ClusterSimulation {
         self.checks.finish(
             at: self.now, servedUntil: self.scenario.quietAt, exceptFor: Set(idle.map { Int($0.number) }))
         self.workOffBacklog()
+        if self.scenario.hasMethods { self.expect("leaders come to rest", within: .seconds(20)) { $0.restlessLead } }
         self.checkClients()
         for case (let partition, let machine?) in self.latestMachines.enumerated() {
             self.partitions.finish(machine, of: partition, at: self.now)
@@ -26,7 +27,7 @@ extension ClusterSimulation {
     private mutating func workOffBacklog() {
         var before: [Int] = []
         for _ in 0..<120 where self.violation == nil {
-            let processed = self.partitions.processed.stops.map(\.count)
+            let processed = self.partitions.processed.stops.map(\.count) + [self.ledgers.logged.count]
             guard processed != before else { return }
             before = processed
             self.run(until: self.now + .seconds(1))
@@ -55,6 +56,7 @@ extension ClusterSimulation {
                     self.history.gaveUp(letter.stop, at: letter.path)
                 }
             }
+            if self.scenario.hasMethods { try self.checkLedgers(in: machines) }
         } catch { self.partitions.report("what is written can be read", at: self.now, "\(error)") }
         let (text, undecided) = self.history.check()
         self.counters.undecided = undecided

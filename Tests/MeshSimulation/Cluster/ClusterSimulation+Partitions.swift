@@ -26,6 +26,7 @@ extension ClusterSimulation {
             case .answer(let requester, let answer): self.answer(requester, answer, process, from: host)
             case .run(let order, let target):
                 self.counters.partitionTurns += 1
+                if self.scenario.hasMethods { self.ordered(order, of: group, on: target.node, by: process) }
                 if self.kinds.isInline(order.path) {
                     inputs.append(.request(group, process.turns.runInline(order, of: group, wall: self.wall)))
                 } else {
@@ -40,7 +41,9 @@ extension ClusterSimulation {
             case .check(let id, let path, let order, let target):
                 self.send([.check(id, path, order: order)], of: group, to: target.node, from: process)
             case .place(let query):
-                self.step(placer: .ask(query, ChainActor(query.path)?.placement ?? ActorPlacement(), group), process)
+                let ledger = Ledger(query.path)
+                let placement = ledger?.placement ?? ChainActor(query.path)?.placement ?? ActorPlacement()
+                self.step(placer: .ask(query, placement, group, isPooled: ledger != nil), process)
             case .deliver(let delivery, let destination, let isUnheard):
                 self.route(.deliver(delivery, to: destination, isUnheard: isUnheard), of: destination, on: host)
             case .deliveryAnswer(let answer, let route): self.answer(answer, to: route, process, from: host)

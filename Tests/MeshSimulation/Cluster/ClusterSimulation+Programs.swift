@@ -75,8 +75,12 @@ extension ClusterSimulation {
             switch effect {
             case .start(let key): self.start(key, process)
             case .turn(let key, let order, let state): self.run(order, state, key, process)
-            case .turnAhead: preconditionFailure("no simulated program has methods")
-            case .end(let key): self.later([.ended], key, process)
+            case .turnAhead(let key, let order):
+                self.ledgers.count(.turnAhead)
+                process.turnsAhead[key, default: []].append(order)
+            case .end(let key):
+                process.turnsAhead[key] = nil
+                self.later([.ended], key, process)
             case .tell(let frame, let group, let lead): self.send([frame], of: group, to: lead, from: process)
             }
         }
@@ -88,7 +92,8 @@ extension ClusterSimulation {
         if ChainActor(key.path)?.manner == .placed, !process.hasGPU {
             self.partitions.report("actors get what they require", at: self.now, host: process.place, "\(key.path)")
         }
-        if process.program(key) != nil || process.programs.count >= self.scenario.programsMax {
+        let isPooled = Ledger(key.path) != nil
+        if process.program(key) != nil || !isPooled && process.programs.count >= self.scenario.programsMax {
             self.partitions.report("programs have a room each", at: self.now, host: process.place, "\(key.path)")
         }
         self.counters.programs += 1
@@ -98,6 +103,7 @@ extension ClusterSimulation {
 
     private mutating func run(_ order: TurnOrder, _ state: ActorState, _ key: Residences.Key, _ process: ClusterProcess)
     {
+        if let ledger = Ledger(key.path) { return self.run(order, of: ledger, state, key, process) }
         self.narrate(
             process.place, key.group,
             "\(key.path) runs order \(order.number) of \(order.activation) on version \(order.version)")
@@ -114,9 +120,11 @@ extension ClusterSimulation {
     }
 
     /// Now and then so much later that another leads by then.
-    private mutating func later(_ inputs: [Residences.Input], _ key: Residences.Key, _ process: ClusterProcess) {
+    mutating func later(
+        _ inputs: [Residences.Input], _ key: Residences.Key, _ process: ClusterProcess, within longest: Duration? = nil
+    ) {
         guard let program = process.program(key) else { return }
-        let longest = Duration.milliseconds(self.mishap(process) ? 1_500 : 20)
+        let longest = longest ?? .milliseconds(self.mishap(process) ? 1_500 : 20)
         self.queue.schedule(
             .program(process.place, life: process.life, ProgramEvent(key: key, program: program, inputs: inputs)),
             at: self.now + self.random.duration(in: .microseconds(100)...longest))
@@ -126,6 +134,9 @@ extension ClusterSimulation {
         guard let process = self.hosts[host].process, process.life == life, process.program(event.key) == event.program
         else { return }
         guard process.pausedUntil == nil else { return process.held.append(.program(host, life: life, event)) }
-        for input in event.inputs { self.step(input, of: event.key, process) }
+        for input in event.inputs {
+            self.runAhead(after: input, event.key, process)
+            self.step(input, of: event.key, process)
+        }
     }
 }

@@ -9,7 +9,7 @@ internal import MeshRuntime
 /// A run is a function of its scenario, like the other simulations. The files beside this one: `+Driver` gives executors their turns,
 /// `+Disk` does jobs, `+Links` carries frames, `+Partitions` does what leaders want, `+Routers` brings requests to them, `+Programs`
 /// hosts actors, `+Meta` places replicas, `+Faults` breaks things, `+Operator` and `+Clients` want something, `+Ending` looks at what
-/// came of it.
+/// came of it. `+Ledgers` adds actors with methods.
 public struct ClusterSimulation {
     /// What is large is kept elsewhere, for the queue moves these about.
     enum Event: Sendable {
@@ -76,6 +76,8 @@ public struct ClusterSimulation {
     let hasFavourites: Bool
     var addresses: [ClusterOperation.Object: (ActorPath, Partition)] = [:]
     var history = ClusterHistory()
+    var ledgers = LedgerWatch()
+    var ledgerLoad = LedgerLoad()
     var attempts: [UInt64: Attempt] = [:]
     var lastAttempt: UInt64 = 0
     var lastName: UInt32 = 0

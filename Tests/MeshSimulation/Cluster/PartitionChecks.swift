@@ -158,21 +158,30 @@ public struct PartitionChecks: Sendable {
     }
 }
 
-extension ChainActor {
-    /// Messages to chains that a partition has given up.
-    static func deadLetters(in machine: KeyValueStore) throws(WireError) -> [(path: ActorPath, stop: Stop)] {
-        var found: [(path: ActorPath, stop: Stop)] = []
+extension KeyValueStore {
+    /// The messages that a partition has given up.
+    func deadLetters() throws(WireError) -> [(path: ActorPath, envelope: Envelope)] {
+        var found: [(path: ActorPath, envelope: Envelope)] = []
         let prefix = PartitionKeys.deadLetters
-        for entry in machine.read(.range(prefix: prefix, start: prefix, limit: .max, bytesMax: .max)) {
+        for entry in self.read(.range(prefix: prefix, start: prefix, limit: .max, bytesMax: .max)) {
             let record = try DeadLetterRecord(decoding: entry.value)
             var reader = WireReader(entry.key.raw)
             _ = try reader.read(UInt8.self)
             let number = try reader.read(UInt64.self)
-            let body = machine[PartitionKeys.deadLetterBody(number)] ?? []
-            let envelope = try Envelope(decoding: body)
+            found.append((record.path, try Envelope(decoding: self[PartitionKeys.deadLetterBody(number)] ?? [])))
+        }
+        return found
+    }
+}
+
+extension ChainActor {
+    /// Messages to chains that a partition has given up.
+    static func deadLetters(in machine: KeyValueStore) throws(WireError) -> [(path: ActorPath, stop: Stop)] {
+        var found: [(path: ActorPath, stop: Stop)] = []
+        for (path, envelope) in try machine.deadLetters() {
             // That a message was given up is a message, too, and can be given up itself.
-            guard ChainActor(record.path) != nil, envelope.kind != .failure else { continue }
-            found.append((record.path, try Stop(decoding: envelope.message.body)))
+            guard ChainActor(path) != nil, envelope.kind != .failure else { continue }
+            found.append((path, try Stop(decoding: envelope.message.body)))
         }
         return found
     }

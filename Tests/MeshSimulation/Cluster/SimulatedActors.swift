@@ -64,7 +64,7 @@ struct ChainActor: Hashable, Sendable {
     var manner: Manner { Manner.allCases[self.index % 3] }
 
     var placement: ActorPlacement { ActorPlacement(requires: self.manner == .placed ? Self.needsGPU : nil) }
-    private static let needsGPU = try? Requirement(parsing: #"label("gpu") == "yes""#)
+    static let needsGPU = try? Requirement(parsing: #"label("gpu") == "yes""#)
 
     /// Who is next; each stop has one successor.
     func next(after stop: Stop) -> ChainActor {
@@ -213,6 +213,7 @@ struct SimulatedKinds: ActorKinds {
         if path.isReserved, BuiltIn(path) != nil {
             return ActorKind(isInline: true, mailboxLimit: 64, retry: Self.retry)
         }
+        if Ledger(path) != nil { return Ledger.kind }
         guard let chain = ChainActor(path) else { throw MeshError(.notFound, "nobody answers at \(path)") }
         return ActorKind(
             isInline: chain.manner == .inline, mailboxLimit: 16, turnLimit: .seconds(2), retry: Self.retry,

@@ -33,7 +33,11 @@ extension PartitionLead {
 
     mutating func lookedUp(_ key: Fingerprint, of path: ActorPath, isKnown: Bool) {
         guard let slot = self.slots[path] else { return }
-        if isKnown { self.storeCalls(of: path, slot) } else { self.intake.noteNew(key) }
+        if isKnown, self.limits.flaw != .knownKeyRunsEarly {
+            self.storeCalls(of: path, slot)
+        } else {
+            self.intake.noteNew(key)
+        }
         self.ring.add(path, class: 1)
     }
 

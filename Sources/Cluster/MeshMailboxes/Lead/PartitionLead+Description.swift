@@ -6,10 +6,17 @@ extension PartitionLead: CustomStringConvertible {
         guard self.isLeading else { return "leads nobody" }
         var text = "\(self.handover), term \(self.term), \(self.entries)"
         text += ", \(self.capacity), \(self.questions.readCount) reads"
+        text += ", \(self.intake), \(self.callers.count) callers, \(self.tailBytes) bytes in tails"
         text += ", ready \(self.ring.count), \(self.rounds)"
         for path in self.slots.paths { text += "; \(path): \(self.slots[path].map { "\($0)" } ?? "")" }
         text += self.outbox.description
         return text
+    }
+
+    /// It holds no actor and no caller, and its counts are back at zero. The simulator demands this after a quiet time.
+    public var isAtRest: Bool {
+        self.slots.paths.isEmpty && self.activations.isEmpty && self.callers.count == 0 && self.tailBytes == 0
+            && self.intake.isEmpty && self.capacity.isUnused
     }
 }
 

@@ -147,7 +147,9 @@ extension PartitionLead {
     /// Whether the turn may begin before those before it are committed.
     private func mayRunAhead(_ source: TurnSource, _ slot: LeadSlot) -> Bool {
         // An earlier turn may take this tick back.
-        if source.envelope.kind == .timer, self.tracksTicks(of: slot.kind) { return false }
+        if source.envelope.kind == .timer, self.tracksTicks(of: slot.kind), self.limits.flaw != .tickRunsAhead {
+            return false
+        }
         // The next leader can take a mobile turn over only if it builds on committed state. A quick one is just repeated.
         guard slot.kind.isMobile || !slot.running.isEmpty else { return true }
         return slot.running.window > 1 && slot.kind.isMethod(source.envelope) && (source.isRead || !source.isEphemeral)
@@ -219,7 +221,7 @@ extension PartitionLead {
             self.intake.leaveSlot(arrival, isEphemeral: false)
             guard !kind.isInline else { break }
             slot.ranEphemeral = false
-            self.callers.noteSeen(arrival.id)
+            if self.limits.flaw != .seenCallDenied { self.callers.noteSeen(arrival.id) }
         case .ephemeral(let arrival):
             if arrival.isRead { _ = slot.waitingReads.popFirst() } else { _ = slot.ephemerals.popFirst() }
             self.intake.leaveSlot(arrival, isEphemeral: true)

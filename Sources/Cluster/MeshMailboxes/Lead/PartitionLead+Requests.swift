@@ -133,6 +133,9 @@ extension PartitionLead {
             return
         }
         self.intake.take(arrival)
+        if self.limits.flaw == .sendOvertakesCalls, request.letter.envelope.kind == .tell {
+            return self.enqueue(arrival, slot)
+        }
         self.intake.enterSlot(arrival, isEphemeral: false)
         slot.add(arrival)
         self.list(request.letter.path, slot)

@@ -37,10 +37,24 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     case deliveredUnheard
     /// Who repeats a call under its key is told that time is up when that of the first try is.
     case repetitionExpiresWithFirst
+    /// A read-only method does not wait for the messages in the mailbox.
+    case readOvertakesSends
+    /// A send is stored before the earlier calls that the log does not have yet.
+    case sendOvertakesCalls
+    /// The turns that were ordered behind a fault are committed.
+    case turnsKeptAfterFault
+    /// A call whose key is on the disk runs before it is stored.
+    case knownKeyRunsEarly
+    /// A call that a worker has seen can be reported as not accepted.
+    case seenCallDenied
+    /// A tick runs behind an uncommitted turn, which may cancel it.
+    case tickRunsAhead
 
     // Flaws in the hosts.
     /// A piece of a state that came twice counts for one that was lost.
     case piecesCountedTwice
+    /// A new leader takes over a turn that was built on uncommitted turns.
+    case uncommittedTurnTakenOver
 
     // Flaws in the placement of replicas.
     /// A member counts as without replicas once none is wanted on it, although it still has some.

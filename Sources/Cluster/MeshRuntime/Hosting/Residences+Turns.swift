@@ -69,9 +69,9 @@ extension Residences {
     /// message on the same committed version of the actor is the same turn.
     private mutating func isKnown(_ order: TurnOrder, _ key: Key, into effects: inout [Effect]) -> Bool {
         guard let residence = self.residences[key] else { return false }
-        let isFirst = order.state != nil
+        let (isFirst, flaw) = (order.state != nil, self.configuration.flaw)
         if residence.ahead.contains(where: order.isSame) { return true }
-        if var running = residence.order, running.isSame(as: order) || isFirst && running.isSameTurn(as: order) {
+        if var running = residence.order, running.isSame(as: order) || isFirst && running.isSameTurn(as: order, flaw) {
             running.activation = order.activation
             running.number = order.number
             self.residences[key]?.order = running
@@ -81,7 +81,7 @@ extension Residences {
             return true
         }
         if var (last, report) = residence.reported, residence.phase == .idle,
-            last.isSame(as: order) || isFirst && last.isSameTurn(as: order) && report.isFinished
+            last.isSame(as: order) || isFirst && last.isSameTurn(as: order, flaw) && report.isFinished
         {
             last.activation = order.activation
             last.number = order.number
@@ -203,9 +203,9 @@ extension TurnOrder {
         self.activation == other.activation && self.number == other.number
     }
 
-    fileprivate func isSameTurn(as other: TurnOrder) -> Bool {
+    fileprivate func isSameTurn(as other: TurnOrder, _ flaw: PartitionFlaw?) -> Bool {
         self.envelope.message.id == other.envelope.message.id && self.version == other.version
-            && self.isEphemeral == other.isEphemeral && self.basis == .committed
+            && self.isEphemeral == other.isEphemeral && (self.basis == .committed || flaw == .uncommittedTurnTakenOver)
     }
 }
 

@@ -58,4 +58,7 @@ public final class PartitionShard {
     /// What the leader of a group is about, for people.
     @inline(never)
     public func describeLead(of group: GroupID) -> String? { self.shard.replicas[group].map { "\($0.lead)" } }
+
+    @inline(never)
+    public func isLeadAtRest(of group: GroupID) -> Bool { self.shard.replicas[group]?.lead.isAtRest ?? true }
 }

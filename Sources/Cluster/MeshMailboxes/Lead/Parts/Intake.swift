@@ -10,6 +10,11 @@ struct Intake: Sendable {
     /// Those that the disk does not have.
     private var newKeys: Set<Fingerprint> = []
 
+    var isEmpty: Bool {
+        self.messageCount == 0 && self.arrivalBytes == 0 && self.ephemeralBytes == 0 && self.keys.isEmpty
+            && self.newKeys.isEmpty
+    }
+
     /// Whether a message with this idempotency key is on its way to the log. A repeat must not run beside it.
     func has(_ key: Fingerprint) -> Bool { self.keys[key] != nil }
 

@@ -20,6 +20,7 @@ struct LeadCapacity: Sendable {
         self.wakesPerStep = limits.actorsPerStep
     }
 
+    var isUnused: Bool { self.activations == 0 && self.inlineTurns == 0 && self.hostedTurns == 0 }
     var allowsInlineTurn: Bool { self.inlineTurns < self.inlineTurnsMax }
     /// An actor waits for another's activation to end.
     var isContended: Bool { !self.awaitingActivation.isEmpty }
