@@ -21,7 +21,7 @@ import MeshCore
 private let messageID = MessageID(high: 0, low: 1)
 
 private func workerAnswer(_ frame: [UInt8]) {
-    guard let answer = try? WorkerAnswer(frame, to: messageID) else { return }
+    guard let answer = try? WorkerAnswer(ScannedFrame(frame), to: messageID) else { return }
     for case let value? in answer.changes.map({ $0.value }) {
         require(jsonTokens(of: value) != nil, "a key of the state would get a value that is not JSON")
     }

@@ -26,6 +26,8 @@ public struct HandlerKind: Sendable {
         /// no time limit. A node holds `activationsMax` of them, which do not count against the limit on programs.
         case hosted(
             any ActorHandlers, activationsMax: Int, placement: @Sendable (ActorPath) -> ActorPlacement)
+        /// Like `hosted`, for turns that run outside of the node.
+        case relayed(any TurnRunners, activationsMax: Int)
     }
 
     public var name: String

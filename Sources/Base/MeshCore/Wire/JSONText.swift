@@ -10,9 +10,21 @@ public func isJSON(_ bytes: [UInt8]) -> Bool {
 ///
 /// For taking one value out as it was written: decoding and encoding again would change numbers. Keys are compared
 /// as they are written, escapes included.
-public func jsonMembers(of bytes: [UInt8]) -> [String: Range<Int>]? {
-    var scanner = JSONScanner(bytes: bytes)
-    return scanner.members()
+public func jsonMembers(of bytes: [UInt8]) -> [String: Range<Int>]? { JSONOutline(of: bytes, opening: [])?.members }
+
+/// The result of `jsonMembers`, and the members of some of the values, from one pass over the bytes.
+public struct JSONOutline: Sendable {
+    /// The key has its quotes.
+    public typealias Pair = (key: Range<Int>, value: Range<Int>)
+
+    public fileprivate(set) var members: [String: Range<Int>] = [:]
+    /// By the name of an opened member that is an object. Its keys may repeat.
+    public fileprivate(set) var inner: [String: [Pair]] = [:]
+
+    public init?(of bytes: [UInt8], opening names: [String]) {
+        var scanner = JSONScanner(bytes: bytes)
+        guard scanner.outline(into: &self, opening: names) else { return nil }
+    }
 }
 
 /// Where the elements of one JSON array stand; nil if the bytes are not one array.
@@ -30,7 +42,7 @@ public func jsonTokens(of bytes: [UInt8]) -> [Range<Int>]? {
 
 private struct JSONScanner {
     /// Deeper texts are legal but no reader of ours takes them.
-    static let depthMax = 512
+    private var depthMax = 512
 
     let bytes: [UInt8]
     /// Collected unless it is nil.
@@ -52,27 +64,56 @@ private struct JSONScanner {
         return true
     }
 
-    mutating func members() -> [String: Range<Int>]? {
-        var members: [String: Range<Int>] = [:]
+    mutating func outline(into outline: inout JSONOutline, opening names: [String]) -> Bool {
+        let isObject = self.object { scanner, key in
+            let name = String(decoding: scanner.bytes[key.dropFirst().dropLast()], as: UTF8.self)
+            let start = scanner.position
+            if scanner.peek == UInt8(ascii: "{"), names.contains(name) {
+                guard let pairs = scanner.pairs() else { return false }
+                outline.inner[name] = pairs
+            } else if !scanner.whole() {
+                return false
+            }
+            return outline.members.updateValue(start..<scanner.position, forKey: name) == nil
+        }
+        return isObject && self.isAtEnd
+    }
+
+    private mutating func pairs() -> [JSONOutline.Pair]? {
+        var pairs: [JSONOutline.Pair] = []
+        self.depthMax -= 1
+        defer { self.depthMax += 1 }
+        let isObject = self.object { scanner, key in
+            let start = scanner.position
+            guard scanner.whole() else { return false }
+            var end = scanner.position
+            while scanner.bytes[end - 1] <= 0x20 { end -= 1 }
+            pairs.append((key, start..<end))
+            return true
+        }
+        return isObject ? pairs : nil
+    }
+
+    /// One object and the space around it. `value` gets the place of each key, and scans what follows its colon.
+    private mutating func object(value: (inout Self, _ key: Range<Int>) -> Bool) -> Bool {
         self.skipSpace()
-        guard self.take(UInt8(ascii: "{")) else { return nil }
+        guard self.take(UInt8(ascii: "{")) else { return false }
         self.skipSpace()
         if !self.take(UInt8(ascii: "}")) {
             repeat {
                 self.skipSpace()
                 let start = self.position
-                guard self.string() else { return nil }
-                let key = String(decoding: self.bytes[start + 1..<self.position - 1], as: UTF8.self)
+                guard self.string() else { return false }
+                let key = start..<self.position
                 self.skipSpace()
-                guard self.take(UInt8(ascii: ":")) else { return nil }
+                guard self.take(UInt8(ascii: ":")) else { return false }
                 self.skipSpace()
-                let value = self.position
-                guard self.whole(), members.updateValue(value..<self.position, forKey: key) == nil else { return nil }
+                guard value(&self, key) else { return false }
             } while self.take(UInt8(ascii: ","))
-            guard self.take(UInt8(ascii: "}")) else { return nil }
+            guard self.take(UInt8(ascii: "}")) else { return false }
         }
         self.skipSpace()
-        return self.isAtEnd ? members : nil
+        return true
     }
 
     mutating func elements() -> [Range<Int>]? {
@@ -104,7 +145,7 @@ private struct JSONScanner {
                 _ = self.token { $0.take(byte) }
                 self.skipSpace()
                 if self.close(isObject) { return true }
-                guard self.open.count < Self.depthMax else { return false }
+                guard self.open.count < self.depthMax else { return false }
                 self.open.append(isObject)
                 if isObject, !self.key() { return false }
             case UInt8(ascii: "\""): return self.token { $0.string() }
@@ -148,13 +189,15 @@ private struct JSONScanner {
     private mutating func string() -> Bool {
         guard self.take(UInt8(ascii: "\"")) else { return false }
         let start = self.position
+        var isASCII = true
         while let byte = self.peek {
             self.position += 1
             switch byte {
             case UInt8(ascii: "\""):
-                return String(validating: self.bytes[start..<self.position], as: UTF8.self) != nil
+                return isASCII || String(validating: self.bytes[start..<self.position], as: UTF8.self) != nil
             case UInt8(ascii: "\\"): guard self.escape() else { return false }
             case 0..<0x20: return false
+            case 0x80...: isASCII = false
             default: break
             }
         }
@@ -164,7 +207,7 @@ private struct JSONScanner {
     private mutating func escape() -> Bool {
         guard let byte = self.peek else { return false }
         self.position += 1
-        guard byte == UInt8(ascii: "u") else { return Array("\"\\/bfnrt".utf8).contains(byte) }
+        guard byte == UInt8(ascii: "u") else { return "\"\\/bfnrt".utf8.contains(byte) }
         for _ in 0..<4 {
             guard let digit = self.peek, isHexadecimal(digit) else { return false }
             self.position += 1
@@ -189,8 +232,8 @@ private struct JSONScanner {
         return self.position > start
     }
 
-    private mutating func literal(_ text: StaticString) -> Bool {
-        for byte in "\(text)".utf8 { guard self.take(byte) else { return false } }
+    private mutating func literal(_ text: String) -> Bool {
+        for byte in text.utf8 { guard self.take(byte) else { return false } }
         return true
     }
 

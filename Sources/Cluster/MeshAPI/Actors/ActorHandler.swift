@@ -68,10 +68,13 @@ public struct ActorState: Sendable {
     private var changes: [[UInt8]: [UInt8]?] = [:]
     /// The size of all keys and values together.
     public private(set) var byteCount: Int
+    /// The size before the changes that have not been taken yet.
+    public private(set) var settled: (count: Int, byteCount: Int)
 
     public init(_ values: [[UInt8]: [UInt8]] = [:]) {
         self.values = values
         self.byteCount = values.reduce(0) { $0 + $1.key.count + $1.value.count }
+        self.settled = (values.count, self.byteCount)
     }
 
     /// As a partition holds it.
@@ -81,6 +84,8 @@ public struct ActorState: Sendable {
 
     public var isEmpty: Bool { self.values.isEmpty }
     public var count: Int { self.values.count }
+
+    public func hasValues(of other: ActorState) -> Bool { self.values == other.values }
 
     public subscript(key: String) -> [UInt8]? {
         get { self.values[Array(key.utf8)] }
@@ -101,7 +106,7 @@ public struct ActorState: Sendable {
 
     /// What changed since this was last asked, in the order of keys.
     public mutating func takeChanges() -> [StateChange] {
-        defer { self.changes = [:] }
+        defer { (self.changes, self.settled) = ([:], (self.count, self.byteCount)) }
         return self.changes.sorted { $0.key.lexicographicallyPrecedes($1.key) }
             .map { StateChange(key: $0.key, value: $0.value) }
     }

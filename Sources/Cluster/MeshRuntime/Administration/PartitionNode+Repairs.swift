@@ -98,7 +98,7 @@ extension PartitionNode {
         }
         for key in patch.delete { state[key] = nil }
         for (key, value) in patch.set { state[key] = value.bytes }
-        guard state.count <= ActorState.keysMax, state.excess(after: before, at: path) == nil else {
+        guard state.count <= ActorState.keysMax, state.excess(at: path) == nil else {
             throw MeshError(
                 .tooLarge,
                 "the state of \(path) would have more than \(ActorState.keysMax) keys or "

@@ -14,7 +14,8 @@ public struct ActivationPlacer: Sendable {
 
     public enum Input: Sendable {
         /// `isPooled`: any member may host it, also without requirements; see `ActivationPool`.
-        case ask(PlacementQuery, ActorPlacement, GroupID, isPooled: Bool = false)
+        /// `preferred`: the member that the actor's pool would like to host it.
+        case ask(PlacementQuery, ActorPlacement, GroupID, isPooled: Bool = false, preferred: NodeID? = nil)
         /// A host has heard the question.
         case starting(ActivationID, Key, from: NodeID)
         case placed(ActivationID, PartitionRequest.Placed, Key, from: NodeID)
@@ -33,6 +34,7 @@ public struct ActivationPlacer: Sendable {
         var query: PlacementQuery
         var placement: ActorPlacement
         var isPooled: Bool
+        var preferred: NodeID?
         var asked: NodeID?
         var askedAt: Instant
         /// The one that was asked has said that it is at it.
@@ -65,9 +67,10 @@ public struct ActivationPlacer: Sendable {
 
     public mutating func step(_ input: Input, at now: Instant, into effects: inout [Effect]) {
         switch input {
-        case .ask(let query, let placement, let group, let isPooled):
+        case .ask(let query, let placement, let group, let isPooled, let preferred):
             let key = Key(group: group, path: query.path)
             var question = Question(query: query, placement: placement, isPooled: isPooled, askedAt: now, since: now)
+            question.preferred = preferred
             // Under another definition another member may be the one.
             if let before = self.questions[key], before.query.revision == query.revision, let asked = before.asked {
                 question.refusals = before.refusals
@@ -118,13 +121,18 @@ public struct ActivationPlacer: Sendable {
         return self.stays(question, choice) ?? choice.chosen?.node
     }
 
-    /// The holder comes first and is not judged again, because it may be in a turn. The leader's own node comes next
-    /// unless the actor has preferences: its turns then need no network.
+    /// The holder comes first and is not judged again, because it may be in a turn. The pool's preferred member comes
+    /// next, and then the leader's own node unless the actor has preferences: its turns then need no network.
     private func bestInPool(for question: Question) -> NodeID? {
         if let holder = question.query.holder, self.living[holder.node] == holder.boot,
             question.refusals[holder.node] == nil
         {
             return holder.node
+        }
+        if let node = question.preferred, question.placement.isEmpty, question.refusals[node] == nil,
+            self.obstacles[node] == nil, self.members.contains(where: { $0.id == node && $0.obstacle == nil })
+        {
+            return node
         }
         // A node that is draining or full refuses by itself.
         if question.placement.isEmpty, question.refusals[self.local] == nil { return self.local }

@@ -9,14 +9,14 @@ extension ActorState {
     private static let bytesPerKey = 32
 
     /// The error of a turn that grew the state past what can be loaded again. A turn that shrinks it is always allowed.
-    func excess(after before: ActorState, at path: ActorPath) -> MeshError? {
-        func size(_ state: ActorState) -> Int {
-            state.byteCount + state.count * (path.description.utf8.count + Self.bytesPerKey)
-        }
-        guard size(self) >= Self.bytesMax, size(self) > size(before) else { return nil }
+    /// It must be asked before `takeChanges`.
+    func excess(at path: ActorPath) -> MeshError? {
+        let perKey = path.description.utf8.count + Self.bytesPerKey
+        let size = self.byteCount + self.count * perKey
+        guard size >= Self.bytesMax, size > self.settled.byteCount + self.settled.count * perKey else { return nil }
         return MeshError(
             .handlerFailed,
-            "a turn of \(path) grew its state to \(size(self)) bytes, and the limit is \(Self.bytesMax)",
+            "a turn of \(path) grew its state to \(size) bytes, and the limit is \(Self.bytesMax)",
             hint: "remove old values, or spread the state over several actors", accepted: .yes)
     }
 }

@@ -9,13 +9,14 @@ internal import Synchronization
 extension HostedTurns {
     /// Between the closing of an idle program's input and its end.
     private static let endGrace = Duration.seconds(1)
-    /// How often a program is looked at, in case it has nothing to do any more, or no leader.
-    private static let lookInterval = Duration.seconds(10)
+    /// How often the programs are looked at, in case one has nothing to do any more, or no leader.
+    private static let lookInterval = Duration.seconds(5)
 
     /// Until `close`. By then turns have had their time, so what is left after a moment is taken down.
     func run() async {
         await withDiscardingTaskGroup { group in
-            for await key in self.starts { group.addTask { await self.live(key) } }
+            group.addTask { await self.giveUpUnused() }
+            for await start in self.starts { group.addTask { await self.live(start) } }
             _ = await self.becameEmpty(within: Self.endGrace)
             group.cancelAll()
         }
@@ -31,33 +32,28 @@ extension HostedTurns {
         return true
     }
 
-    private func live(_ key: Key) async {
-        defer { self.step(.ended, of: key) }
-        do {
-            let (definition, handlers) = try self.kinds.hosting(of: key.path)
-            try await (handlers ?? self.handlers).withHandler(for: key.path, definition: definition) { handler in
+    private func live(_ start: Start) async {
+        let key = start.key
+        do throws(HandlerStartError) {
+            try await start.handlers.withHandler(for: key.path, definition: start.definition) { handler in
                 self.step(.started, of: key)
                 await withDiscardingTaskGroup { group in
                     group.addTask { await self.watch(handler, key) }
-                    group.addTask { await self.giveUpUnused(key) }
                     group.addTask { await self.serve(key, by: handler) }
                     // Also in the middle of a turn: nobody wants its outcome any more.
                     await self.untilEnding(key)
                     group.cancelAll()
                 }
             }
-        } catch let error as HandlerStartError where error.isShortage {
-            self.step(.starved(reason: "\(error.message); \(error.hint)"), of: key)
-        } catch let error as HandlerStartError {
-            self.failed(key, because: error)
-        } catch let error as MeshError {
-            self.failed(key, because: HandlerStartError(error.message, hint: error.hint))
-        } catch {
-            self.failed(key, because: HandlerStartError("\(error)"))
-        }
+            self.ended(key, nil)
+        } catch { self.ended(key, error) }
     }
 
-    private func failed(_ key: Key, because error: HandlerStartError) {
+    /// - Parameter error: why the program could not be started.
+    func ended(_ key: Key, _ error: HandlerStartError?) {
+        defer { self.step(.ended, of: key) }
+        guard let error else { return }
+        guard !error.isShortage else { return self.step(.starved(reason: "\(error.message); \(error.hint)"), of: key) }
         self.step(.failed(reason: error.hint.isEmpty ? error.message : "\(error.message); \(error.hint)"), of: key)
         let failures = self.state.withLock { $0.residences.failureCount(of: key) }
         self.logger.warning(
@@ -81,17 +77,34 @@ extension HostedTurns {
         _ order: TurnOrder, _ state: inout ActorState, by handler: any ActorHandler
     ) async -> Residences.TurnEnd {
         let start = self.clock().now
-        defer { self.metrics.turn.recordNanoseconds((self.clock().now - start).nanoseconds) }
         var changed = state
+        var outcome: Result<TurnAnswer, TurnFailure>
         do throws(TurnFailure) {
-            let answer = try await handler.handle(
-                order.envelope, as: order.messageTry, path: order.path, state: &changed)
+            outcome = .success(
+                try await handler.handle(order.envelope, as: order.messageTry, path: order.path, state: &changed))
+        } catch { outcome = .failure(error) }
+        // At the end of the node handlers are taken down: that is nobody's fault.
+        if case .failure(.crashed) = outcome, Task.isCancelled { outcome = .failure(.interrupted) }
+        let end = self.end(of: order, outcome, &changed, after: self.clock().now - start)
+        if case .report(.finished) = end { state = changed }
+        return end
+    }
+
+    /// Takes the turn's changes out of the state.
+    func end(
+        of order: TurnOrder, _ outcome: Result<TurnAnswer, TurnFailure>, _ changed: inout ActorState,
+        after time: Duration
+    ) -> Residences.TurnEnd {
+        self.metrics.turn.recordNanoseconds(time.nanoseconds)
+        do throws(TurnFailure) {
+            let answer = try outcome.get()
+            let growth = changed.excess(at: order.path)
             let changes = changed.takeChanges()
             var random = SystemRandomNumberGenerator()
             let result = answer.result(
                 changes, keys: changed.count, at: self.clock().wall, trace: order.envelope.trace, using: &random)
             // Its leader would never hear of it, and have it run again.
-            if let excess = result.excess ?? changed.excess(after: state, at: order.path) {
+            if let excess = result.excess ?? growth {
                 return .report(.failed(.invalidResult, excess))
             }
             guard self.kinds.usesReliableActors || !result.needsReliableActors else {
@@ -100,7 +113,6 @@ extension HostedTurns {
                     hint: "upgrade all members", accepted: .yes)
                 return .report(.failed(.invalidResult, error))
             }
-            state = changed
             return .report(.finished(result))
         } catch {
             switch error {
@@ -108,8 +120,6 @@ extension HostedTurns {
                 if !self.kinds.usesReliableActors { error.cause = nil }
                 return .report(.failed(failure ?? FailureType(error.code.rawValue), error))
             case .crashed(let reason, let failure):
-                // At the end of the node handlers are taken down: that is nobody's fault.
-                if Task.isCancelled { return .report(.brokenOff) }
                 let error = MeshError(
                     .handlerFailed, "the handler of \(order.path) failed: \(reason)", accepted: .yes)
                 return .report(.failed(failure, error))
@@ -119,7 +129,7 @@ extension HostedTurns {
         }
     }
 
-    private func nextCommand(for key: Key) async -> Command {
+    private func nextCommand(for key: Key) async -> TurnCommand {
         while true {
             let command = self.state.withLock {
                 $0.commands[key]?.isEmpty == false ? $0.commands[key]?.removeFirst() : nil
@@ -153,12 +163,10 @@ extension HostedTurns {
         if !Task.isCancelled { self.step(.gone, of: key) }
     }
 
-    private func giveUpUnused(_ key: Key) async {
-        while !Task.isCancelled {
+    private func giveUpUnused() async {
+        while (try? await Task.sleep(for: Self.lookInterval)) != nil {
             let now = self.clock().now
-            let due = min(self.state.withLock { $0.residences.due(key) } ?? .distantFuture, now + Self.lookInterval)
-            guard (try? await Task.sleep(for: max(due - now, .milliseconds(10)))) != nil else { return }
-            self.step(.wake, of: key)
+            for key in self.state.withLock({ $0.residences.keysDue(at: now) }) { self.step(.wake, of: key) }
         }
     }
 }

@@ -2,6 +2,7 @@ internal import Logging
 internal import MeshAPI
 internal import MeshCore
 internal import MeshMailboxes
+internal import MeshPlacement
 internal import MeshRaft
 internal import Synchronization
 
@@ -10,16 +11,17 @@ internal import Synchronization
 final class HostedTurns: Sendable {
     typealias Key = Residences.Key
 
-    /// What a program's task does next.
-    enum Command: Sendable {
-        /// Without a state, it builds on the turn before it.
-        case run(TurnOrder, ActorState?)
-        case end
+    /// A program or a handler that needs a task.
+    struct Start: Sendable {
+        var key: Key
+        var definition: ActorDefinition
+        var handlers: any ActorHandlers
     }
 
     struct State: Sendable {
         var residences: Residences
-        var commands: [Key: [Command]] = [:]
+        var runners: [Key: any TurnRunner] = [:]
+        var commands: [Key: [TurnCommand]] = [:]
         /// Tasks that wait for a command.
         var sleepers: [Key: CheckedContinuation<Void, Never>] = [:]
         /// Programs that were told to end, and the tasks that wait for that.
@@ -27,10 +29,11 @@ final class HostedTurns: Sendable {
         var watchers: [Key: CheckedContinuation<Void, Never>] = [:]
     }
 
-    private struct News: Sendable {
-        var frame: HostFrame
-        var group: GroupID
-        var lead: NodeID
+    /// What must be done outside of the lock.
+    private enum Errand: Sendable {
+        case tell(HostFrame, GroupID, to: NodeID)
+        case start(Key)
+        case advance(any TurnRunner)
     }
 
     let state: Mutex<State>
@@ -42,8 +45,8 @@ final class HostedTurns: Sendable {
     let clock: @Sendable () -> Moment
     /// To the leader of a group, on whichever node.
     private let tell: @Sendable (HostFrame, GroupID, NodeID) -> Void
-    let starts: AsyncStream<Key>
-    private let start: AsyncStream<Key>.Continuation
+    let starts: AsyncStream<Start>
+    private let newStarts: AsyncStream<Start>.Continuation
 
     init(
         host: Host, kinds: RegisteredKinds, handlers: any ActorHandlers, configuration: RuntimeConfiguration,
@@ -59,7 +62,7 @@ final class HostedTurns: Sendable {
         self.clock = clock
         self.tell = tell
         // Bounded by the number of places, which are taken before a key goes in.
-        (self.starts, self.start) = AsyncStream.makeStream()
+        (self.starts, self.newStarts) = AsyncStream.makeStream()
     }
 
     /// Programs that run or start.
@@ -71,6 +74,7 @@ final class HostedTurns: Sendable {
         // The next program of this actor shall not find what was meant for the one before.
         if case .ended = input {
             self.state.withLock { state in
+                state.runners[key] = nil
                 state.commands[key] = nil
                 state.ending.remove(key)
             }
@@ -79,35 +83,60 @@ final class HostedTurns: Sendable {
     }
 
     private func change(_ body: (inout Residences, inout [Residences.Effect]) -> Void) {
-        let news = self.state.withLock { state in
+        let errands = self.state.withLock { state in
             var effects: [Residences.Effect] = []
             body(&state.residences, &effects)
             return self.perform(effects, &state)
         }
-        for news in news { self.tell(news.frame, news.group, news.lead) }
-    }
-
-    private func perform(_ effects: [Residences.Effect], _ state: inout State) -> [News] {
-        var news: [News] = []
-        for effect in effects {
-            switch effect {
-            case .start(let key): self.start.yield(key)
-            case .turn(let key, let order, let values): Self.command(.run(order, values), key, &state)
-            case .turnAhead(let key, let order): Self.command(.run(order, nil), key, &state)
-            case .end(let key):
-                state.commands[key] = nil
-                state.ending.insert(key)
-                state.watchers.removeValue(forKey: key)?.resume()
-                Self.command(.end, key, &state)
-            case .tell(let frame, let group, let lead): news.append(News(frame: frame, group: group, lead: lead))
+        for errand in errands {
+            switch errand {
+            case .tell(let frame, let group, let lead): self.tell(frame, group, lead)
+            case .start(let key): self.start(key)
+            case .advance(let runner): runner.advance()
             }
         }
-        return news
     }
 
-    private static func command(_ command: Command, _ key: Key, _ state: inout State) {
+    private func perform(_ effects: [Residences.Effect], _ state: inout State) -> [Errand] {
+        effects.compactMap { effect in
+            switch effect {
+            case .start(let key): .start(key)
+            case .turn(let key, let order, let values):
+                Self.command(.run(order, order.state == nil ? nil : values), key, &state)
+            case .turnAhead(let key, let order): Self.command(.run(order, nil), key, &state)
+            case .end(let key): Self.command(.end, key, &state)
+            case .tell(let frame, let group, let lead): .tell(frame, group, to: lead)
+            }
+        }
+    }
+
+    private static func command(_ command: TurnCommand, _ key: Key, _ state: inout State) -> Errand? {
+        if let runner = state.runners[key] {
+            runner.add(command)
+            return .advance(runner)
+        }
+        if case .end = command {
+            state.commands[key] = nil
+            state.ending.insert(key)
+            state.watchers.removeValue(forKey: key)?.resume()
+        }
         state.commands[key, default: []].append(command)
         state.sleepers.removeValue(forKey: key)?.resume()
+        return nil
+    }
+
+    private func start(_ key: Key) {
+        do {
+            let (definition, pool) = try self.kinds.hosting(of: key.path)
+            var start = Start(key: key, definition: definition, handlers: self.handlers)
+            if case .relayed(let runners, _) = pool { return try self.start(key, definition, by: runners) }
+            if case .hosted(let handlers, _, _) = pool { start.handlers = handlers }
+            self.newStarts.yield(start)
+        } catch let error as MeshError {
+            self.ended(key, HandlerStartError(error.message, hint: error.hint))
+        } catch {
+            self.ended(key, error as? HandlerStartError ?? HandlerStartError("\(error)"))
+        }
     }
 
     /// What could not be started may be able to now.
@@ -138,6 +167,6 @@ final class HostedTurns: Sendable {
 
     func close() {
         self.change { $0.close(into: &$1) }
-        self.start.finish()
+        self.newStarts.finish()
     }
 }

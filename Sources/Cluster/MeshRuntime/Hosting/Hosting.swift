@@ -41,7 +41,11 @@ final class Hosting: Sendable {
     func place(_ query: PlacementQuery, of group: GroupID) {
         let hosting = try? self.kinds.hosting(of: query.path)
         let placement = hosting?.definition.placement ?? ActorPlacement()
-        self.step(.ask(query, placement, group, isPooled: hosting?.handlers != nil))
+        var preferred: NodeID?
+        if case (let definition, .relayed(let runners, _)?)? = hosting {
+            preferred = runners.preferredHost(for: definition)
+        }
+        self.step(.ask(query, placement, group, isPooled: hosting?.pool != nil, preferred: preferred))
     }
 
     func run(_ order: TurnOrder, on host: Host, of group: GroupID) {
@@ -81,8 +85,8 @@ final class Hosting: Sendable {
 
     /// What is thought of the members as hosts of this actor, by this node.
     func choice(for path: ActorPath) -> HostChoice? {
-        guard let (definition, handlers) = try? self.kinds.hosting(of: path) else { return nil }
-        return self.placer.withLock { $0.choice(for: path, definition.placement, isPooled: handlers != nil) }
+        guard let (definition, pool) = try? self.kinds.hosting(of: path) else { return nil }
+        return self.placer.withLock { $0.choice(for: path, definition.placement, isPooled: pool != nil) }
     }
 
     /// The same for work that any member may host.

@@ -24,11 +24,10 @@ struct InlineTurns: Sendable {
             return .disowned(order.activation)
         }
         self.states[key] = state
-        let before = state
         let end: TurnReport.End
         do throws(MeshError) {
             let answer = try actor.turn(order.envelope, path: order.path, at: wall, state: &state)
-            if let excess = state.excess(after: before, at: order.path) {
+            if let excess = state.excess(at: order.path) {
                 return .turn(TurnReport(order.activation, number: order.number, .failed(.invalidResult, excess)))
             }
             let changes = state.takeChanges()

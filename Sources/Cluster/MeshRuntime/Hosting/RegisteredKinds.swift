@@ -42,7 +42,7 @@ struct RegisteredKinds: ActorKinds {
                     ActorKind(
                         isInline: false, turnLimit: exec.timeout + Self.slack, isPlaced: true,
                         isMobile: !definition.placement.isEmpty)
-                case .named(let name, _): ActorKind(try self.hostedKind(named: name, at: path).kind)
+                case .named(let name, _): ActorKind(try self.hostedKind(named: name, at: path))
                 }
             kind.methods = self.methods(of: definition)
             kind.mailboxLimit = definition.mailboxLimit
@@ -83,34 +83,32 @@ struct RegisteredKinds: ActorKinds {
             ?? (self.onlyReads(letter) ? .nothing : .newWork)
     }
 
-    /// The definition of a hosted actor, and its handlers unless it is a program. An installed kind gets a
+    /// The definition of a hosted actor, and its execution unless it is a program. An installed kind gets a
     /// synthesized definition.
-    func hosting(of path: ActorPath) throws(MeshError) -> (definition: ActorDefinition, handlers: (any ActorHandlers)?)
-    {
+    func hosting(of path: ActorPath) throws(MeshError) -> (definition: ActorDefinition, pool: HandlerKind.Execution?) {
         switch try self.target(of: path) {
         case .defined(_, let definition):
             guard case .named(let name, _) = definition.handler else { return (definition, nil) }
-            return (definition, try self.hostedKind(named: name, at: path).handlers)
+            return (definition, try self.hostedKind(named: name, at: path).execution)
         case .installed(let kind):
-            guard case .hosted(let handlers, _, let placement) = kind.execution else { break }
-            let definition = ActorDefinition(
+            if case .inline = kind.execution { break }
+            var definition = ActorDefinition(
                 name: "meshnode/\(kind.name)", path: PathPattern(path), handler: .named(kind: kind.name, spec: []),
-                mailboxLimit: kind.mailboxLimit, placement: placement(path), source: "")
-            return (definition, handlers)
+                mailboxLimit: kind.mailboxLimit, source: "")
+            if case .hosted(_, _, let placement) = kind.execution { definition.placement = placement(path) }
+            return (definition, kind.execution)
         case .builtIn: break
         }
         throw MeshError(.internalError, "\(path) runs on its partition's leader, not on a host")
     }
 
-    private func hostedKind(
-        named name: String, at path: ActorPath
-    ) throws(MeshError) -> (kind: HandlerKind, handlers: any ActorHandlers) {
-        guard let kind = self.installed.kind(named: name), case .hosted(let handlers, _, _) = kind.execution else {
+    private func hostedKind(named name: String, at path: ActorPath) throws(MeshError) -> HandlerKind {
+        guard let kind = self.installed.kind(named: name), !ActorKind(kind).isInline else {
             throw MeshError(
                 .notFound, "the definition of \(path) names the handler \(name), which this node does not have",
                 hint: "correct the definition, or upgrade this node")
         }
-        return (kind, handlers)
+        return kind
     }
 
     /// A reserved path belongs to a built-in actor, to an installed kind or to nobody.
@@ -142,7 +140,7 @@ extension ActorKind {
     fileprivate init(_ kind: HandlerKind) {
         switch kind.execution {
         case .inline: self.init(isInline: true, mailboxLimit: kind.mailboxLimit, idleAfter: kind.idleTimeout)
-        case .hosted(_, let activationsMax, _):
+        case .hosted(_, let activationsMax, _), .relayed(_, let activationsMax):
             self.init(
                 isInline: false, mailboxLimit: kind.mailboxLimit, turnLimit: Self.noTurnLimit, isPlaced: true,
                 isMobile: true, idleAfter: kind.idleTimeout,

@@ -96,11 +96,11 @@ extension Residences {
 
     private mutating func begin(_ order: TurnOrder, _ key: Key, into effects: inout [Effect]) {
         guard var residence = self.residences[key] else { return }
-        var order = order
-        if let entries = order.state.take() { residence.state = ActorState(entries: entries) }
+        if let entries = order.state { residence.state = ActorState(entries: entries) }
         residence.stateOf = order.activation
         residence.phase = .running
         residence.order = order
+        residence.order?.state = nil
         residence.next = nil
         residence.reported = nil
         self.residences[key] = residence

@@ -51,6 +51,7 @@ public struct Residences: Sendable {
 
     public enum Effect: Sendable {
         case start(Key)
+        /// The order still has its `state` if the actor does not build on its last turn here.
         case turn(Key, TurnOrder, ActorState)
         /// A turn behind those that the program has not finished, on the state that they leave. The driver reports the
         /// turns in order, and drops those behind one whose end does not `letsLaterTurnsRun`.
@@ -455,8 +456,15 @@ public struct Residences: Sendable {
     // MARK: Time
 
     /// When something is to be done about a program that nothing happens with.
-    func due(_ key: Key) -> Instant? {
-        guard let residence = self.residences[key], residence.phase == .idle else { return nil }
+    func due(_ key: Key) -> Instant? { self.residences[key].flatMap(Self.due) }
+
+    /// Those that need a `wake`.
+    func keysDue(at now: Instant) -> [Key] {
+        self.residences.compactMap { Self.due($0.value) ?? .distantFuture <= now ? $0.key : nil }
+    }
+
+    private static func due(_ residence: Residence) -> Instant? {
+        guard residence.phase == .idle else { return nil }
         return residence.idleSince + (residence.activation == nil ? Self.unusedAfter : residence.forgottenAfter)
     }
 

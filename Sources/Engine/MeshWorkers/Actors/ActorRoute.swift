@@ -42,12 +42,11 @@ public struct ActorRoute: Codable, Hashable, Sendable {
 
         /// An unknown method goes to any class with methods, which refuses it.
         init(_ envelope: Envelope, to spec: WorkerActorSpec) {
-            let body = envelope.message.body
             guard let known = spec.versions?.methods, !known.isEmpty else {
                 self = .nothing
                 return
             }
-            let method = jsonMembers(of: body)?["$method"].flatMap { try? JSON.decode(String.self, from: body[$0]) }
+            let method = Self.method(in: envelope.message.body)
             if let method, known.contains(method), envelope.kind == .ask || envelope.kind == .tell {
                 self = .method(method)
             } else if envelope.kind == .ask || envelope.kind == .tell {
@@ -56,6 +55,16 @@ public struct ActorRoute: Codable, Hashable, Sendable {
                 // Only a class with methods can have set this timer or this callback.
                 self = method != nil || envelope.callback != nil ? .methods : .nothing
             }
+        }
+
+        /// The SDKs and the gateway write the name first, so the arguments need no scan.
+        private static func method(in body: [UInt8]) -> String? {
+            let opening = #"{"$method":""#.utf8
+            if body.starts(with: opening) {
+                let name = body.dropFirst(opening.count).prefix { $0 != UInt8(ascii: "\"") }
+                if !name.contains(UInt8(ascii: "\\")) { return String(decoding: name, as: UTF8.self) }
+            }
+            return jsonMembers(of: body)?["$method"].flatMap { try? JSON.decode(String.self, from: body[$0]) }
         }
 
         func isMet(by code: ActorCode?) -> Bool {

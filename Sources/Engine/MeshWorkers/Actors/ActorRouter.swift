@@ -12,26 +12,44 @@ struct ActorRouter {
     private var movedUntil = ContinuousClock.now - .seconds(3_600)
     /// How often the worker of a message has died during its turn.
     private var crashes: [MessageID: Int] = [:]
+    /// Suspects that the other nodes have not heard of. Any of them may host the message's next turn.
+    var untold: [MessageID] = []
 
     /// - Parameter current: the worker that has the activation. The result names it if the activation should stay.
     mutating func route(
         _ wanted: ActorRoute, versions: ActorVersions?, among workers: [WorkerView], from current: String?,
-        on node: String, at now: ContinuousClock.Instant
+        at now: ContinuousClock.Instant
     ) -> ActorRoute {
+        var (route, peers) = Self.peers(for: wanted, versions: versions, among: workers)
+        guard route.suspicion == 0, let own = peers.first(where: { $0.instance == current }) else { return route }
+        let moves = Self.isOverloaded(own, among: peers) && self.takeMove(at: now)
+        route.instance = moves ? peers.min { $0.activations < $1.activations }?.instance : own.instance
+        return route
+    }
+
+    /// The worker for a new activation: one of this node, unless the activation would overload it.
+    static func home(
+        for wanted: ActorRoute, versions: ActorVersions?, among workers: [WorkerView], on node: String
+    ) -> WorkerView? {
+        let peers = self.peers(for: wanted, versions: versions, among: workers).workers
+        let near = peers.filter { $0.node == node && !self.isOverloaded($0, among: peers, adding: 1) }
+        return (near.isEmpty ? peers : near).min { $0.activations < $1.activations }
+    }
+
+    /// The route with the version that gets the activations, and its workers.
+    private static func peers(
+        for wanted: ActorRoute, versions: ActorVersions?, among workers: [WorkerView]
+    ) -> (route: ActorRoute, workers: [WorkerView]) {
         var route = wanted
         let able = workers.filter { $0.frozen != true && wanted.admits($0) }
         route.version = (versions ?? ActorVersions()).current(
             among: able.compactMap { $0.actorCode?[route.name]?.version })
-        let peers = able.filter(route.admits)
-        guard route.suspicion == 0, let least = peers.min(by: { $0.activations < $1.activations }) else { return route }
-        let sum = peers.reduce(0) { $0 + $1.activations }
-        func isOverloaded(_ worker: WorkerView) -> Bool { worker.activations > sum * 6 / 5 / peers.count + Self.slack }
-        if let own = peers.first(where: { $0.instance == current }) {
-            route.instance = isOverloaded(own) && self.takeMove(at: now) ? least.instance : own.instance
-        } else if case let local = peers.filter({ $0.node == node }), !local.isEmpty, local.allSatisfy(isOverloaded) {
-            route.instance = least.instance
-        }
-        return route
+        return (route, able.filter(route.admits))
+    }
+
+    private static func isOverloaded(_ worker: WorkerView, among peers: [WorkerView], adding new: Int = 0) -> Bool {
+        let sum = peers.reduce(new) { $0 + $1.activations }
+        return worker.activations + new > sum * 6 / 5 / peers.count + Self.slack
     }
 
     private mutating func takeMove(at now: ContinuousClock.Instant) -> Bool {

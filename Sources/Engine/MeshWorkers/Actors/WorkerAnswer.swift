@@ -14,26 +14,27 @@ struct WorkerAnswer {
     /// The worker's, if the answer starts runs.
     let key: WorkerKey?
 
-    init(_ frame: [UInt8], to id: MessageID, retry: RetryPolicy? = nil) throws(TurnFailure) {
-        guard let members = jsonMembers(of: frame) else { throw .answerIsNotJSON }
-        func member(_ name: String) -> [UInt8]? {
-            members[name].flatMap { frame[$0].first == UInt8(ascii: "n") ? nil : Array(frame[$0]) }
+    init(_ frame: ScannedFrame, to id: MessageID, retry: RetryPolicy? = nil) throws(TurnFailure) {
+        guard frame.isValid else { throw .answerIsNotJSON }
+        let pairs = frame.inner["answer"] ?? []
+        var members: [String: Range<Int>] = [:]
+        for (key, value) in pairs {
+            members[String(decoding: frame.bytes[key].dropFirst().dropLast(), as: UTF8.self)] = value
         }
-        guard let line = member("answer"), LooseJSON.members(of: line)["id"] != nil else {
-            throw Self.invalid("'answer' is not an object with the message's 'id'")
+        guard members["id"] != nil else { throw Self.invalid("'answer' is not an object with the message's 'id'") }
+        guard members.count == pairs.count else { throw .answerIsNotJSON }
+        self.turn = try ExecLine.answer(in: frame.bytes, members: members, to: id.description, retry: retry).turn
+        self.starts = members["start"].flatMap {
+            frame.bytes[$0].first == UInt8(ascii: "n") ? nil : Array(frame.bytes[$0])
         }
-        self.turn = try ExecLine.answer(in: line, to: id.description, retry: retry).turn
-        self.starts = LooseJSON.members(of: line)["start"].flatMap {
-            line[$0].first == UInt8(ascii: "n") ? nil : Array(line[$0])
-        }
-        self.changes = try Self.deletions(member("delete")) + Self.values(member("set"))
-        self.isRestricted = members["restricted"] != nil
-        let key = self.starts == nil ? nil : member("caller")
+        self.changes = try Self.deletions(frame["delete"]) + Self.values(in: frame)
+        self.isRestricted = frame.members["restricted"] != nil
+        let key = self.starts == nil ? nil : frame["caller"]
         self.key = key.flatMap { try? JSON.decode(WorkerKey.self, from: $0) }
     }
 
-    private static func deletions(_ list: [UInt8]?) throws(TurnFailure) -> [(key: String, value: [UInt8]?)] {
-        guard let list else { return [] }
+    private static func deletions(_ list: ArraySlice<UInt8>?) throws(TurnFailure) -> [(key: String, value: [UInt8]?)] {
+        guard let list, !list.elementsEqual("[]".utf8) else { return [] }
         guard let keys = try? JSON.decode([String].self, from: list) else {
             throw self.invalid("'delete' is not a list of Unicode strings")
         }
@@ -41,19 +42,24 @@ struct WorkerAnswer {
     }
 
     /// The values are kept as the worker wrote them.
-    private static func values(_ object: [UInt8]?) throws(TurnFailure) -> [(key: String, value: [UInt8]?)] {
-        guard let object else { return [] }
-        guard object.first == UInt8(ascii: "{") else { throw self.invalid("'set' is not an object") }
+    private static func values(in frame: ScannedFrame) throws(TurnFailure) -> [(key: String, value: [UInt8]?)] {
+        guard frame["set"] != nil else { return [] }
+        guard let pairs = frame.inner["set"] else { throw self.invalid("'set' is not an object") }
         var values: [(key: String, value: [UInt8]?)] = []
         var seen = Set<[UInt8]>()
-        for (name, value) in LooseJSON.pairs(in: object) {
-            guard let key = try? JSON.decode(String.self, from: object[name]) else {
-                throw self.invalid("the key \(ExecLine.quoted(Array(object[name]))) has half of a surrogate pair")
+        for (name, value) in pairs {
+            let text = frame.bytes[name]
+            let key =
+                text.contains(UInt8(ascii: "\\"))
+                ? try? JSON.decode(String.self, from: text)
+                : String(decoding: text.dropFirst().dropLast(), as: UTF8.self)
+            guard let key else {
+                throw self.invalid("the key \(ExecLine.quoted(Array(text))) has half of a surrogate pair")
             }
             guard seen.insert(Array(key.utf8)).inserted else {
                 throw self.invalid("the key \(ExecLine.quoted(Array(key.utf8))) appears twice in 'set'")
             }
-            values.append((key, Array(object[value])))
+            values.append((key, Array(frame.bytes[value])))
         }
         return values
     }

@@ -8,17 +8,19 @@ extension WorkerHub {
     public var knowsActorMethods: Bool { self.mesh.meshVersion >= MeshVersion.reliableActors }
 
     /// Like `WorkerActorSpec(definition)`, but decodes each spec once.
-    public func spec(of definition: ActorDefinition) -> WorkerActorSpec? {
-        guard case .named(WorkerActorSpec.kind, let bytes) = definition.handler else { return nil }
-        if let known = self.state.withLock({ $0.actorSpecs[definition.name] }), known.bytes == bytes {
-            return known.spec
+    public func spec(of definition: ActorDefinition) -> WorkerActorSpec? { self.served(definition)?.spec }
+
+    func served(_ definition: ActorDefinition) -> ServedActor? {
+        guard case .named(WorkerActorSpec.kind, _) = definition.handler else { return nil }
+        if let known = self.state.withLock({ $0.servedActors[definition.name] }), known.definition == definition {
+            return known
         }
-        guard let spec = WorkerActorSpec(definition) else { return nil }
+        guard let actor = ServedActor(definition) else { return nil }
         self.state.withLock { state in
-            if state.actorSpecs.count >= 4_096 { state.actorSpecs = [:] }
-            state.actorSpecs[definition.name] = (bytes, spec)
+            if state.servedActors.count >= 4_096 { state.servedActors = [:] }
+            state.servedActors[definition.name] = actor
         }
-        return spec
+        return actor
     }
 
     /// The attached workers that take the actors of a definition.
@@ -28,15 +30,73 @@ extension WorkerHub {
     }
 
     /// The instance that has the activation, if this node hosts it.
-    public func worker(ofActor path: ActorPath) -> String? { self.state.withLock { $0.actorLinks[path]?.instance } }
+    public func worker(ofActor path: ActorPath) -> String? { self.state.withLock { $0.actorWorkers[path] } }
+
+    /// The other node that should host a new activation, because it has the worker for it. That worker counts the
+    /// activation until its node's next report.
+    func expectActivation(of actor: ServedActor) -> NodeID? {
+        guard self.knowsActorMethods, let (node, instance) = self.remoteHome(actor.anyWorker, actor.spec.versions),
+            !self.mesh.takesOnlyAskedWork(node)
+        else { return nil }
+        self.state.withLock { $0.table.change(instance, on: node) { $0.activations += 1 } }
+        return node
+    }
+
+    /// Nil if the best worker for a new activation is on this node, or if there is none.
+    private func remoteHome(_ wanted: ActorRoute, _ versions: ActorVersions?) -> (node: NodeID, instance: String)? {
+        let name = self.mesh.name(of: self.mesh.localNode)
+        return self.state.withLock { state in
+            guard let home = ActorRouter.home(for: wanted, versions: versions, among: state.table.all, on: name),
+                let node = state.table.remoteWorkers(where: { $0.instance == home.instance }).first?.node
+            else { return nil }
+            return (node, home.instance)
+        }
+    }
 
     func route(_ wanted: ActorRoute, versions: ActorVersions?, from current: String?) -> ActorRoute {
-        let node = self.mesh.name(of: self.mesh.localNode)
-        return self.state.withLock { state in
+        var route = self.state.withLock { state in
             let workers = state.table.all
-            return state.actorRouter.route(
-                wanted, versions: versions, among: workers, from: current, on: node, at: .now)
+            return state.actorRouter.route(wanted, versions: versions, among: workers, from: current, at: .now)
         }
+        // A member without replicas hosts no actor, so its workers get their share through pipes.
+        if current == nil, route.suspicion == 0, let (node, instance) = self.remoteHome(wanted, versions),
+            self.mesh.takesOnlyAskedWork(node)
+        {
+            route.instance = instance
+        }
+        return route
+    }
+
+    /// Whether the route's workers are all on other nodes, and one of those may host the actor.
+    func isBetterHostedElsewhere(_ route: ActorRoute) -> Bool {
+        let nodes = self.nodes { $0.frozen != true && route.admits($0) }
+        return !nodes.contains(self.mesh.localNode) && !nodes.allSatisfy(self.mesh.takesOnlyAskedWork)
+    }
+
+    /// The message's worker has died during its turn.
+    func suspect(_ message: MessageID) {
+        self.state.withLock { state in
+            state.actorRouter.suspect(message)
+            state.actorRouter.untold.append(message)
+        }
+        self.news.fire()
+    }
+
+    /// Requests for the other nodes, each a JSON list of ids. A lost one only delays a suspect's isolation.
+    func takeSuspectNews() -> [[UInt8]] {
+        let ids = self.state.withLock { exchange(&$0.actorRouter.untold, with: []) }.map(\.description)
+        return stride(from: 0, to: ids.count, by: 1_000).map { JSON.encode(Array(ids[$0...].prefix(1_000))) }
+    }
+
+    /// False if these bytes are no list of suspects.
+    func take(suspects bytes: [UInt8]) -> Bool {
+        guard bytes.first == UInt8(ascii: "["), let ids = try? JSON.decode([String].self, from: bytes) else {
+            return false
+        }
+        self.state.withLock { state in
+            for id in ids.compactMap({ MessageID($0) }) { state.actorRouter.suspect(id) }
+        }
+        return true
     }
 
     func hasWorker(for route: ActorRoute) -> Bool {

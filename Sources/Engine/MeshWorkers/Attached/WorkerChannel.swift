@@ -49,9 +49,9 @@ public struct WorkerChannel: Sendable {
     }
 
     /// Disconnects a worker that has broken the protocol, and tells it why.
-    public func reject(because reason: String) async {
-        try? await self.deliver([Control.reject.rawValue] + reason.utf8)
-    }
+    public func reject(because reason: String) async { try? await self.deliver(Self.rejection(because: reason)) }
+
+    static func rejection(because reason: String) -> [UInt8] { [Control.reject.rawValue] + reason.utf8 }
 }
 
 /// A slot of a worker on this node. Releasing the lease gives the slot back.
@@ -72,28 +72,38 @@ final class WorkerSlot: Sendable {
         var wasStopped = false
         var hasEnded = false
         var isClosed = false
-        /// When an actor's turn was sent that the worker has not answered.
-        var turnSent: ContinuousClock.Instant?
+        /// The turns of an actor that the worker has not answered, and when the oldest of them could begin.
+        var turnCount = 0
+        var turnBegan = ContinuousClock.now
+    }
+
+    /// Who gets the worker's frames.
+    private enum Reader {
+        case channel(MessageQueue)
+        case link(ActorLink.Receiver)
     }
 
     let id: Int
-    let incoming = MessageQueue(bytesMax: 4 << 20)
     let target: WorkerTarget
     let opened = ContinuousClock.now
-    private let connection: WorkerConnection
+    let connection: WorkerConnection
+    private let reader: Reader
     private let state = Mutex(State())
 
-    init(id: Int, target: WorkerTarget, connection: WorkerConnection) {
+    /// A slot with a receiver has no `channel`.
+    init(id: Int, target: WorkerTarget, connection: WorkerConnection, receiver: ActorLink.Receiver?) {
         self.id = id
         self.target = target
         self.connection = connection
+        self.reader = receiver.map { .link($0) } ?? .channel(MessageQueue(bytesMax: 4 << 20))
     }
 
     var channel: WorkerChannel {
+        guard let incoming = self.incoming else { preconditionFailure("slot \(self.id) has a receiver") }
         var channel = WorkerChannel(
             node: self.connection.node, instance: self.connection.instance, versions: self.connection.versions,
             isOrdered: self.connection.isOrdered, hasDiagnostics: self.connection.hasDiagnostics,
-            incoming: self.incoming
+            incoming: incoming
         ) { try await self.send($0) }
         channel.clock = self.connection.clock
         channel.features = self.connection.features
@@ -103,27 +113,55 @@ final class WorkerSlot: Sendable {
 
     /// The execution has no more use for the worker.
     func close() {
-        self.incoming.finish()
         let state = self.state.withLock { state in
-            state.isClosed = true
+            defer { state.isClosed = true }
             return state
         }
+        guard !state.isClosed else { return }
+        self.endReading()
         guard state.hasStarted, !state.hasEnded else { return self.end() }
         self.setCounted(true)
         if !state.wasStopped { self.connection.post(["type": "stop", "id": .integer(self.id), "reason": "suspended"]) }
     }
 
-    var turnSent: ContinuousClock.Instant? { self.state.withLock { $0.turnSent } }
+    /// Nil unless the worker has a turn to answer.
+    var turnSent: ContinuousClock.Instant? { self.state.withLock { $0.turnCount > 0 ? $0.turnBegan : nil } }
 
     /// The worker executes a run or a turn for it.
-    var isWorking: Bool { self.state.withLock { self.target.isActor ? $0.turnSent != nil : $0.isCounted } }
+    var isWorking: Bool { self.state.withLock { self.target.isActor ? $0.turnCount > 0 : $0.isCounted } }
 
-    func noteAnswer() { self.state.withLock { $0.turnSent = nil } }
+    func noteAnswer() { self.state.withLock { ($0.turnCount, $0.turnBegan) = (max(0, $0.turnCount - 1), .now) } }
+
+    /// Nil for a slot with a receiver.
+    var incoming: MessageQueue? { if case .channel(let queue) = self.reader { queue } else { nil } }
+
+    /// Passes on a frame of the worker. The caller has seen room in `incoming`.
+    func deliver(_ frame: ScannedFrame) {
+        switch self.reader {
+        case .channel(let incoming): incoming.append(frame.bytes)
+        case .link(let receiver): receiver(frame)
+        }
+    }
+
+    /// Passes on a message of this node, unless a channel's queue is full.
+    func tell(_ message: [UInt8]) {
+        switch self.reader {
+        case .channel(let incoming): _ = try? incoming.offer(message)
+        case .link(let receiver): receiver(ScannedFrame(message))
+        }
+    }
+
+    private func endReading() {
+        switch self.reader {
+        case .channel(let incoming): incoming.finish()
+        case .link(let receiver): receiver(nil)
+        }
+    }
 
     /// Older nodes do not name a route, and would take the farewell for the worker's mistake.
     func say(_ farewell: ActorFarewell) {
         guard case .actorRoute = self.target else { return }
-        _ = try? self.incoming.offer([farewell.rawValue])
+        self.tell([farewell.rawValue])
     }
 
     /// The frame's reader may close the slot before `end`, and must not send a `stop` then.
@@ -131,7 +169,7 @@ final class WorkerSlot: Sendable {
 
     /// The worker has ended the work, or has gone.
     func end() {
-        self.incoming.finish()
+        self.endReading()
         // Both at once, or a `close` between them would take the slot again, for good.
         self.state.withLock { state in
             self.setCounted(false, in: &state)
@@ -140,31 +178,50 @@ final class WorkerSlot: Sendable {
         self.connection.forget(self)
     }
 
+    /// Like `send`, but returns false if the worker's queue is full.
+    func offer(_ message: [UInt8]) throws -> Bool {
+        guard try self.isFrame(message) else { return true }
+        // The answer may arrive before `offer` returns.
+        let turns = message.starts(with: #"{"type":"turn""#.utf8) ? 1 : 0
+        self.state.withLock { state in
+            if state.turnCount == 0 { state.turnBegan = .now }
+            state.turnCount += turns
+        }
+        var isTaken = false
+        defer { if !isTaken { self.state.withLock { $0.turnCount = max(0, $0.turnCount - turns) } } }
+        isTaken = try self.connection.outgoing.offer(self.addressed(message))
+        if isTaken { self.state.withLock { $0.hasStarted = true } }
+        return isTaken
+    }
+
     private func send(_ message: [UInt8]) async throws {
+        if self.target.isActor {
+            // A frozen worker's queue stays full. A turn's deadline closes the slot, which must end the wait too.
+            while try !self.offer(message) { try await Task.sleep(for: .milliseconds(10)) }
+            return
+        }
+        guard try self.isFrame(message) else { return }
+        try await self.connection.outgoing.send(self.addressed(message))
+        // The frame may have come through a pipe, so only the frame itself can say what it is. A stop is short.
+        let isStop =
+            message.count <= 1_024
+            && jsonMembers(of: message)?["type"].map { message[$0].elementsEqual(#""stop""#.utf8) } == true
+        self.state.withLock { ($0.hasStarted, $0.wasStopped) = (true, $0.wasStopped || isStop) }
+    }
+
+    /// Performs a message that is for this node, and returns true for any other. Throws if the slot is closed.
+    private func isFrame(_ message: [UInt8]) throws -> Bool {
         guard !self.state.withLock({ $0.isClosed }) else { throw CancellationError() }
         switch message.first.flatMap(WorkerChannel.Control.init) {
         case .busy: self.setCounted(true)
         case .waiting: self.setCounted(false)
         case .reject: self.connection.reject(because: String(decoding: message.dropFirst(), as: UTF8.self))
-        case nil:
-            if message.starts(with: #"{"type":"turn""#.utf8) { self.state.withLock { $0.turnSent = .now } }
-            try await self.enqueue(Array("{\"id\":\(self.id),".utf8) + message.dropFirst())
-            // The frame may have come through a pipe, so only the frame itself can say what it is. A stop is short.
-            let isStop =
-                message.count <= 1_024
-                && jsonMembers(of: message)?["type"].map { message[$0].elementsEqual(#""stop""#.utf8) } == true
-            self.state.withLock { ($0.hasStarted, $0.wasStopped) = (true, $0.wasStopped || isStop) }
+        case nil: return true
         }
+        return false
     }
 
-    /// A frozen worker's queue stays full. A turn's deadline closes the slot, which must end the wait too.
-    private func enqueue(_ frame: [UInt8]) async throws {
-        guard self.target.isActor else { return try await self.connection.outgoing.send(frame) }
-        while try !self.connection.outgoing.offer(frame) {
-            try await Task.sleep(for: .milliseconds(10))
-            guard !self.state.withLock({ $0.isClosed }) else { throw CancellationError() }
-        }
-    }
+    private func addressed(_ frame: [UInt8]) -> [UInt8] { Array("{\"id\":\(self.id),".utf8) + frame.dropFirst() }
 
     private func setCounted(_ isCounted: Bool) { self.state.withLock { self.setCounted(isCounted, in: &$0) } }
 

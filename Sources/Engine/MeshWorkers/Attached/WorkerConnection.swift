@@ -45,8 +45,8 @@ final class WorkerConnection: Sendable {
     private let hub: WorkerHub
     private let socket: any WorkerSocket
     private let key: WorkerKey?
-    /// The members that each frame of an actor gets. A worker cannot forge them, since a repeated name is refused.
-    private let stamp: [UInt8]
+    /// The members that each frame of an actor gets.
+    private let stamps: [(name: String, value: [UInt8])]
     private let number: Int
     private let state = Mutex(State())
     private let closing = MessageQueue()
@@ -54,9 +54,9 @@ final class WorkerConnection: Sendable {
 
     init(hub: WorkerHub, socket: any WorkerSocket, isRestricted: Bool, key: WorkerKey? = nil) {
         self.key = key
-        var stamp = isRestricted ? Array(#""restricted":true,"#.utf8) : []
-        if let key { stamp += Array(#""caller":"#.utf8) + JSON.encode(key) + [UInt8(ascii: ",")] }
-        self.stamp = stamp
+        var stamps = isRestricted ? [("restricted", Array("true".utf8))] : []
+        if let key { stamps.append(("caller", JSON.encode(key))) }
+        self.stamps = stamps
         self.hub = hub
         self.socket = socket
         self.number = hub.nextNumber()
@@ -111,8 +111,8 @@ final class WorkerConnection: Sendable {
     }
 
     /// Nil if the worker has gone.
-    func open(_ target: WorkerTarget) -> WorkerSlot? {
-        let slot = WorkerSlot(id: self.hub.nextNumber(), target: target, connection: self)
+    func open(_ target: WorkerTarget, to receiver: ActorLink.Receiver? = nil) -> WorkerSlot? {
+        let slot = WorkerSlot(id: self.hub.nextNumber(), target: target, connection: self, receiver: receiver)
         return self.state.withLock { state in
             guard state.isOpen else { return nil }
             state.slots[slot.id] = slot
@@ -205,7 +205,7 @@ final class WorkerConnection: Sendable {
         self.hub.noteRoster()
         self.hub.news.fire()
         for slot in self.state.withLock({ Array($0.slots.values) }) where slot.target.isActor {
-            _ = try? slot.incoming.offer(JSON.encode(["type": "drain"]))
+            slot.tell(JSON.encode(["type": "drain"]))
         }
     }
 
@@ -214,21 +214,21 @@ final class WorkerConnection: Sendable {
         self.hub.noteRoster()
         self.hub.news.fire()
         let frame = JSON.encode(["type": "drain"])
-        for slot in self.state.withLock({ Array($0.slots.values) }) { _ = try? slot.incoming.offer(frame) }
+        for slot in self.state.withLock({ Array($0.slots.values) }) { slot.tell(frame) }
     }
 
     private func read(_ purpose: Purpose) async throws {
         var wasGreeted = false
         while case let messages = try await self.receive(wasGreeted: wasGreeted), !messages.isEmpty {
             for line in messages.flatMap({ $0.split(separator: 0x0A) }) {
-                let frame = Array(line)
-                let (type, id, members) = try self.parse(frame)
+                let frame = ScannedFrame(Array(line))
+                let (type, id) = try self.parse(frame)
                 if wasGreeted {
                     try await self.route(frame, type: type, id: id)
                     continue
                 }
                 guard type == "hello" else { throw Self.violation("the first frame is '\(type)' and not 'hello'") }
-                try await self.greet(frame, version: members["protocol"].map { Self.word(frame[$0]) }, purpose)
+                try await self.greet(frame.bytes, version: frame["protocol"].map(Self.word), purpose)
                 wasGreeted = true
             }
         }
@@ -244,9 +244,9 @@ final class WorkerConnection: Sendable {
     private func dispatch(_ message: [UInt8]) -> [UInt8] {
         guard message.count <= Self.dispatchedBytesMax else { return message }
         for line in message.split(separator: 0x0A) {
-            let frame = Array(line)
-            guard let (type, id, _) = try? self.parse(frame), type != "drain", type != "inactive", let id,
-                let slot = self.state.withLock({ $0.slots[id] }), !slot.incoming.isFull
+            let frame = ScannedFrame(Array(line))
+            guard let (type, id) = try? self.parse(frame), type != "drain", type != "inactive", let id,
+                let slot = self.state.withLock({ $0.slots[id] }), slot.incoming?.isFull != true
             else { return Array(message[line.startIndex...]) }
             self.hand(frame, type: type, to: slot)
         }
@@ -254,32 +254,30 @@ final class WorkerConnection: Sendable {
     }
 
     /// Also notes the worker's clock, if the frame has it.
-    private func parse(_ frame: [UInt8]) throws(MeshError) -> (type: String, id: Int?, members: [String: Range<Int>]) {
-        guard let members = jsonMembers(of: frame) ?? self.members(ofBroken: frame), let type = members["type"] else {
-            let start = String(decoding: frame.prefix(64), as: UTF8.self)
+    private func parse(_ frame: ScannedFrame) throws(MeshError) -> (type: String, id: Int?) {
+        let id = frame["id"].flatMap { Int(Self.word($0)) }
+        guard let type = frame["type"].map(Self.word), frame.isValid || self.isOfActor(type: type, id: id) else {
+            let start = String(decoding: frame.bytes.prefix(64), as: UTF8.self)
             throw Self.violation("a frame is not a JSON object with a 'type': \(start)")
         }
-        if let clock = WorkerClock(members["clock"].flatMap { Int64(Self.word(frame[$0])) }) {
+        if let clock = WorkerClock(frame["clock"].flatMap { Int64(Self.word($0)) }) {
             self.state.withLock { $0.clock = clock }
         }
-        return (Self.word(frame[type]), members["id"].flatMap { Int(Self.word(frame[$0])) }, members)
+        return (type, id)
     }
 
-    /// An actor's frame that is not valid JSON fails only its own turn. Nil for any other frame.
-    private func members(ofBroken frame: [UInt8]) -> [String: Range<Int>]? {
-        let members = LooseJSON.members(of: frame)
-        guard let type = members["type"], ["answer", "stopped"].contains(Self.word(frame[type])),
-            let id = members["id"].flatMap({ Int(Self.word(frame[$0])) })
-        else { return nil }
-        return self.state.withLock { $0.slots[id]?.target.isActor ?? true } ? members : nil
+    /// An actor's frame that is not valid JSON fails only its own turn.
+    private func isOfActor(type: String, id: Int?) -> Bool {
+        guard ["answer", "stopped"].contains(type), let id else { return false }
+        return self.state.withLock { $0.slots[id]?.target.isActor ?? true }
     }
 
-    private func route(_ frame: [UInt8], type: String, id: Int?) async throws {
+    private func route(_ frame: ScannedFrame, type: String, id: Int?) async throws {
         switch (type, id) {
         case ("drain", _): self.drain()
         case ("inactive", _):
             struct Inactive: Decodable { var agents: [String] }
-            guard let names = try? JSON.decode(Inactive.self, from: frame).agents else {
+            guard let names = try? JSON.decode(Inactive.self, from: frame.bytes).agents else {
                 throw Self.violation("'inactive' needs a list of names in 'agents'")
             }
             self.change { $0.inactive = $0.agents.filter(names.contains) }
@@ -288,23 +286,21 @@ final class WorkerConnection: Sendable {
         case (_, let id?):
             // Frames may still arrive for an execution that has ended.
             guard let slot = self.state.withLock({ $0.slots[id] }) else { return }
-            try? await slot.incoming.waitForRoom()
+            try? await slot.incoming?.waitForRoom()
             self.hand(frame, type: type, to: slot)
         default: throw Self.violation("the frame '\(type)' is unknown, or lacks a numeric 'id'")
         }
     }
 
     /// The caller has seen room in the slot's queue, and holds no lock.
-    private func hand(_ frame: [UInt8], type: String, to slot: WorkerSlot) {
+    private func hand(_ frame: ScannedFrame, type: String, to slot: WorkerSlot) {
         var frame = frame
         // The activation may be on another node, so the frame itself says how far its sender is trusted.
-        if !self.stamp.isEmpty, slot.target.isActor, let brace = frame.firstIndex(of: UInt8(ascii: "{")) {
-            frame.insert(contentsOf: self.stamp, at: brace + 1)
-        }
+        for stamp in self.stamps where slot.target.isActor { frame.stamp(stamp.name, stamp.value) }
         if type == "answer" { slot.noteAnswer() }
         let isLast = type == "finish" || type == "stopped"
         if isLast { slot.noteLastFrame() }
-        slot.incoming.append(frame)
+        slot.deliver(frame)
         if isLast { slot.end() }
     }
 
@@ -432,7 +428,7 @@ final class WorkerConnection: Sendable {
     }
 
     /// A short JSON string or number, without quotes and spaces.
-    private static func word(_ json: ArraySlice<UInt8>) -> String {
+    static func word(_ json: ArraySlice<UInt8>) -> String {
         String(decoding: json.prefix(64).filter { $0 > 0x20 && $0 != UInt8(ascii: "\"") }, as: UTF8.self)
     }
 

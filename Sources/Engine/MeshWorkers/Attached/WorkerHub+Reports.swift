@@ -17,9 +17,10 @@ extension WorkerHub: MeshService {
 
     public func receive(notice: [UInt8]) {}
 
-    /// An empty request asks for this node's report. Any other is the report of the sender, or an update of that.
+    /// An empty request asks for this node's report. Any other has the sender's report, an update of it, or suspects.
     public func answer(_ request: [UInt8]) async -> [UInt8] {
         guard !request.isEmpty else { return JSON.encode(self.unacknowledgedReport()) }
+        if self.take(suspects: request) { return Self.acknowledgement }
         return self.take(update: request) ?? self.take(report: request) ? Self.acknowledgement : []
     }
 
@@ -79,6 +80,11 @@ extension WorkerHub: MeshService {
                     connection.checkPulse()
                     connection.checkStandby()
                     connection.checkUpgrade()
+                }
+                for request in self.takeSuspectNews() {
+                    for node in members where node != self.mesh.localNode {
+                        group.addTask { _ = await self.ask(node, request) }
+                    }
                 }
                 if self.mesh.meshVersion >= MeshVersion.fourthRunFormat {
                     let report = self.report()

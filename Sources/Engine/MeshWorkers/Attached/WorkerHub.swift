@@ -46,9 +46,9 @@ public final class WorkerHub: Sendable {
         var isCurrent: (@Sendable (ReleaseID) -> Bool)?
         var actorRouter = ActorRouter()
         /// By the name of the definition.
-        var actorSpecs: [String: (bytes: [UInt8], spec: WorkerActorSpec)] = [:]
+        var servedActors: [String: ServedActor] = [:]
         /// The workers of the activations that this node hosts.
-        var actorLinks: [ActorPath: (id: ObjectIdentifier, instance: String)] = [:]
+        var actorWorkers: [ActorPath: String] = [:]
     }
 
     let mesh: any MeshClient
@@ -74,11 +74,9 @@ public final class WorkerHub: Sendable {
 
     /// What the node must install.
     public var meshExtension: MeshExtension {
-        let actors = HandlerKind.Execution.hosted(WorkerActors(hub: self), activationsMax: 100_000) { _ in
-            ActorPlacement()
-        }
+        let actors = HandlerKind.Execution.relayed(WorkerActors(hub: self), activationsMax: 100_000)
         var kind = HandlerKind(name: WorkerActorSpec.kind, execution: actors)
-        kind.methods = { self.spec(of: $0)?.contract?.methodSet }
+        kind.methods = { self.served($0)?.methods }
         return MeshExtension(handlers: [kind], services: [self, self.pipes])
     }
 
@@ -145,7 +143,7 @@ public final class WorkerHub: Sendable {
     /// The nodes that have a worker for the agent, this one first.
     public func nodes(serving route: AgentRoute) -> [NodeID] { self.nodes { $0.serves(.route(route)) } }
 
-    private func nodes(where isWanted: (WorkerView) -> Bool) -> [NodeID] {
+    func nodes(where isWanted: (WorkerView) -> Bool) -> [NodeID] {
         self.state.withLock { state in
             let others = Set(state.table.remoteWorkers(where: isWanted).map(\.node)).shuffled(
                 using: &state.table.random)
@@ -156,8 +154,9 @@ public final class WorkerHub: Sendable {
     /// Waits for a worker that has room, and lends `body` a channel to it.
     ///
     /// - Parameter keepsWaiting: asked before each wait, with the time waited so far, and so at least every 10 s.
+    /// - Parameter local: is called in place of `body` for a worker of this node. It owns a slot of that connection.
     public func withChannel<Result>(
-        to target: WorkerTarget, keepsWaiting: (Duration) async throws -> Bool,
+        to target: WorkerTarget, keepsWaiting: (Duration) async throws -> Bool, local: ((Int) -> Result)? = nil,
         _ body: (WorkerChannel) async throws -> Result
     ) async throws -> Result {
         let number = self.nextNumber()
@@ -166,6 +165,7 @@ public final class WorkerHub: Sendable {
             let grant = try await self.grant(target, number: number) { try await keepsWaiting(.now - since) }
             switch grant {
             case .local(let connection):
+                if let local { return local(connection) }
                 guard let slot = self.openSlot(on: connection, for: target) else { continue }
                 defer { slot.close() }
                 return try await body(slot.channel)
@@ -252,8 +252,8 @@ public final class WorkerHub: Sendable {
         }
     }
 
-    private func openSlot(on connection: Int, for target: WorkerTarget) -> WorkerSlot? {
-        self.state.withLock { $0.connections[connection] }?.open(target)
+    func openSlot(on connection: Int, for target: WorkerTarget, to receiver: ActorLink.Receiver? = nil) -> WorkerSlot? {
+        self.state.withLock { $0.connections[connection] }?.open(target, to: receiver)
     }
 
     /// Connects an execution on another node to a worker of this one. A pipe that closes at once is a refusal.

@@ -120,7 +120,7 @@ struct WorkerTable {
         self.remote[node]?.report.workers.first { $0.instance == instance }
     }
 
-    private mutating func change(_ instance: String, on node: NodeID, _ body: (inout WorkerView) -> Void) {
+    mutating func change(_ instance: String, on node: NodeID, _ body: (inout WorkerView) -> Void) {
         guard var remote = self.remote[node],
             let index = remote.report.workers.firstIndex(where: { $0.instance == instance })
         else { return }

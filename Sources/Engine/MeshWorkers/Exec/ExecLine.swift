@@ -5,44 +5,6 @@ public import MeshMailboxes
 
 /// The lines of the `exec` protocol, version 1 (`docs/guides/actors.md`).
 public enum ExecLine {
-    private struct Head: Encodable {
-        var v = 1
-        var id: String
-        var kind: String
-        var path: String
-        var sender: String
-        var timer: String?
-        var inReplyTo: String?
-        var reference: String?
-        var traceparent: String?
-        var messageTry: String?
-        /// Body as text, where it is no JSON but UTF-8.
-        var body: String?
-        /// Body that is neither.
-        var base64: String?
-
-        enum CodingKeys: String, CodingKey {
-            case v, id, kind, path, sender, timer, traceparent, body
-            case inReplyTo = "in_reply_to"
-            case reference = "ref"
-            case messageTry = "try"
-            case base64 = "body_base64"
-        }
-
-        init(_ envelope: Envelope, to path: ActorPath) {
-            let message = envelope.message
-            self.id = message.id.description
-            self.kind = envelope.kind.word
-            self.path = path.description
-            // A timer's message is from nobody, and has its name in the place.
-            self.sender = envelope.kind == .timer ? "" : message.sender
-            self.timer = envelope.kind == .timer ? message.sender : nil
-            self.inReplyTo = envelope.inReplyTo?.description
-            self.reference = envelope.reference.isEmpty ? nil : envelope.reference
-            self.traceparent = envelope.trace.isEmpty ? nil : envelope.trace
-        }
-    }
-
     private struct Failure: Decodable {
         var code: String
         var message: String
@@ -77,34 +39,63 @@ public enum ExecLine {
     public static func request(
         _ envelope: Envelope, as messageTry: MessageTry? = nil, path: ActorPath, state: [UInt8]?
     ) -> [UInt8] {
-        var head = Head(envelope, to: path)
-        head.messageTry = messageTry?.description
-        let callback = envelope.callback
-        var body = envelope.message.body
-        if case .failed(let error)? = callback?.outcome { body = JSON.encode(AgentError(ofMessage: error)) }
-        let isJSONBody = isJSON(body)
-        if !isJSONBody {
-            head.body = String(validating: body, as: UTF8.self)
-            if head.body == nil { head.base64 = Data(body).base64EncodedString() }
-        }
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = .withoutEscapingSlashes
-        guard var line = try? Array(encoder.encode(head)) else {
-            preconditionFailure("strings and integers are always JSON")
-        }
+        let message = envelope.message
+        var line: [UInt8] = []
+        line.reserveCapacity(256 + message.body.count + (state?.count ?? 0))
+        line += #"{"v":1"#.utf8
+        append(text: message.id.description, as: "id", to: &line)
+        append(text: envelope.kind.word, as: "kind", to: &line)
+        append(text: path.description, as: "path", to: &line)
+        // A timer's message is from nobody, and has its name in the place.
+        append(text: envelope.kind == .timer ? "" : message.sender, as: "sender", to: &line)
+        if envelope.kind == .timer { append(text: message.sender, as: "timer", to: &line) }
+        if let id = envelope.inReplyTo { append(text: id.description, as: "in_reply_to", to: &line) }
+        if !envelope.reference.isEmpty { append(text: envelope.reference, as: "ref", to: &line) }
+        if !envelope.trace.isEmpty { append(text: envelope.trace, as: "traceparent", to: &line) }
+        if let messageTry { append(text: messageTry.description, as: "try", to: &line) }
         if let state { append(state, as: "state", to: &line) }
-        if let callback { append(callback.call, as: "callback", to: &line) }
-        if isJSONBody { append(body, as: "body", to: &line) }
-        line.append(UInt8(ascii: "\n"))
+        var body = message.body
+        if let callback = envelope.callback {
+            append(callback.call, as: "callback", to: &line)
+            if case .failed(let error) = callback.outcome { body = JSON.encode(AgentError(ofMessage: error)) }
+        }
+        if isJSON(body) {
+            append(body, as: "body", to: &line)
+        } else if let text = String(validating: body, as: UTF8.self) {
+            append(text: text, as: "body", to: &line)
+        } else {
+            append(text: Data(body).base64EncodedString(), as: "body_base64", to: &line)
+        }
+        line += "}\n".utf8
         return line
     }
 
     private static func append(_ json: [UInt8], as member: String, to line: inout [UInt8]) {
-        line.removeLast()
-        line += Array(",\"\(member)\":".utf8)
-        // In JSON a line break stands only between tokens, where a space does as well.
-        line += json.map { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") ? UInt8(ascii: " ") : $0 }
-        line.append(UInt8(ascii: "}"))
+        append(name: member, to: &line)
+        line += self.onOneLine(json)
+    }
+
+    private static func append(text: String, as member: String, to line: inout [UInt8]) {
+        append(name: member, to: &line)
+        guard text.utf8.allSatisfy({ $0 >= 0x20 && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "\\") }) else {
+            line += JSON.encode(text)
+            return
+        }
+        line.append(UInt8(ascii: "\""))
+        line += text.utf8
+        line.append(UInt8(ascii: "\""))
+    }
+
+    private static func append(name: String, to line: inout [UInt8]) {
+        line += ",\"".utf8
+        line += name.utf8
+        line += "\":".utf8
+    }
+
+    /// In JSON a line break stands only between tokens, where a space does as well.
+    static func onOneLine(_ json: [UInt8]) -> [UInt8] {
+        func isBreak(_ byte: UInt8) -> Bool { byte == UInt8(ascii: "\n") || byte == UInt8(ascii: "\r") }
+        return json.contains(where: isBreak) ? json.map { isBreak($0) ? UInt8(ascii: " ") : $0 } : json
     }
 
     private static let knownMembers = ["id", "reply", "state", "send", "timers", "error"]
@@ -148,20 +139,28 @@ public enum ExecLine {
     public static func answer(
         in line: [UInt8], to id: String, retry: RetryPolicy? = nil, warn: (String) -> Void = { _ in }
     ) throws(TurnFailure) -> Answer {
-        func isForThisMessage(_ members: [String: Range<Int>]) -> Bool {
-            // A program that has forgotten to encode its answer may write single quotes.
-            members["id"].map { trimmed(line[$0]).dropFirst().dropLast().elementsEqual(id.utf8) } == true
-        }
         guard let all = jsonMembers(of: line) else {
-            if isForThisMessage(LooseJSON.members(of: line)) { throw .answerIsNotJSON }
+            if self.names(id, line, LooseJSON.members(of: line)) { throw .answerIsNotJSON }
             throw .crashed("it wrote a line that is not a JSON object: \(self.quoted(line))")
         }
-        guard isForThisMessage(all) else {
-            throw .crashed("it answered a different message than the one it was given: \(self.quoted(line))")
-        }
-        for name in all.keys.filter({ !self.knownMembers.contains($0) }).sorted() {
+        for name in all.keys.filter({ !self.knownMembers.contains($0) }).sorted() where self.names(id, line, all) {
             let guess = self.meant(by: name).map { "; did you mean '\($0)'?" } ?? ""
             warn("ignored the unknown member '\(clipped(name, toBytes: 64))' of an answer\(guess)")
+        }
+        return try self.answer(in: line, members: all, to: id, retry: retry)
+    }
+
+    /// A program that has forgotten to encode its answer may write single quotes.
+    private static func names(_ id: String, _ line: [UInt8], _ members: [String: Range<Int>]) -> Bool {
+        members["id"].map { trimmed(line[$0]).dropFirst().dropLast().elementsEqual(id.utf8) } == true
+    }
+
+    /// Reads an answer whose members have been found in valid JSON.
+    static func answer(
+        in line: [UInt8], members all: [String: Range<Int>], to id: String, retry: RetryPolicy?
+    ) throws(TurnFailure) -> Answer {
+        guard self.names(id, line, all) else {
+            throw .crashed("it answered a different message than the one it was given: \(self.quoted(line))")
         }
         // A null counts as absent, except that it deletes the state.
         let members = all.filter { line[$0.value].first != UInt8(ascii: "n") }

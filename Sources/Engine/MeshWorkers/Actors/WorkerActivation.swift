@@ -1,0 +1,239 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshMailboxes
+internal import MeshPlacement
+internal import Synchronization
+
+/// One activation of an actor: its state, and the turns that its worker has yet to answer.
+///
+/// Between two turns it may move to another worker, which then gets the state. `WorkerRunner` serializes its inputs.
+struct WorkerActivation: Sendable {
+    enum Input: Sendable {
+        case start
+        case command(TurnCommand)
+        /// A search has ended.
+        case found(ActorLinker.Finding)
+        /// From the link with this number. Nil is its end.
+        case received(ScannedFrame?, link: Int)
+        case alarm
+    }
+
+    private enum Phase {
+        case starting, up
+        /// It begins no further turn.
+        case gone
+        case ended
+    }
+
+    /// Less than the time after which the leader gives up on a host that starts a handler.
+    private static let startMax = Duration.seconds(30)
+    /// After this wait for a worker, the message goes back to its mailbox, where it can expire or be skipped.
+    private static let waitMax = Duration.seconds(5)
+    /// All activations share the timers of these two periods.
+    private static let alarms = (near: Duration.milliseconds(20), far: Duration.seconds(1))
+
+    private let host: any TurnHost
+    private var linker: ActorLinker
+    private var phase = Phase.starting
+    private var state = ActorState()
+    /// The worker's copy of the state is up to date.
+    private var isStateKnown = false
+    /// The oldest first. The worker has been given `sentCount` of them.
+    private var turns: [TurnOrder] = []
+    private var sentCount = 0
+    /// When the oldest turn was sent, or the one before it was answered.
+    private var began = ContinuousClock.now
+    private var hasRunTurn = false
+    private var hasAlarm = false
+
+    init(of path: ActorPath, _ actor: ServedActor, hub: WorkerHub, host: any TurnHost) {
+        self.host = host
+        self.linker = ActorLinker(for: path, actor, hub: hub)
+    }
+
+    private var actor: ServedActor { self.linker.actor }
+    private var hub: WorkerHub { self.linker.hub }
+
+    mutating func step(_ input: Input, in runner: WorkerRunner) {
+        switch input {
+        case .found(let finding) where !self.linker.isSearching: self.linker.discard(finding)
+        case _ where self.phase == .ended: break
+        case .start: self.follow(self.linker.search(for: self.wanted, within: Self.startMax, in: runner))
+        case .command(.run(let order, let state)):
+            // A new leader sends the state again.
+            if let state {
+                self.isStateKnown = self.isStateKnown && state.hasValues(of: self.state)
+                self.state = state
+            }
+            self.turns.append(order)
+        case .command(.end): self.end(nil)
+        case .found(let finding): self.follow(self.linker.take(finding, for: self.wanted, in: runner))
+        case .received(let frame, let link): if self.linker.isCurrent(link) { self.received(frame) }
+        case .alarm:
+            self.hasAlarm = false
+            self.linker.link?.flush()
+            if let limit = self.timeout, .now - self.began >= limit { self.lose(.timedOut(limit)) }
+        }
+    }
+
+    private mutating func end(_ error: HandlerStartError?) {
+        (self.phase, self.state, self.turns, self.sentCount) = (.ended, ActorState(), [], 0)
+        self.linker.close { [host] in host.ended(error) }
+    }
+
+    private mutating func noteGone() {
+        guard self.phase == .up else { return }
+        self.phase = .gone
+        self.host.gone()
+    }
+
+    // MARK: Sending
+
+    /// Gives the worker the turns that it may have now.
+    mutating func sendTurns(in runner: WorkerRunner) {
+        if self.sentCount == 0, !self.turns.isEmpty, !self.linker.isSearching { self.begin(in: runner) }
+        while self.sentCount > 0, self.sentCount < self.turns.count, self.phase == .up,
+            self.linker.allowsAhead(self.linker.route(for: self.turns[self.sentCount]))
+        {
+            self.sendNext()
+        }
+        self.setAlarm(in: runner)
+    }
+
+    /// The workers that may run the oldest turn.
+    private var wanted: ActorRoute { self.turns.first.map(self.linker.route) ?? self.actor.anyWorker }
+
+    private mutating func begin(in runner: WorkerRunner) {
+        self.began = .now
+        guard self.phase == .up else { return self.finish(.failure(.gone("its worker has stopped it"))) }
+        let wanted = self.wanted
+        switch self.linker.choose(for: wanted, mayLeave: self.hasRunTurn) {
+        case .stay: self.sendNext()
+        case .leave: self.finish(.failure(.gone("its worker is on another node")))
+        case .postpone: self.follow(.failed)
+        case .move(let route):
+            self.follow(self.linker.search(for: wanted, first: route, within: Self.waitMax, in: runner))
+        }
+    }
+
+    private mutating func follow(_ progress: ActorLinker.Progress) {
+        switch progress {
+        case .searching: break
+        case .failed where self.phase == .starting:
+            self.end(
+                HandlerStartError(
+                    "no worker serves the actor \(self.actor.spec.name)",
+                    hint: "start one; 'meshnode workers' lists them"))
+        case .failed: self.finish(.failure(self.linker.postponement(for: self.wanted)))
+        case .linked where self.phase == .starting:
+            self.phase = .up
+            self.host.started()
+        case .linked:
+            self.isStateKnown = false
+            // Its caller may have been told meanwhile that the time is over.
+            guard self.turns[0].envelope.message.isExpired(at: systemWallClock()) else { return self.sendNext() }
+            self.linker.releaseSuspect()
+            self.follow(.failed)
+        }
+    }
+
+    private mutating func sendNext() {
+        let frame = self.actor.turnFrame(
+            self.turns[self.sentCount], in: self.linker.link?.code, state: self.isStateKnown ? nil : self.state,
+            isAhead: self.sentCount > 0)
+        if self.sentCount == 0 { self.began = .now }
+        self.isStateKnown = true
+        self.sentCount += 1
+        self.linker.link?.send(frame)
+    }
+
+    /// Of the turn that the worker is in.
+    private var timeout: Duration? {
+        self.sentCount == 0 ? nil : self.linker.link?.code?.timeout.map { .milliseconds($0) }
+    }
+
+    /// One alarm covers many turns.
+    private mutating func setAlarm(in runner: WorkerRunner) {
+        guard !self.hasAlarm else { return }
+        let left = self.linker.link?.unsent.isEmpty == false ? .zero : self.timeout.map { self.began + $0 - .now }
+        guard let left else { return }
+        let period = left < Self.alarms.far ? Self.alarms.near : Self.alarms.far
+        self.hasAlarm = true
+        Alarm.set(within: period) { [weak runner] in runner?.post(.alarm) }
+    }
+
+    // MARK: Receiving
+
+    private mutating func received(_ frame: ScannedFrame?) {
+        guard let frame else { return self.lose(.disconnected(wasAlone: false)) }
+        if let farewell = frame.bytes.first.flatMap(ActorFarewell.init) {
+            return self.lose(farewell == .frozen ? .frozen : .disconnected(wasAlone: true))
+        }
+        switch frame["type"].map(WorkerConnection.word) {
+        case "answer" where self.sentCount > 0: self.answered(frame)
+        case "answer": self.lose(.stopped)
+        case "drain": self.noteGone()
+        case "stopped": self.lose(ActorLink.Loss(stopped: frame))
+        default:
+            let reason = "an actor takes only the frames 'answer' and 'stopped'"
+            self.linker.link?.send(WorkerChannel.rejection(because: reason))
+        }
+    }
+
+    private mutating func answered(_ frame: ScannedFrame) {
+        let (order, code) = (self.turns[0], self.linker.link?.code)
+        self.hub.state.withLock { $0.actorRouter.clear(order.envelope.message.id) }
+        self.linker.releaseSuspect()
+        do throws(TurnFailure) {
+            // An older worker beside a newer one keeps the rules that its code was written for.
+            let retry = code?.isTransactional == true ? self.actor.definition.retry : nil
+            let answer = try WorkerAnswer(frame, to: self.actor.visibleID(of: order, in: code), retry: retry)
+            let turn = try self.actor.permittedTurn(of: answer, to: order, hub: self.hub)
+            for (key, value) in answer.changes { self.state[key] = value }
+            self.finish(.success(turn))
+        } catch {
+            if case .refused(_, as: .invalidResult?) = error { self.isStateKnown = false }
+            self.finish(.failure(error))
+        }
+    }
+
+    /// The host ends the activation if the outcome discards the turns behind this one.
+    private mutating func finish(_ outcome: Result<TurnAnswer, TurnFailure>) {
+        let order = self.turns.removeFirst()
+        // An empty array keeps its capacity.
+        if self.turns.isEmpty { self.turns = [] }
+        self.sentCount = max(0, self.sentCount - 1)
+        self.hasRunTurn = true
+        let began = exchange(&self.began, with: .now)
+        self.host.finished(order, outcome, state: &self.state, after: self.began - began)
+    }
+
+    private mutating func lose(_ loss: ActorLink.Loss) {
+        let failure = self.sentCount > 0 ? self.failure(loss) : nil
+        self.linker.unlink()
+        self.noteGone()
+        guard let failure else { return }
+        self.finish(.failure(failure))
+        (self.turns, self.sentCount) = ([], 0)
+    }
+
+    /// A worker's death counts against a message only if no other turn or suspect can have caused it.
+    private func failure(_ loss: ActorLink.Loss) -> TurnFailure {
+        let given = self.sentCount - (self.linker.link?.unsent.count ?? 0)
+        switch loss {
+        case .timedOut(let limit): return .crashed("its turn took longer than its timeout of \(limit)", as: .timeout)
+        case _ where given <= 0, .stopped: return .gone("its worker has stopped it")
+        case .crashed(let reason): return .crashed(reason)
+        case .frozen: return .interrupted
+        case .disconnected(let wasAlone):
+            let order = self.turns[0]
+            let mayRepeat = self.hub.knowsActorMethods && (!order.isEphemeral || order.isRead)
+            // With turns ahead, the worker may have died in a later one before it had written this answer.
+            guard mayRepeat, !wasAlone || given > 1, self.linker.link?.suspicion != AgentRoute.suspicionMax else {
+                return .crashed("its worker disconnected")
+            }
+            self.hub.suspect(order.envelope.message.id)
+            return .interrupted
+        }
+    }
+}
