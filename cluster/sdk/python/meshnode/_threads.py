@@ -12,7 +12,7 @@ import os
 import threading
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator, Iterator
-from types import FunctionType
+from types import FunctionType, MethodType
 from typing import Any, Protocol, TypeVar
 
 from . import _patches
@@ -116,7 +116,9 @@ class LoopThread:
 
 
 def is_async(function: Callable[..., Any]) -> bool:
-    if type(function) is FunctionType and function.__code__.co_flags & inspect.CO_COROUTINE:
+    inner = function.func if type(function) is functools.partial else function
+    inner = inner.__func__ if type(inner) is MethodType else inner
+    if type(inner) is FunctionType and inner.__code__.co_flags & inspect.CO_COROUTINE:
         return True
     return any(
         inspect.iscoroutinefunction(each) or inspect.isasyncgenfunction(each)

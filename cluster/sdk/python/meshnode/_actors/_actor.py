@@ -80,8 +80,8 @@ class Actor(Generic[S]):
     @property
     def state(self) -> S:
         """The state as the last successful turn left it: `self.state.balance += 5`. Assigning replaces all of it."""
-        self._require("_actor_state", "state")
-        return self._actor_state
+        state: S = _of_turn(self, "_actor_state", "state")
+        return state
 
     @state.setter
     def state(self, state: S) -> None:
@@ -91,14 +91,14 @@ class Actor(Generic[S]):
             raise TypeError(f"{name} has no state; declare it as `class {name}(Actor[Model])`")
         if not isinstance(state, typing.get_origin(kind) or kind):
             raise TypeError(f"the state of {type(self).__name__} is a {kind.__name__}, not {state!r:.80}")
-        self._require("_actor_state", "state")
+        _of_turn(self, "_actor_state", "state")
         self._actor_state = state
 
     @property
     def ctx(self) -> ActorContext:
         """The current turn: `self.ctx.send(Account.at(to).credit(5))`."""
-        self._require("_actor_context", "ctx")
-        return self._actor_context
+        context: ActorContext = _of_turn(self, "_actor_context", "ctx")
+        return context
 
     if not TYPE_CHECKING:  # Type checkers would accept every attribute.
 
@@ -110,12 +110,16 @@ class Actor(Generic[S]):
                 raise AttributeError(f"self.{name} would not be stored; write self.state.{name}")
             super().__setattr__(name, value)
 
-    def _require(self, attribute: str, name: str) -> None:
-        if attribute not in vars(self):
-            raise RuntimeError(
-                f"self.{name} exists only in a turn; use on_started instead of __init__, "
-                f"and {type(self).__name__}.at(...) instead of {type(self).__name__}()"
-            )
+
+def _of_turn(actor: Actor[Any], attribute: str, name: str) -> Any:
+    """It passes by `Actor.__getattribute__`, which is slow."""
+    try:
+        return object.__getattribute__(actor, attribute)
+    except AttributeError:
+        raise RuntimeError(
+            f"self.{name} exists only in a turn; use on_started instead of __init__, "
+            f"and {type(actor).__name__}.at(...) instead of {type(actor).__name__}()"
+        ) from None
 
 
 def _state_type(cls: type) -> Any:

@@ -7,7 +7,7 @@ import functools
 import inspect
 import re
 import uuid
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import quote
 
@@ -49,7 +49,7 @@ class ActorClass:
         if self.pattern is None:
             declared = f'class {name}(Actor, path="/things/{{id}}")'
             raise TypeError(f"{name} has no path; register it with @mesh.actor(PATH), or declare it as `{declared}`")
-        placeholders = re.findall(r"(?<=/)\{([^/]*)\}(?=/|$)", self.pattern)
+        placeholders = _placeholders(self.pattern)
         if len(values) > len(placeholders) or set(named) != set(placeholders[len(values) :]):
             given = ", ".join([*map(repr, values), *(f"{key}={value!r}" for key, value in named.items())])
             expected = f"{name}.at({', '.join(placeholders)})"
@@ -90,6 +90,11 @@ class ActorRef:
     @staticmethod
     def _class_of(ref: ActorRef) -> ActorClass:
         return ref.__parts[0]
+
+
+@functools.cache
+def _placeholders(pattern: str) -> Sequence[str]:
+    return re.findall(r"(?<=/)\{([^/]*)\}(?=/|$)", pattern)
 
 
 def _segment(placeholder: str, value: Any) -> str:

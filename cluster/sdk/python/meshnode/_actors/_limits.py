@@ -17,6 +17,7 @@ _STARTS_MAX = 256
 _CALLBACK_BYTES_MAX = 64 << 10
 _KEY_BYTES_MAX = 1024
 _SURROGATE = re.compile("[\ud800-\udfff]")
+_PATH_WITHOUT_ESCAPES = re.compile(r"(/[A-Za-z0-9_.~-]{1,128}){1,8}")
 _CONTROL = re.compile("[\x00-\x1f]")
 
 
@@ -84,6 +85,8 @@ def check_path(path: str) -> str:
 
 
 def _canonical(path: str) -> str:
+    if type(path) is str and len(path) <= 512 and _PATH_WITHOUT_ESCAPES.fullmatch(path):
+        return path
     segments = [quote(unquote_to_bytes(each), safe="") for each in path.removeprefix("/").split("/")]
     if re.search("%(?![0-9A-Fa-f]{2})", path):
         problem = "it has a % without two hexadecimal digits; encode each id with urllib.parse.quote(id, safe='')"

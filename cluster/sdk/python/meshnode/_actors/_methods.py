@@ -95,6 +95,7 @@ class Signature:
         whole = inspect.signature(function)
         self._parameters = list(whole.parameters.values())[1:]
         self._signature = whole.replace(parameters=self._parameters)
+        self._positional = [each.name for each in self._parameters if each.kind is not each.KEYWORD_ONLY]
         if not METHOD_NAME.fullmatch(name):
             raise TypeError(f"the name of {self.title} must have at most 64 ASCII letters, digits and '_'")
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
@@ -135,17 +136,25 @@ class Signature:
 
     def named(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> dict[str, Any]:
         """A caller's arguments by name. The defaults are left to the code that executes the call."""
+        if not kwargs and len(args) == len(self._parameters) == len(self._positional):
+            return dict(zip(self._positional, args, strict=True))
         try:
             return dict(self._signature.bind(*args, **kwargs).arguments)
         except TypeError as error:
             raise TypeError(f"{self.title}(): {error}") from None
 
+    def convert(self, args: Any) -> Any:
+        """The JSON arguments of a call as one model. It raises `InvalidInput`."""
+        return _json.convert(args, self._arguments, f"the call of {self.name}", InvalidInput)
+
     def bind(self, function: Callable[..., Any], args: Any) -> Callable[[], Any]:
         """The function with the JSON arguments of a call, converted to their types. It raises `InvalidInput`."""
-        given = _json.convert(args, self._arguments, f"the call of {self.name}", InvalidInput)
-        values = [(each, getattr(given, f"field{index}")) for index, each in enumerate(self._parameters)]
-        positional = [value for each, value in values if each.kind is each.POSITIONAL_ONLY]
-        keywords = {each.name: value for each, value in values if each.kind is not each.POSITIONAL_ONLY}
+        given, positional, keywords = self.convert(args), [], {}
+        for index, each in enumerate(self._parameters):
+            if each.kind is each.POSITIONAL_ONLY:
+                positional.append(getattr(given, f"field{index}"))
+            else:
+                keywords[each.name] = getattr(given, f"field{index}")
         return functools.partial(function, *positional, **keywords)
 
 
@@ -161,7 +170,7 @@ class BoundMethod:
     def with_arguments(self, args: Mapping[str, Any]) -> ActorCall[Any]:
         call: ActorCall[Any] = ActorCall(self.path, self.signature.name, args, returns=self.signature.returns)
         call._is_internal, call._is_used = not self.signature.is_marked, True
-        self.signature.bind(self, call.args)  # A wrong argument raises at the caller's own line.
+        self.signature.convert(call.args)  # A wrong argument raises at the caller's own line.
         call._is_used = False
         return call
 

@@ -15,6 +15,7 @@ from ._state import warn_of_change
 
 
 class Dump(NamedTuple):
+    whole: bytes
     fields: dict[str, bytes]
     """The JSON of each field, by key."""
     values: dict[str, Any]
@@ -75,7 +76,7 @@ class StateModel:
     def dump(self, state: Any) -> Dump:
         """It raises `InvalidOutput` if JSON would lose a part of the state."""
         if self._adapter is None:
-            return Dump({}, {})
+            return Dump(b"{}", {}, {})
         whole = self.encode(state)
         try:
             data = values = _json.decode(whole)
@@ -88,7 +89,7 @@ class StateModel:
         fields = encode_fields(data)
         if _json.join(fields) != whole:  # A model may be set to write NaN, which is not JSON.
             _json.encode_result(data, None, self._what)
-        return Dump(fields, values)
+        return Dump(whole, fields, values)
 
     def warn_of_changes(self, written: Dump, again: Any, keys: set[str]) -> None:
         """Compares these fields with those of the instance that was read back. A bare `dict` restores no types."""

@@ -373,7 +373,7 @@ class Client(Schedules, Sessions, Documents):
             refuse_outside_steps(call, what, instead)
             path, message, query = call.path, call.args, f"?method={call.method}"
         refuse_in_method()
-        _headers(delivery, given)  # Reports a mistake also without a node.
+        _check_delivery(delivery, given)  # Reports a mistake also without a node.
         if not path.startswith("/"):
             raise ValueError(f"the path of an actor starts with '/'; {path!r} does not")
         await self._ready()
@@ -408,13 +408,17 @@ class Client(Schedules, Sessions, Documents):
         return response.body if response.headers.get("Content-Type") == "application/octet-stream" else response.json()
 
 
-def _headers(delivery: Delivery, idempotency_key: str | None, prefix: str = "") -> dict[str, str]:
+def _check_delivery(delivery: Delivery, idempotency_key: str | None) -> None:
     if not isinstance(idempotency_key, str | None):
         raise TypeError(f"idempotency_key is a str, not {type(idempotency_key).__name__}")
+    if delivery != "durable" and (delivery != "ephemeral" or idempotency_key is not None):
+        raise ValueError("delivery is 'durable', or 'ephemeral' without an idempotency key")
+
+
+def _headers(delivery: Delivery, idempotency_key: str | None, prefix: str = "") -> dict[str, str]:
+    _check_delivery(delivery, idempotency_key)
     if delivery == "durable":
         return {"Idempotency-Key": idempotency_key or prefix + os.urandom(16).hex(), **_tracing.headers()}
-    if delivery != "ephemeral" or idempotency_key is not None:
-        raise ValueError("delivery is 'durable', or 'ephemeral' without an idempotency key")
     return {"Meshnode-Delivery": "ephemeral", **_tracing.headers()}
 
 

@@ -28,8 +28,12 @@ def decode(data: bytes | str) -> Any:
 
 
 def join(members: Mapping[str, bytes]) -> bytes:
-    """The JSON of an object whose values are already encoded."""
-    return b"{%b}" % b",".join([b"%b:%b" % (to_json(key), data) for key, data in members.items()])
+    """The JSON of an object whose values are already encoded. It copies each value only once."""
+    parts = [b"{"]
+    for key, data in members.items():
+        parts += to_json(key), b":", data, b","
+    parts[-1] = b"}" if members else b"{}"
+    return b"".join(parts)
 
 
 def encode_input(value: Any, what: str) -> bytes:

@@ -67,8 +67,8 @@ def find_dropped_field(value: Any, stored: Any) -> Loss | None:
     for key, (name, field) in _fields(kind).items():
         item = getattr(value, name, None)
         if key in stored:
-            if loss := _find_in_parts([(key, item, stored[key])], find_dropped_field):
-                return loss
+            if type(item) not in _PLAIN and (loss := find_dropped_field(item, stored[key])):
+                return loss.below(key)
         elif field.exclude:
             if not _is_default(item, field):
                 fix = "remove exclude=True, or reset the field to its default"

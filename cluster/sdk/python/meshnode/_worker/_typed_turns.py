@@ -162,7 +162,8 @@ class TypedTurns:
             raise RuntimeError(f"{problem}; use only one of them")
         version = _version_in(keys)
         if changed or written:
-            again = self._load(_json.join(after | {key: now.get(key, before[key]) for key in written}))
+            overrides = {key: now.get(key, before[key]) for key in written}
+            again = self._load(_json.join(after | overrides) if overrides else dump.whole)
             self._model.warn_of_changes(dump, again, changed)
             if version in newer_versions:
                 self._warn_of_rollback(version)
