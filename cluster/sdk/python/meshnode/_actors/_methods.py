@@ -60,7 +60,7 @@ def method(
 def method(function: Callable[Concatenate[Any, P], R], /) -> Method[P, R, R]: ...
 @overload
 def method(*, readonly: bool = False) -> Marker: ...
-def method(function: Any = _EMPTY, /, *, readonly: bool = False) -> Any:
+def method(function: Callable[..., Any] | None = None, /, *, readonly: bool = False) -> Any:
     """Lets clients, runs and other actors call this method of an `Actor`. A plain `def` runs in a thread.
 
         @method
@@ -76,7 +76,7 @@ def method(function: Any = _EMPTY, /, *, readonly: bool = False) -> Any:
     """
     if not isinstance(readonly, bool):
         raise TypeError(f"readonly of @method is True or False, not {readonly!r}")
-    if function is _EMPTY:
+    if function is None:
         return functools.partial(method, readonly=readonly)
     if not inspect.isfunction(function):
         raise TypeError(f"@method goes directly above a `def` or `async def` that takes self, not above {function!r}")
