@@ -1,6 +1,8 @@
-"""The servers of the peers of scripts/bench workers. Each is new, and keeps its default durability."""
+"""The servers of the peers of scripts/bench. Each is new, and keeps its default durability unless it says so."""
 
 import contextlib
+import functools
+import json
 import os
 import shutil
 import signal
@@ -122,3 +124,21 @@ def nats() -> Iterator[str]:
         command = ["nats-server", "--addr", HOST, "--port", str(port), "--jetstream", "--store_dir", data]
         with server(command, lambda: is_listening(port)):
             yield f"nats://{HOST}:{port}"
+
+
+@contextlib.contextmanager
+def nats_cluster() -> Iterator[str]:
+    """The URL of one of three servers that sync each write. That setting needs version 2.10."""
+    ports, routes = [free_port() for _ in range(3)], [free_port() for _ in range(3)]
+    others = [f"nats://{HOST}:{route}" for route in routes]
+    with tempfile.TemporaryDirectory(prefix="meshnode-peer-") as data, contextlib.ExitStack() as stack:
+        for port, route in zip(ports, routes, strict=True):
+            settings = {
+                "server_name": f"s{port}",
+                "listen": f"{HOST}:{port}",
+                "jetstream": {"store_dir": f"{data}/{port}", "sync_interval": "always"},
+                "cluster": {"name": "bench", "listen": f"{HOST}:{route}", "routes": others},
+            }
+            (file := Path(data, f"{port}.conf")).write_text(json.dumps(settings, indent=2))
+            stack.enter_context(server(["nats-server", "-c", str(file)], functools.partial(is_listening, port)))
+        yield f"nats://{HOST}:{ports[0]}"
