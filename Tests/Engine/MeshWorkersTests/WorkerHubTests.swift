@@ -7,15 +7,15 @@ import Synchronization
 import Testing
 
 /// Nodes in one process that reach each other's services.
-private final class Nodes: Sendable {
+final class Nodes: Sendable {
     struct Node: MeshClient {
         let localNode: NodeID
         let nodes: Nodes
+        var meshVersion = MeshVersion.entries
         let isDraining = false
 
         var members: [NodeID] { self.nodes.services.withLock { $0.keys.sorted() } }
         func name(of node: NodeID) -> String { "n\(node.low)" }
-        var meshVersion: UInt16 { MeshVersion.entries }
         func leads(actor path: ActorPath) -> Bool { true }
         func requireExtensions() {}
         func call(_ message: OutgoingMessage) async throws -> MessageReply { throw CancellationError() }
@@ -45,10 +45,12 @@ private final class Nodes: Sendable {
         return hub
     }
 
-    static func with(_ body: (WorkerHub, WorkerHub) async throws -> Void) async rethrows {
+    static func with(version: UInt16 = MeshVersion.entries, _ body: (WorkerHub, WorkerHub) async throws -> Void)
+        async rethrows
+    {
         let nodes = Nodes()
         let hubs = [1, 2].map { number in
-            let node = Node(localNode: NodeID(high: 0, low: UInt64(number)), nodes: nodes)
+            let node = Node(localNode: NodeID(high: 0, low: UInt64(number)), nodes: nodes, meshVersion: version)
             let hub = WorkerHub(
                 mesh: node, waitersMax: 2, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
             nodes.services.withLock { $0[node.localNode] = hub.meshExtension.services }
@@ -61,7 +63,7 @@ private final class Nodes: Sendable {
 }
 
 /// The worker's side of a connection.
-private final class FakeWorker: WorkerSocket {
+final class FakeWorker: WorkerSocket {
     private let pipe = Pipe()
     private let frames = MessageQueue()
     /// Set while the node waits for a message.

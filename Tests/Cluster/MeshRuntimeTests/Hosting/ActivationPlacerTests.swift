@@ -68,6 +68,22 @@ import Testing
         #expect(told == [.tell(mesh.id, .at(Self.host(2)), Self.group)])
     }
 
+    @Test("a pool's preferred member is asked after the holder and before the leader's node, if it is well")
+    func preferred() throws {
+        func ask(_ mesh: inout Mesh, holder: Host? = nil) -> [NodeID] {
+            mesh.last += 1
+            let query = PlacementQuery(id: mesh.id, path: mesh.key.path, holder: holder, revision: mesh.last)
+            return mesh.step(.ask(query, mesh.placement, Self.group, isPooled: true, preferred: Self.node(2))).asked
+        }
+        let members = [Self.member(1), Self.member(2), Self.member(3)]
+        var mesh = try Mesh(members, requires: nil)
+        #expect(ask(&mesh) == [Self.node(2)])
+        #expect(mesh.answer(.nowhere(missing: "it is full"), from: 2).asked == [Self.local])
+        #expect(ask(&mesh, holder: Self.host(3)) == [Self.node(3)])
+        _ = mesh.step(.members(members, obstacles: [Self.node(2): .draining]))
+        #expect(ask(&mesh) == [Self.local])
+    }
+
     @Test("an actor without requirements runs where its leader is, whatever is said of the members")
     func unconstrained() throws {
         var mesh = try Mesh([], requires: nil)
