@@ -90,7 +90,7 @@ struct ActorLinker: Sendable {
         let stays = route.instance == link.instance || !isServed
         // Only a class with methods has all that it knows in its state.
         let isTiredOfPipe = link.isPiped && link.code?.methods != nil && .now - self.linkedAt > Self.pipeLasts
-        if mayLeave, !stays || isTiredOfPipe, self.hub.isBetterHostedElsewhere(route) { return .leave }
+        if mayLeave, isServed, !stays || isTiredOfPipe, !self.hub.hasLocalWorker(for: route) { return .leave }
         guard stays else { return .move(route) }
         self.chosen = (.now, roster)
         return .stay

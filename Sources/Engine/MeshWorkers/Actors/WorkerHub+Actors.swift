@@ -35,42 +35,23 @@ extension WorkerHub {
     /// The other node that should host a new activation, because it has the worker for it. That worker counts the
     /// activation until its node's next report.
     func expectActivation(of actor: ServedActor) -> NodeID? {
-        guard self.knowsActorMethods, let (node, instance) = self.remoteHome(actor.anyWorker, actor.spec.versions),
-            !self.mesh.takesOnlyAskedWork(node)
-        else { return nil }
-        self.state.withLock { $0.table.change(instance, on: node) { $0.activations += 1 } }
-        return node
-    }
-
-    /// Nil if the best worker for a new activation is on this node, or if there is none.
-    private func remoteHome(_ wanted: ActorRoute, _ versions: ActorVersions?) -> (node: NodeID, instance: String)? {
+        guard self.knowsActorMethods else { return nil }
         let name = self.mesh.name(of: self.mesh.localNode)
         return self.state.withLock { state in
-            guard let home = ActorRouter.home(for: wanted, versions: versions, among: state.table.all, on: name),
-                let node = state.table.remoteWorkers(where: { $0.instance == home.instance }).first?.node
+            let home = ActorRouter.home(
+                for: actor.anyWorker, versions: actor.spec.versions, among: state.table.all, on: name)
+            guard let (node, worker) = state.table.remoteWorkers(where: { $0.instance == home?.instance }).first
             else { return nil }
-            return (node, home.instance)
+            state.table.change(worker.instance, on: node) { $0.activations += 1 }
+            return node
         }
     }
 
     func route(_ wanted: ActorRoute, versions: ActorVersions?, from current: String?) -> ActorRoute {
-        var route = self.state.withLock { state in
+        self.state.withLock { state in
             let workers = state.table.all
             return state.actorRouter.route(wanted, versions: versions, among: workers, from: current, at: .now)
         }
-        // A member without replicas hosts no actor, so its workers get their share through pipes.
-        if current == nil, route.suspicion == 0, let (node, instance) = self.remoteHome(wanted, versions),
-            self.mesh.takesOnlyAskedWork(node)
-        {
-            route.instance = instance
-        }
-        return route
-    }
-
-    /// Whether the route's workers are all on other nodes, and one of those may host the actor.
-    func isBetterHostedElsewhere(_ route: ActorRoute) -> Bool {
-        let nodes = self.nodes { $0.frozen != true && route.admits($0) }
-        return !nodes.contains(self.mesh.localNode) && !nodes.allSatisfy(self.mesh.takesOnlyAskedWork)
     }
 
     /// The message's worker has died during its turn.
@@ -97,6 +78,10 @@ extension WorkerHub {
             for id in ids.compactMap({ MessageID($0) }) { state.actorRouter.suspect(id) }
         }
         return true
+    }
+
+    func hasLocalWorker(for route: ActorRoute) -> Bool {
+        self.localWorkers.contains { $0.frozen != true && route.admits($0) }
     }
 
     func hasWorker(for route: ActorRoute) -> Bool {

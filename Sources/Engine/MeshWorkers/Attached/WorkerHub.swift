@@ -143,7 +143,7 @@ public final class WorkerHub: Sendable {
     /// The nodes that have a worker for the agent, this one first.
     public func nodes(serving route: AgentRoute) -> [NodeID] { self.nodes { $0.serves(.route(route)) } }
 
-    func nodes(where isWanted: (WorkerView) -> Bool) -> [NodeID] {
+    private func nodes(where isWanted: (WorkerView) -> Bool) -> [NodeID] {
         self.state.withLock { state in
             let others = Set(state.table.remoteWorkers(where: isWanted).map(\.node)).shuffled(
                 using: &state.table.random)

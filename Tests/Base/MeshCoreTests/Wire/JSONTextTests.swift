@@ -32,6 +32,22 @@ struct JSONTextTests {
         #expect(jsonMembers(of: Array("{}".utf8))?.isEmpty == true)
     }
 
+    @Test("an outline has the members of the opened objects, and accepts the same texts as without them")
+    func outline() throws {
+        let bytes = Array(#"{"a": {"x" : [1] , "x":"é"}, "b":{"y":1}, "c":2}"#.utf8)
+        let outline = try #require(JSONOutline(of: bytes, opening: ["a", "c"]))
+        let texts = outline.inner.mapValues {
+            $0.map { String(decoding: bytes[$0.key] + bytes[$0.value], as: UTF8.self) }
+        }
+        #expect(texts == ["a": [#""x"[1]"#, #""x""é""#]])
+        #expect(outline.members == jsonMembers(of: bytes))
+        for depth in 510...514 {
+            let list = String(repeating: "[", count: depth) + String(repeating: "]", count: depth)
+            let deep = Array(#"{"a":{"x":\#(list)}}"#.utf8)
+            #expect(JSONOutline(of: deep, opening: ["a"])?.members == jsonMembers(of: deep))
+        }
+    }
+
     @Test(
         "what is no object with keys that differ has no members",
         arguments: [
