@@ -7,6 +7,7 @@ from repair_support import post, serve_actors
 from support import MeshCase, wait_until
 
 LIMIT = 20
+SYSTEM_ACTORS = 5  # The metric also counts the node's own actors, which the limit does not.
 
 
 class ActiveActors(MeshCase):
@@ -18,11 +19,7 @@ class ActiveActors(MeshCase):
             counter = node.request("POST", f"/v1/call/meshnode/counter/c{number}", '{"add": 1}').json
             return counter["value"], post(node, "call", f"/accounts/a{number}", "credit", amount=1)
 
-        def count(prefix: str) -> int:
-            return len(node.request("GET", f"/v1/actors?prefix={prefix}").json["actors"])
-
         for total in 1, 2:
             with ThreadPoolExecutor(8) as pool:
                 self.assertEqual(set(pool.map(add, range(100))), {(total, total)})
-            wait_until("the limit holds", lambda: count("/accounts") + count("/meshnode/counter") <= LIMIT)
-        wait_until("their hosts have let them go", lambda: metric(node, "meshnode_activations") < 2 * LIMIT)
+            wait_until("the limit holds", lambda: metric(node, "meshnode_activations") <= LIMIT + SYSTEM_ACTORS)
