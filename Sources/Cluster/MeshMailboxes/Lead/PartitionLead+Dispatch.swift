@@ -150,6 +150,8 @@ extension PartitionLead {
         if source.envelope.kind == .timer, self.tracksTicks(of: slot.kind), self.limits.flaw != .tickRunsAhead {
             return false
         }
+        // In the worker's queue, an urgent message could not overtake the others if a turn is slow.
+        if let last = slot.running.last, source.envelope.priority < last.source.envelope.priority { return false }
         // The next leader can take a mobile turn over only if it builds on committed state. A quick one is just repeated.
         guard slot.kind.isMobile || !slot.running.isEmpty else { return true }
         return slot.running.window > 1 && slot.kind.isMethod(source.envelope) && (source.isRead || !source.isEphemeral)

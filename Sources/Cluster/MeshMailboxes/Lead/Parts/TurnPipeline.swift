@@ -24,6 +24,7 @@ struct TurnPipeline: Sendable {
     var isEmpty: Bool { self.turns.isEmpty }
     var count: Int { self.turns.count }
     var first: Running? { self.turns.first }
+    var last: Running? { self.turns.last }
     /// The turn that the host should be working on.
     var awaited: Running? { self.turns.first { $0.end == nil } }
     /// A call is running that the log knows nothing of.
