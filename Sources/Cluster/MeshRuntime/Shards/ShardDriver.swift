@@ -166,7 +166,7 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
     // MARK: Turns
 
     private func takeTurn() {
-        let (turn, isLeft) = self.owned.withLock { owned in
+        let (turn, alarm, isLeft) = self.owned.withLock { owned in
             // What waits in the inbox is limited, so it stays there until its turn has come.
             let (urgent, inputs, isLeft) = self.takeInbox(if: owned.waiting.isEmpty)
             owned.waiting.append(contentsOf: inputs)
@@ -189,10 +189,11 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
                 for input in self.service.perform(outputs) { owned.shard.step(input, at: moment) }
             }
             let turn = owned.shard.finish(at: moment)
-            self.arm(&owned, at: moment)
-            return (turn, isLeft || !owned.waiting.isEmpty)
+            return (turn, self.arm(&owned, at: moment), isLeft || !owned.waiting.isEmpty)
         }
         self.perform(turn)
+        // After the frames and the disk's jobs, because setting an alarm from another thread wakes the loop.
+        if let alarm { self.executor.execute(at: alarm) { self.submit(.wake) } }
         if isLeft { self.schedule() }
     }
 
@@ -218,14 +219,18 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
         if mustSchedule { self.executor.execute { self.takeTurn() } }
     }
 
-    private func arm(_ owned: inout Owned, at moment: Moment) {
+    /// Returns the alarm that the caller must set, if a new one is needed.
+    private func arm(_ owned: inout Owned, at moment: Moment) -> Instant? {
         while let alarm = owned.alarms.last, alarm <= moment.now { owned.alarms.removeLast() }
         let due = owned.shard.nextWake
         // At once, which leaves the alarm as it is.
-        guard due > moment.now else { return self.executor.execute { self.submit(.wake) } }
-        guard due < owned.alarms.last ?? .distantFuture else { return }
+        guard due > moment.now else {
+            self.executor.execute { self.submit(.wake) }
+            return nil
+        }
+        guard due < owned.alarms.last ?? .distantFuture else { return nil }
         owned.alarms.append(due)
-        self.executor.execute(at: due) { self.submit(.wake) }
+        return due
     }
 
     /// First what takes longest: the disks of the others, then the own one, which writes meanwhile.
