@@ -36,8 +36,9 @@ USUAL_CPU_SECONDS = 1.5
 # These keep a mesh of debug builds busy. With less than two cores its leaders miss heartbeats, and so do those of a
 # mesh beside it, so they run when all other files have ended.
 ALONE = {"test_agents_mesh", "test_run_costs", "test_run_faults", "test_status", "test_tutorial"}
-ALONE |= {"test_upgrade", "test_upgrade_deployed", "test_upgrade_runs"}  # the released builds are slower still
 ALONE |= {"test_mesh_faults", "test_network_faults"}
+# The released builds are slower still.
+ALONE |= {"test_upgrade", "test_upgrade_actors", "test_upgrade_deployed", "test_upgrade_runs"}
 # These take minutes, but CI does not run them, so Tests/cpu-times.txt may lack them.
 SLOW = {"test_large_state", "test_swift_library", "test_tutorial_real_model"}
 # The tests of placement, of faults and of released data have all 256 partitions. The others ask a debug build for 32,
