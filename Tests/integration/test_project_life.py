@@ -14,6 +14,7 @@ import unittest
 import zipfile
 
 from browser_support import Browser, expect
+from package_indexes import python_tool
 from project_support import ProjectCase, shop
 from sdk_support import start_worker
 from support import PATIENCE, ROOT, wait_until
@@ -247,12 +248,11 @@ class Packages(ProjectCase):
         self.deploy(lists)
         self.assertEqual(self.ask("hello")["output"], "two")
 
-    @unittest.skipUnless(shutil.which("uv"), "uv is not installed")
     def test_uv_installs_its_lock(self):
         self.wheel("locked")
         project = '[project]\nname = "shop"\nversion = "1"\ndependencies = ["greeting"]\n[tool.uv.sources]\n'
         self.write({"pyproject.toml": project + 'greeting = {path = "greeting-1-py3-none-any.whl"}'})
-        subprocess.run(["uv", "lock", "--offline", "--no-cache"], cwd=self.project, check=True)
+        subprocess.run([python_tool("uv"), "lock", "--offline", "--no-cache"], cwd=self.project, check=True)
         self.deploy({"hello.py": hello(), **ONE_REPLICA})
         self.assertEqual(self.ask("hello")["output"], "locked")
 

@@ -1,4 +1,4 @@
-"""LangChain's approval middleware. The integration tests install that package."""
+"""LangChain's approval middleware. Only the test of the oldest supported LangGraph runs without that package."""
 
 from typing import Any
 
