@@ -38,6 +38,7 @@ from actor_speed import speed
 from actor_table import Row, render
 from meshlocal import Failure
 from meshnode import MeshError
+from targets import exit_status
 
 PEERS = {"postgres": postgres_counters, "jetstream": jetstream_counters}
 PARTS = ["speed", "costs", "list", "memory"]
@@ -110,7 +111,7 @@ def main() -> None:
         if rows:
             print(render(rows, options.ours + options.peers), flush=True)
     print("Every counter is right.")
-    sys.exit(1 if any(row.missed() for row in rows) else 0)
+    sys.exit(exit_status(any(row.missed() for row in rows)))
 
 
 if __name__ == "__main__":

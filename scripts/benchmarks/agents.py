@@ -22,6 +22,7 @@ from agent_client import FINAL_EVENTS, apply
 from meshlocal import Failure, Mesh, Node
 from run_costs import wait_leaders_spread
 from streams import Overloaded, Script, post, scripted_model
+from targets import exit_status
 
 MEASUREMENT_SECONDS = 600
 QUESTION_BYTES, ANSWER_BYTES, EXCHANGES = 200, 1000, 200
@@ -49,18 +50,18 @@ def measure_all(
     names: Iterable[Any], measure: Callable[[Any], Awaitable[list[Figure]]], seconds: float, *errors: type[Exception]
 ) -> None:
     """Prints the figures of each measurement or its failure, and exits with 1 if one fails or misses a target."""
-    is_missed = False
+    has_failed = is_missed = False
     for name in names:
         try:
             figures = asyncio.run(asyncio.wait_for(measure(name), seconds))
         except (Failure, OSError, EOFError, *errors) as error:
             is_late = isinstance(error, TimeoutError) and not str(error)
             print(f"{name}: FAILED: {f'not done within {seconds:g} s' if is_late else error}", flush=True)
-            is_missed = True
+            has_failed = True
         else:
             print(*figures, sep="\n", flush=True)
             is_missed |= any(figure.is_missed for figure in figures)
-    sys.exit(1 if is_missed else 0)
+    sys.exit(1 if has_failed else exit_status(is_missed))
 
 
 class Host(NamedTuple):
