@@ -147,9 +147,7 @@ extension PartitionLead {
     /// Whether the turn may begin before those before it are committed.
     private func mayRunAhead(_ source: TurnSource, _ slot: LeadSlot) -> Bool {
         // An earlier turn may take this tick back.
-        if source.envelope.kind == .timer, self.tracksTicks(of: slot.kind), self.limits.flaw != .tickRunsAhead {
-            return false
-        }
+        if source.envelope.kind == .timer, self.tracksTicks(of: slot.kind) { return false }
         // In the worker's queue, an urgent message could not overtake the others if a turn is slow.
         if let last = slot.running.last, source.envelope.priority < last.source.envelope.priority { return false }
         // The next leader can take a mobile turn over only if it builds on committed state. A quick one is just repeated.

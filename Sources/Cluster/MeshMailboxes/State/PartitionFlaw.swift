@@ -19,6 +19,8 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     case repeatsTaken
     /// A timer that has fired stays armed.
     case timersStayArmed
+    /// A change of a timer leaves its tick in the mailbox.
+    case canceledTickKept
     /// Log time follows the wall clock of whoever leads.
     case timeJumps
     /// The bytes of a message that has expired or become a dead letter stay in the partition's totals.
@@ -47,8 +49,6 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     case knownKeyRunsEarly
     /// A call that a worker has seen can be reported as not accepted.
     case seenCallDenied
-    /// A tick runs behind an uncommitted turn, which may cancel it.
-    case tickRunsAhead
 
     // Flaws in the hosts.
     /// A piece of a state that came twice counts for one that was lost.

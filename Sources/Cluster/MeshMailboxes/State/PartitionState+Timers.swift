@@ -14,7 +14,7 @@ extension PartitionState {
             // An actor that renews a periodic timer in each turn would otherwise lose every tick.
             if let old, Schedule.haveSamePeriod(old.schedule, schedule) { return nil }
         }
-        guard let tick, self.actors[path].hasRoomForGap else { return nil }
+        guard let tick, self.actors[path].hasRoomForGap, self.rules.flaw != .canceledTickKept else { return nil }
         self.drop(Consumption(offset: tick.offset, byteCount: tick.byteCount, id: MessageID(high: 0, low: 0)), of: path)
         return tick.offset
     }

@@ -55,9 +55,11 @@ public final class PartitionShard {
         }
     }
 
-    /// What the leader of a group is about, for people.
+    /// What the leader of a group is about, or why its replica has ended, for people.
     @inline(never)
-    public func describeLead(of group: GroupID) -> String? { self.shard.replicas[group].map { "\($0.lead)" } }
+    public func describeLead(of group: GroupID) -> String? {
+        self.shard.replicas[group].map { "\($0.lead)" } ?? self.shard.absent[group].map { "\($0)" }
+    }
 
     @inline(never)
     public func isLeadAtRest(of group: GroupID) -> Bool { self.shard.replicas[group]?.lead.isAtRest ?? true }
