@@ -129,7 +129,13 @@ extension GroupReplica {
         self.readResident(into: &turn)
     }
 
-    private func readResident(into turn: inout Turn) {
+    /// A snapshot is about to take the state's place, and its pages would contradict those that were read before.
+    /// Reading begins again once it is installed, or goes on if it is refused.
+    func interruptResident() {
+        self.reads = self.reads.filter { if case .resident = $0.value { false } else { true } }
+    }
+
+    func readResident(into turn: inout Turn) {
         guard let resident = self.resident else { return }
         let range = StateRead.range(
             prefix: Lead.State.resident[resident.prefix], start: resident.start, limit: Self.residentPageEntries,

@@ -140,6 +140,7 @@ final class GroupReplica<Lead: GroupLead> {
             self.beginResident(into: &turn)
             self.environment.counters.snapshotsInstalled += 1
         }
+        if case .refused = input { self.readResident(into: &turn) }
         self.step(.snapshot(input), at: moment, into: &turn)
     }
 
@@ -243,6 +244,7 @@ final class GroupReplica<Lead: GroupLead> {
         case .snapshot(let effect):
             // One that is made begins with the state as it is, and one that came takes its place.
             self.writeState(into: &turn)
+            if case .finish = effect { self.interruptResident() }
             turn.jobs.append(GroupJob(self.group, .snapshot(effect)))
         case .dropLog(let index):
             // Only what the state on the disk does not need.
