@@ -96,8 +96,9 @@ extension LeadSlot {
 
 extension MessageRequest {
     /// A node that does not know the method as read-only has sent a key or a session along, and gets an ordinary turn.
+    /// So does a delayed call, which has to wait in the log.
     func isRead(of kind: ActorKind) -> Bool {
         kind.methods?.role(of: self.letter.envelope) == .read && self.delivery == .durable && self.session == nil
-            && self.letter.envelope.message.idempotency == nil
+            && self.letter.envelope.message.idempotency == nil && self.letter.notBefore == nil
     }
 }

@@ -227,4 +227,30 @@ import Testing
         self.group.elect(1)
         #expect(self.group.error(to: 3)?.code == .unavailable)
     }
+
+    @Test("a call that has changed nothing leaves the counts when its activation ends before the reply")
+    func unchangedCallIsSettled() throws {
+        self.submit(1)
+        self.group.hasLease = false
+        try self.finishFirst(.finished(TurnResult(keys: 1)))
+        self.group.request(.restart(revisions: [0], endsActivations: true))
+        self.group.hasLease = true
+        self.submit(2)
+        self.runAll()
+        self.group.confirm()
+        #expect(self.group.error(to: 1)?.accepted == .unknown && self.group.reply(to: 2) == [7])
+        self.group.pass(.seconds(301))
+        #expect(self.group.nodes[0].lead.isAtRest)
+    }
+
+    @Test("a delayed read waits for its time")
+    func delayedRead() {
+        let body = Array(#"{"$method":"get","args":{}}"#.utf8)
+        self.group.submit(self.group.letter(1, to: Self.actor, body: body, notBefore: self.group.wall + 1_000))
+        self.runAll()
+        #expect(self.group.ran.isEmpty)
+        self.group.pass(.seconds(2))
+        self.runAll()
+        #expect(self.group.ran == [1] && self.group.reply(to: 1) != nil)
+    }
 }
