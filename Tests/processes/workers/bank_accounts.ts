@@ -1,6 +1,8 @@
-// The TypeScript worker of test_actor_faults.py, like bank_accounts.py.
+// The TypeScript worker of test_actor_faults.py, like bank_accounts.py and journal_actors.py.
 
-import { existsSync, writeFileSync } from "node:fs";
+import { appendFileSync, existsSync, writeFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { crc32 } from "node:zlib";
 import { type ActorContext, actor, agent, MeshError, method, remoteActor, serve } from "meshnode/worker";
 
 type Turn = ActorContext<{ balance: number; seen: string[] }>;
@@ -150,4 +152,61 @@ const transfer = agent({
   },
 });
 
-await serve([account, deliver, transfer]);
+type JournalTurn = ActorContext<{ entries: string[]; migrations: number }>;
+
+const named = { type: "object", properties: { entry: text }, required: ["entry"] } as const;
+
+function note(ctx: JournalTurn, entry: string): void {
+  appendFileSync(`${process.env.BANK_MARKERS}/sightings`, `${ctx.path} ${entry} ${ctx.messageId}\n`);
+}
+
+function view({ state }: JournalTurn): number[] {
+  return [state.entries.length, crc32(state.entries.join(" ")), state.migrations];
+}
+
+async function endEntry(ctx: JournalTurn, entry: string): Promise<number[]> {
+  if (entry.endsWith("-slow")) await sleep(150);
+  if (entry.endsWith("-raise")) raiseOnce(`${ctx.params.id}.${entry}`);
+  return view(ctx);
+}
+
+const journal = actor({
+  path: "/typescript-journals/{id}",
+  state: {
+    type: "object",
+    properties: { entries: { type: "array", items: text, default: [] }, migrations: { ...integer, default: 0 } },
+  },
+  version,
+  migrate: (stored) => ({ ...stored, migrations: Number(stored.migrations ?? 0) + 1 }),
+  timeoutMs: 3000,
+  retry: { attempts: 10, delayMs: 50, maxDelayMs: 200 },
+  methods: {
+    append: method({
+      input: named,
+      async run({ entry }, ctx) {
+        note(ctx, entry);
+        const before = view(ctx);
+        const [name = "", ending] = entry.split("-");
+        ctx.state.entries.push(entry);
+        if (ending === "refuse") throw new MeshError("refused", "the entry is refused", { details: { view: before } });
+        if (ending === "arm") ctx.setTimer(name, ctx.me(journal).tick({ entry: name }), { afterMs: 10 });
+        if (ending === "disarm") {
+          await sleep(20);
+          ctx.cancelTimer(name);
+        }
+        return endEntry(ctx, entry);
+      },
+    }),
+    read: method({
+      readonly: true,
+      input: named,
+      run({ entry }, ctx) {
+        note(ctx, entry);
+        return endEntry(ctx, entry);
+      },
+    }),
+    tick: method({ private: true, input: named, run: ({ entry }, ctx) => ctx.state.entries.push(`tick:${entry}`) }),
+  },
+});
+
+await serve([account, journal, deliver, transfer]);

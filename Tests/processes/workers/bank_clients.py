@@ -116,8 +116,8 @@ class Bank:
         return Audit(self.transfers, states, waiting, letters, self.migrations)
 
     def is_own(self, path: str) -> bool:
-        """Only the accounts of another bank on the same mesh are not."""
-        return path in self.accounts or "-accounts/" not in path
+        """Only the journals and the accounts of another bank on the same mesh are not."""
+        return path in self.accounts or not re.search("-(accounts|journals)/", path)
 
     def settle(self, expected: Set[tuple[str, str]] = frozenset()) -> Audit:
         """Waits until the findings have these kinds and subjects, and returns the last audit even if they do not.

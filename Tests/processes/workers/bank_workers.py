@@ -26,7 +26,8 @@ class Replica:
 
 class Workers:
     def __init__(self, mesh: Mesh, languages: list[str], replicas: int, *python_files: str) -> None:
-        self.mesh, self.python_files = mesh, [HERE / name for name in ("bank_accounts.py", *python_files)]
+        self.mesh = mesh
+        self.python_files = [HERE / name for name in ("bank_accounts.py", "journal_actors.py", *python_files)]
         self.markers = mesh.folder / "markers"
         self.markers.mkdir()
         self.lock, self.stopped = threading.Lock(), threading.Event()

@@ -1,7 +1,10 @@
 """Typed actors in several languages exchange money through faults and a rolling deploy, and nothing is lost.
 
+Each fault also strikes a burst of calls, sends and reads on journals, whose histories must be linearizable.
+
 ACTOR_SEEDS=FIRST:COUNT chooses the seeds, and ROUNDS says how often each kind of fault occurs. With more than one
-round, nodes freeze too. `scripts/stress actors` sets both. A seed fixes the transfers and faults, but not their timing.
+round, any node may freeze too. `scripts/stress actors` sets both. A seed fixes the requests and faults, but not their
+timing.
 """
 
 import contextlib
@@ -11,17 +14,21 @@ import signal
 import subprocess
 import time
 import unittest
-from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Iterator
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
 
 from bank_audit import Transfer
 from bank_clients import BURSTS, Bank
 from bank_workers import SWIFT_WORKER, Workers
-from support import Mesh, NodeCase
+from journal_audit import Attempt, JournalAudit, Operation
+from journal_clients import Journal
+from support import Mesh, NodeCase, wait_until
 from typescript_support import needs_typescript
 
 FIRST, COUNT = map(int, os.environ.get("ACTOR_SEEDS", "1:1").split(":"))
 ROUNDS = int(os.environ.get("ROUNDS", "1"))
+# The clients of the hot journal, and the operations of each in a burst.
+WRITERS, WRITES = 6, 5
 
 
 @contextlib.contextmanager
@@ -42,6 +49,12 @@ class Search:
         mesh.wait_replicas()
         self.workers = Workers(mesh, languages, 2)
         self.bank = Bank(self.nodes, [f"/{language}-accounts/{name}" for language in languages for name in "ab"])
+        self.journals = [
+            Journal(self.nodes, f"/{language}-journals/{language}", self.workers.markers)
+            for language in languages
+            if language != "swift"
+        ]
+        self.hot, self.leader = self.journals[0], self.nodes[0]
 
     def note(self, text: str) -> None:
         print(f"seed {self.seed}, {time.strftime('%T')}, up to t{len(self.bank.transfers) - 1}: {text}", flush=True)
@@ -59,8 +72,8 @@ class Search:
         with frozen(self.any_worker()):
             time.sleep(self.chance.uniform(3, 7))
 
-    def kill_node(self) -> None:
-        node = self.chance.choice(self.nodes)
+    def kill_leader(self) -> None:
+        node = self.leader
         self.note(f"the node is {node.name}")
         address = node.address
         node.kill()
@@ -73,32 +86,61 @@ class Search:
         with frozen(node.process):
             time.sleep(self.chance.uniform(1, 6))
 
+    def depose_leader(self) -> None:
+        """It thaws with a read in its socket, which began after its successor had acknowledged a write."""
+        node = self.leader
+        self.note(f"the node is {node.name}")
+        with frozen(node.process):
+            self.hot.complete("call", [each for each in self.nodes if each is not node])
+            self.hot.attempt(self.hot.new("read"), node, on_sent=lambda: node.process.send_signal(signal.SIGCONT))
+
     def upgrade_half(self) -> None:
         """One worker of each language. Until the other follows, a fault can return an actor to the old code."""
         old = [each for each in self.workers.replicas if each.version == "1"]
         self.workers.upgrade(old[: len(self.languages)], "2")
         self.bank.migrations = ["m:2"]
 
+    def write_journals(self, clients: Executor) -> list[Future[None]]:
+        """The hot journal has turns in its pipeline. The other has one client, so its calls find it idle."""
+        journals = [self.hot] * (WRITERS - 1) + self.journals
+        return [
+            clients.submit(each.submit, each.plan(self.chance, WRITES), random.Random(self.chance.random()))
+            for each in journals
+        ]
+
+    def strike(self, fault: Callable[[], None], clients: Executor) -> None:
+        """One burst on the journals is under way when the fault begins, and another begins when it ends."""
+        begun = len(self.hot.operations) + self.chance.randrange(WRITERS, WRITERS * WRITES // 2)
+        bursts = self.write_journals(clients)
+        wait_until("the burst is under way", lambda: len(self.hot.operations) >= begun, poll=0.002)
+        self.note(f"{fault.__name__}, at {self.hot.operations[-1].name} of {self.hot.path}")
+        fault()
+        for burst in bursts + self.write_journals(clients):
+            burst.result()
+
     def run(self) -> str:
         """Returns what is wrong at the end."""
-        faults = [self.kill_worker, self.freeze_worker, self.kill_node] * ROUNDS
+        faults = [self.kill_worker, self.freeze_worker, self.kill_leader, self.depose_leader] * ROUNDS
         faults += [self.freeze_node] * (ROUNDS - 1) + [self.upgrade_half] * 2
         self.chance.shuffle(faults)
         agents = [f"{language}-transfer" for language in self.languages if language != "swift"]
         self.bank.touch("open")
-        with ThreadPoolExecutor(BURSTS) as clients:
+        for journal in self.journals:
+            journal.complete("call")
+        with ThreadPoolExecutor(BURSTS + 2 * (WRITERS + 1)) as clients:
             for number, fault in enumerate(faults):
+                self.hot = self.chance.choice(self.journals)
+                self.leader = self.hot.leader()
                 bursts = self.bank.plan(self.chance, agents, "-exit" if number % 2 else "-hang")
                 chances = [random.Random(self.chance.random()) for _ in bursts]
                 submitted = clients.map(self.bank.submit, bursts, chances, [0.5] * BURSTS)
                 time.sleep(self.chance.uniform(0, 0.7))
-                self.note(fault.__name__)
-                fault()
+                self.strike(fault, clients)
                 list(submitted)
         self.note("the faults have ended")
         self.workers.wait_retired()
         self.bank.touch("close")
-        problems = [self.bank.settle().report()]
+        problems = [self.bank.settle().report(), *(each.audit().report() for each in self.journals)]
         problems += (f"{each.output.name} has exited:\n{each.text()[-1000:]}" for each in self.workers.crashes())
         problems += (f"{node.name} has exited:\n{node.tail()}" for node in self.nodes if not node.running)
         self.note("the audit has ended")
@@ -127,12 +169,12 @@ class ActorFaults(unittest.TestCase):
 
 
 class PlantedBugs(NodeCase):
-    """The audit finds each bug of bank_flaws.py, and nothing else."""
+    """The audits find each bug of bank_flaws.py and journal_flaws.py, and nothing else."""
 
     @classmethod
     def setUpClass(cls) -> None:
         super().setUpClass()
-        cls.workers = Workers(cls.mesh, ["python"], 1, "bank_flaws.py")
+        cls.workers = Workers(cls.mesh, ["python"], 1, "bank_flaws.py", "journal_flaws.py")
         cls.addClassCleanup(cls.workers.stop_supervising)
 
     def open(self, flaw: str) -> Bank:
@@ -177,6 +219,38 @@ class PlantedBugs(NodeCase):
         bank.migrations = ["m:2"]
         bank.touch("close")
         self.expect(bank, *(("migration", path) for path in bank.accounts))
+
+    def write(self, flaw: str) -> JournalAudit:
+        """The audit adds the read j8."""
+        journal = Journal([self.node], f"/flawed-journals/{flaw}", self.workers.markers)
+        steps = [("call", ""), ("read", ""), ("send", "-slow"), ("read", ""), ("call", "-raise"), ("call", "-refuse")]
+        burst = [journal.new(kind, ending) for kind, ending in [*steps, ("send", "-arm")]]
+        journal.submit([*burst, Operation("j7-disarm", "send")], random.Random(1))
+        return journal.audit()
+
+    def expect_in(self, audit: JournalAudit, *findings: tuple[str, str]) -> None:
+        self.assertEqual({each[:2] for each in audit.findings()}, set(findings), audit.report())
+
+    def test_a_journal_without_a_bug(self) -> None:
+        self.expect_in(self.write("none"))
+
+    def test_reads_miss_an_acknowledged_send_and_calls(self) -> None:
+        self.expect_in(self.write("stale"), ("stale", "j4"), ("stale", "j8"))
+
+    def test_a_read_sees_a_turn_that_is_lost(self) -> None:
+        self.expect_in(self.write("uncommitted"), ("uncommitted", "j2"), ("stale", "j3-slow"))
+
+    def test_a_key_has_two_ids(self) -> None:
+        self.expect_in(self.write("id"), ("id", "j5-raise"))
+
+    def test_a_canceled_timer_fires(self) -> None:
+        self.expect_in(self.write("tick"), ("tick", "j7-arm"))
+
+    def test_a_call_that_a_handler_has_seen_is_declined(self) -> None:
+        """Only a node can have this bug, so it is planted in the history."""
+        audit = self.write("declined")
+        audit.operations[5].attempts = [Attempt("alpha", 504, "the deadline has passed", accepted="no")]
+        self.expect_in(audit, ("declined", "j6-refuse"))
 
 
 if __name__ == "__main__":
