@@ -229,6 +229,39 @@ class ActorAnswers(AgentCase):
         self.assertEqual(turns, [*range(len(BAD_FRAMES)), None])
 
     @with_mesh
+    async def test_frames_wait_for_a_slow_reader_and_small_ones_do_not_pass_large_ones(self, mesh):
+        """The turns exceed the connection's queue. A `stopped` that passed its answer would repeat the turn."""
+        hello = {"type": "hello", "protocol": 1, "instance": "lag", "actors": [{"name": "lag", "path": "/lag/{key}"}]}
+        turns, stopped = [], set()
+
+        async def serve(socket):
+            async for message in socket:
+                for frame in map(json.loads, message.data.splitlines()):
+                    # The next turn may cross the `stopped`. The node then gives it to a new activation.
+                    if frame["type"] == "turn" and frame["id"] not in stopped:
+                        stopped.add(frame["id"])
+                        turns.append(number := frame["message"]["body"][0])
+                        answer = {"id": frame["message"]["id"], "reply": "x" * (100_000 if number % 2 else 1)}
+                        await socket.send_json({"type": "answer", "id": frame["id"], "answer": answer})
+                        await socket.send_json({"type": "stopped", "id": frame["id"]})
+
+        connector = aiohttp.UnixConnector(str(self.node.data / "api.sock"))
+        async with (
+            mesh,
+            aiohttp.ClientSession(connector=connector) as session,
+            session.ws_connect("http://node/v1/workers/connect") as socket,
+        ):
+            await socket.send_json(hello)
+            self.assertEqual((await socket.receive_json())["type"], "welcome")
+            for key in range(24):
+                await mesh.tell(f"/lag/{key}", [key, "x" * 500_000])
+            worker = asyncio.create_task(serve(socket))
+            replies = await asyncio.gather(*(mesh.ask(f"/lag/{key}", [24 + key]) for key in range(24)))
+            worker.cancel()
+        self.assertEqual([len(reply) for reply in replies], [1, 100_000] * 12)
+        self.assertEqual(sorted(turns), list(range(48)))
+
+    @with_mesh
     async def test_a_program_runs_a_refused_turn_once(self, mesh):
         turns, definition = self.mesh.folder / "turns", self.mesh.folder / "program.json"
         handler = {"exec": {"command": [sys.executable, "-c", PROGRAM, str(turns)]}}
