@@ -71,7 +71,6 @@ struct WorkerActivation: Sendable {
         case .received(let frame, let link): if self.linker.isCurrent(link) { self.received(frame) }
         case .alarm:
             self.hasAlarm = false
-            self.linker.link?.flush()
             if let limit = self.timeout, .now - self.began >= limit { self.lose(.timedOut(limit)) }
         }
     }
@@ -91,6 +90,7 @@ struct WorkerActivation: Sendable {
 
     /// Gives the worker the turns that it may have now.
     mutating func sendTurns(in runner: WorkerRunner) {
+        self.linker.link?.flush()
         if self.sentCount == 0, !self.turns.isEmpty, !self.linker.isSearching { self.begin(in: runner) }
         while self.sentCount > 0, self.sentCount < self.turns.count, self.phase == .up,
             self.linker.allowsAhead(self.linker.route(for: self.turns[self.sentCount]))
