@@ -74,16 +74,19 @@ private final class Room: TurnHost {
         runner?.advance()
     }
 
-    /// Orders an early call, whose message has the order's number as its id. The first one brings the state.
-    func call(_ number: UInt64, _ method: String = "add", key: Fingerprint? = nil) throws {
+    /// Orders an early call, whose message has the order's number as its id. The first one brings the state, and so
+    /// does a new leader's, which names the version that it has found.
+    func call(_ number: UInt64, _ method: String = "add", key: Fingerprint? = nil, found: UInt64? = nil) throws {
         let body = Array(#"{"$method":"\#(method)","args":{}}"#.utf8)
         let message = Message(id: MessageID(high: 0, low: number), body: body, idempotency: key)
         var order = TurnOrder(
             activation: ActivationID(term: 1, number: 1), path: try ActorPath("/rooms/a"), number: number,
-            envelope: Envelope(message, kind: .ask), version: 0, isEphemeral: method == "get", isCommitted: false,
+            envelope: Envelope(message, kind: .ask), version: found ?? 0, isEphemeral: method == "get",
+            isCommitted: false,
             state: nil, limit: .seconds(30))
         order.isRead = method == "get"
-        self.command(.run(order, number == 1 ? ActorState([Array("n".utf8): Array("[1,\n2]".utf8)]) : nil))
+        let state = ActorState([Array("n".utf8): Array("[1,\n2]".utf8)])
+        self.command(.run(order, number == 1 || found != nil ? state : nil))
     }
 }
 
@@ -156,6 +159,25 @@ struct WorkerActorsTests {
             room.command(.end)
             #expect(try await room.next() == .ended)
             #expect(try await worker.next()?["type"] == "stop")
+        }
+    }
+
+    @Test("an actor starts again if a new leader lacks its first write", arguments: [false, true])
+    func takeover(isLost: Bool) async throws {
+        try await self.withNodes { hub, _ in
+            let worker = try await FakeWorker.ofRooms(on: hub)
+            let room = try await Room(on: hub)
+            try room.call(1)
+            let first = try await worker.turn()
+            try await worker.answer(first, #","timers":[{"name":"t","after_ms":1}]"#)
+            #expect(try await room.next() == .finished(1, changes: []))
+            try room.call(2, found: isLost ? 0 : 1)
+            if isLost { #expect(try await worker.next()?["type"] == "stop") }
+            let second = try await worker.turn()
+            #expect((second["id"] != first["id"]) == isLost)
+            #expect((second["state"] != nil) == isLost)
+            try await worker.answer(second)
+            #expect(try await room.next() == .finished(2, changes: []))
         }
     }
 

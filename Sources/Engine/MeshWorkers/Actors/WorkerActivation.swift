@@ -44,6 +44,8 @@ struct WorkerActivation: Sendable {
     /// When the oldest turn was sent, or the one before it was answered.
     private var began = ContinuousClock.now
     private var hasRunTurn = false
+    /// The actor's version before this worker's first write, which also carries the effects of a class's start hooks.
+    private var firstVersion: UInt64?
     private var hasAlarm = false
 
     init(of path: ActorPath, _ actor: ServedActor, hub: WorkerHub, host: any TurnHost) {
@@ -60,11 +62,7 @@ struct WorkerActivation: Sendable {
         case _ where self.phase == .ended: break
         case .start: self.follow(self.linker.search(for: self.wanted, within: Self.startMax, in: runner))
         case .command(.run(let order, let state)):
-            // A new leader sends the state again.
-            if let state {
-                self.isStateKnown = self.isStateKnown && state.hasValues(of: self.state)
-                self.state = state
-            }
+            if let state { self.load(state, at: order.version) }
             self.turns.append(order)
         case .command(.end): self.end(nil)
         case .found(let finding): self.follow(self.linker.take(finding, for: self.wanted, in: runner))
@@ -73,6 +71,13 @@ struct WorkerActivation: Sendable {
             self.hasAlarm = false
             if let limit = self.timeout, .now - self.began >= limit { self.lose(.timedOut(limit)) }
         }
+    }
+
+    /// A new leader sends the state again. If the first write was lost with the old one, the start hooks must run again.
+    private mutating func load(_ state: ActorState, at version: UInt64) {
+        self.isStateKnown = self.isStateKnown && state.hasValues(of: self.state)
+        self.state = state
+        if let first = self.firstVersion, version <= first { self.linker.unlink() }
     }
 
     private mutating func end(_ error: HandlerStartError?) {
@@ -129,7 +134,7 @@ struct WorkerActivation: Sendable {
             self.phase = .up
             self.host.started()
         case .linked:
-            self.isStateKnown = false
+            (self.isStateKnown, self.firstVersion) = (false, nil)
             // Its caller may have been told meanwhile that the time is over.
             guard self.turns[0].envelope.message.isExpired(at: systemWallClock()) else { return self.sendNext() }
             self.linker.releaseSuspect()
@@ -190,6 +195,9 @@ struct WorkerActivation: Sendable {
             let answer = try WorkerAnswer(frame, to: self.actor.visibleID(of: order, in: code), retry: retry)
             let turn = try self.actor.permittedTurn(of: answer, to: order, hub: self.hub)
             for (key, value) in answer.changes { self.state[key] = value }
+            if self.firstVersion == nil, !order.isRead, code?.methods != nil, self.hub.knowsActorMethods {
+                self.firstVersion = order.version
+            }
             self.finish(.success(turn))
         } catch {
             if case .refused(_, as: .invalidResult?) = error { self.isStateKnown = false }
