@@ -81,15 +81,21 @@ class ActorWorkers(MeshCase):
     def test_a_new_worker_on_another_node_takes_its_share_and_then_nothing_moves(self):
         beta = self.mesh.join("beta")
         self.mesh.wait_members(2)
-        self.worker()
+        near = self.worker()
 
         def visit():
             return [self.where(f"/rooms/{number}") for number in range(40)]
 
         visit()
-        self.worker(node=beta)
+        far = self.worker(node=beta)
         wait_until("the workers are balanced", lambda: max(collections.Counter(visit()).values()) <= 27)
         wait_until("the actors stay where they are", lambda: visit() == visit())
+
+        def hosts():
+            views = [self.node.request("GET", f"/v1/explain/rooms/{number}").json for number in range(40)]
+            return set(zip(visit(), (view.get("host") for view in views), strict=True))
+
+        wait_until("each actor is on its worker's node", lambda: hosts() == {(near.pid, "alpha"), (far.pid, "beta")})
 
     def test_actors_follow_the_newest_version_or_the_pin_and_leave_a_frozen_worker(self):
         old = self.worker(version="1")
