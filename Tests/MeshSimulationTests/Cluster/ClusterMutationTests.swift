@@ -28,12 +28,12 @@ struct ClusterMutationTests {
         Hunt(flaw: .deliveredUnheard, from: 1),
         Hunt(flaw: .failureOvertaken, from: 1),
         Hunt(flaw: .staleTurnApplied, from: 42, operations: 100),
-        Hunt(flaw: .messageGoesWithTurn, from: 8, operations: 100),
-        Hunt(flaw: .numbersBeforeApply, from: 63, operations: 100),
+        Hunt(flaw: .messageGoesWithTurn, from: 9, operations: 100),
+        Hunt(flaw: .numbersBeforeApply, from: 76, operations: 100),
         Hunt(flaw: .repetitionExpiresWithFirst, from: 2, operations: 100),
-        Hunt(flaw: .piecesCountedTwice, from: 10, operations: 20, faults: .only([.loss, .transfer])),
+        Hunt(flaw: .piecesCountedTwice, from: 13, operations: 20, faults: .only([.loss, .transfer])),
         // Somebody has to read at a leader that was cut off, before it gives up and after another has been written to.
-        Hunt(flaw: .readsUnconfirmed, from: 128, operations: 100, faults: .only([.pause, .lostleader, .partition])),
+        Hunt(flaw: .readsUnconfirmed, from: 133, operations: 100, faults: .only([.pause, .lostleader, .partition])),
     ]
 
     private static func run(_ hunt: Hunt, _ seed: UInt64, isFlawed: Bool = true) -> ClusterReport {

@@ -4,17 +4,20 @@ import Testing
 
 @Suite("Simulated actors with methods")
 struct MethodSimulationTests {
-    /// `meshsim cluster --methods --groups 2 --minutes 0.6 --faults lostleader --flaw NAME --seeds 100` finds `from`.
+    /// `meshsim cluster --methods --groups 2 --minutes 0.6 --faults LIST --flaw NAME --seeds 100` finds `from`.
     struct Hunt: Sendable {
         var flaw: PartitionFlaw
         var from: UInt64
         /// The check that has to find it.
         var check: String
+        var faults: Set<ConsensusFault> = [.lostleader]
     }
 
     static let hunts: [Hunt] = [
         Hunt(flaw: .readOvertakesSends, from: 1, check: "a read sees acknowledged sends"),
-        Hunt(flaw: .readsUnconfirmed, from: 1, check: "a read sees acknowledged sends"),
+        Hunt(
+            flaw: .readsUnconfirmed, from: 6, check: "a read sees acknowledged sends",
+            faults: [.lostleader, .partition]),
         Hunt(flaw: .sendOvertakesCalls, from: 1, check: "a sender's order holds"),
         Hunt(flaw: .turnsKeptAfterFault, from: 1, check: "replies wait for the commit"),
         Hunt(flaw: .uncommittedTurnTakenOver, from: 1, check: "turns build on committed turns"),
@@ -22,7 +25,7 @@ struct MethodSimulationTests {
         Hunt(flaw: .acknowledgedBeforeCommit, from: 1, check: "nothing acknowledged is lost"),
         Hunt(flaw: .keysForgotten, from: 1, check: "an answered call does not run again"),
         Hunt(flaw: .knownKeyRunsEarly, from: 1, check: "an answered call does not run again"),
-        Hunt(flaw: .seenCallDenied, from: 1, check: "a seen message is not denied"),
+        Hunt(flaw: .seenCallDenied, from: 2, check: "a seen message is not denied"),
         Hunt(flaw: .canceledTickKept, from: 1, check: "a canceled tick has no effect"),
     ]
 
@@ -69,10 +72,12 @@ struct MethodSimulationTests {
     @Test("show a planted bug within 200 seeds", arguments: Self.hunts)
     func plantedBug(hunt: Hunt) throws {
         let found = (hunt.from..<hunt.from + 200).first { seed in
-            self.run(seed) { $0.partitionFlaw = hunt.flaw }.violation?.check == hunt.check
+            self.run(seed) { ($0.faults, $0.partitionFlaw) = (.only(hunt.faults), hunt.flaw) }.violation?.check
+                == hunt.check
         }
         let seed = try #require(found)
-        #expect(self.run(seed).violation == nil, "seed \(seed) breaks without the flaw, too")
+        let sound = self.run(seed) { $0.faults = .only(hunt.faults) }
+        #expect(sound.violation == nil, "seed \(seed) breaks without the flaw, too")
         // For the table.
         print("\(hunt.flaw.rawValue) with methods: seed \(seed)")
     }
