@@ -55,11 +55,13 @@ class Operation:
 
     @property
     def answers(self) -> list[Attempt]:
-        """The final ones. A fault reaches the caller of a read at once, and that of a write at its deadline."""
-        may_fail = self.deadline_ms is not None or (self.kind == "read" and self.name.endswith("-raise"))
-        return [
-            each for each in self.attempts if each.status not in UNDECIDED and not (may_fail and each.status == 502)
-        ]
+        """The final ones."""
+        return [each for each in self.attempts if each.status not in UNDECIDED and not self.is_provoked(each)]
+
+    def is_provoked(self, attempt: Attempt) -> bool:
+        """A write's fault reaches its caller at the deadline. A read's does at once, also a frozen worker's timeout."""
+        has_cause = self.name.endswith("-raise") or "longer than its timeout" in attempt.text
+        return attempt.status == 502 and (self.deadline_ms is not None or (self.kind == "read" and has_cause))
 
     @property
     def view(self) -> View | None:
