@@ -196,11 +196,14 @@ struct WorkerActivation: Sendable {
             let turn = try self.actor.permittedTurn(of: answer, to: order, hub: self.hub)
             for (key, value) in answer.changes { self.state[key] = value }
             if self.firstVersion == nil, !order.isRead, code?.methods != nil, self.hub.knowsActorMethods {
-                self.firstVersion = order.version
+                // An order does not count the turns that were still running before it.
+                self.firstVersion = order.basis == .running ? .max : order.version
             }
             self.finish(.success(turn))
         } catch {
             if case .refused(_, as: .invalidResult?) = error { self.isStateKnown = false }
+            // The worker restarts the instance, and the next write carries the effects of that hook.
+            if case .refused(_, as: .fault?) = error { self.firstVersion = nil }
             self.finish(.failure(error))
         }
     }
