@@ -54,7 +54,7 @@ public struct TurnOrder: Hashable, Sendable {
     public var state: [StorageEntry]?
     /// A host that is silent for longer loses the activation; it says `renewed` if the turn takes longer.
     public var limit: Duration
-    /// Nil unless the message is committed and the mesh uses `MeshVersion.reliableActors`.
+    /// Nil unless the message is durable, its kind is not inline, and the mesh uses `MeshVersion.reliableActors`.
     public var messageTry: MessageTry?
     public var basis = Basis.committed
     /// A read-only method, which may change nothing except by a migration. It is ephemeral, but may be repeated.

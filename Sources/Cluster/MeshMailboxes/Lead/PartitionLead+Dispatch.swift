@@ -159,8 +159,13 @@ extension PartitionLead {
     private func messageTry(
         of source: TurnSource, _ kind: ActorKind, at path: ActorPath, over state: PartitionState
     ) -> MessageTry? {
-        guard !kind.isInline, case .waiting(let message) = source, self.kinds.usesReliableActors else { return nil }
-        return MessageTry(offset: message.offset, errors: state.actor(path)?.trial(of: message.offset)?.errors ?? 0)
+        guard !kind.isInline, !source.isEphemeral, self.kinds.usesReliableActors else { return nil }
+        // A call of a method must have the same try before and after it is stored.
+        let noOffset = MailboxOffset(rawValue: 0)
+        guard case .waiting(let message) = source else { return MessageTry(offset: noOffset, errors: 0) }
+        return MessageTry(
+            offset: message.envelope.isClientsCall && kind.isMethod(message.envelope) ? noOffset : message.offset,
+            errors: state.actor(path)?.trial(of: message.offset)?.errors ?? 0)
     }
 
     private func source(of slot: LeadSlot, _ next: MailboxOffset?, _ record: ActorRecord?) -> TurnSource? {

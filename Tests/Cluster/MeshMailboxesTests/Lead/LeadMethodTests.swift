@@ -105,6 +105,16 @@ import Testing
         #expect(self.group.reply(to: 2) == [7])
     }
 
+    @Test("a call keeps its try when it is lost and stored, and gets a new one after a fault")
+    func tries() throws {
+        self.submit(1)
+        try self.finishFirst(.brokenOff)
+        self.group.settle()
+        try self.finishFirst(Self.fault)
+        self.group.pass(.seconds(2))
+        #expect(self.group.runs.map(\.order.messageTry?.description) == ["0-0", "0-0", "0-1"])
+    }
+
     @Test("a call that a worker has seen is never reported as not accepted", arguments: 0..<3)
     func seen(loss: Int) throws {
         self.submit(1, deadline: self.group.wall + 50)
