@@ -47,8 +47,14 @@ struct WebSocket: WorkerSocket {
         let received = Atomic(0)
         let pulse = Mutex(SocketPulse())
         let sent = Mutex<(bytes: Int, last: EventLoopFuture<Void>?)>((0, nil))
-        /// `dispatch` is set while the reader waits. `queued` counts the messages that the reader has not received.
-        let reader = Mutex<(dispatch: (@Sendable ([UInt8]) -> [UInt8])?, queued: Int)>((nil, 0))
+        let reader = Mutex(Reader())
+    }
+
+    fileprivate struct Reader {
+        /// It is set while the reader waits.
+        var dispatch: (@Sendable ([UInt8]) -> [UInt8])?
+        /// The messages that the reader has not received.
+        var queued = 0
     }
 
     private static let messageBytesMax = 40 << 20
@@ -87,7 +93,7 @@ struct WebSocket: WorkerSocket {
 
     func receive() async throws -> [[UInt8]] {
         var messages: [[UInt8]] = []
-        defer { self.traffic.reader.withLock { $0 = (nil, $0.queued - messages.count) } }
+        defer { self.traffic.reader.withLock { $0 = Reader(queued: $0.queued - messages.count) } }
         messages = try await self.inbox.receive()
         let added = messages.reduce(0) { $0 + $1.count + 1 }
         if self.traffic.received.add(added, ordering: .relaxed).newValue >= Self.trafficBytesMax {
