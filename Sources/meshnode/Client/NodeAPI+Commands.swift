@@ -137,7 +137,8 @@ extension NodeAPI {
                 hint: "the token is the file admin.token in that node's data directory; pass it with "
                     + "--token-file FILE or MESHNODE_ADMIN_TOKEN, or set MESHNODE_API_KEY")
         }
-        let details = error.details.map { "details: " + String(decoding: $0.bytes, as: UTF8.self) }
+        let details = error.details.map { String(decoding: $0.bytes, as: UTF8.self) }
+            .flatMap { $0 == "{}" ? nil : "details: \($0)" }
         let hint = [error.hint, details ?? ""].filter { !$0.isEmpty }.map { printable($0) }.joined(separator: "\n  ")
         // An actor's refusal is final, also if its code is one that the node uses too.
         if status == .unprocessableEntity, error.accepted == .yes {

@@ -227,6 +227,14 @@ final class LeadSlot {
         if self.begun.isEmpty { self.begun = [] }
     }
 
+    /// A waiting read is in no mailbox, so the list of stuck actors cannot explain it.
+    static let noWorker = "no worker has taken it; 'meshnode workers' lists the workers"
+
+    var reasonForWaiting: String? {
+        guard self.obstacle == nil, case .placing = self.phase, self.kind.methods != nil else { return self.obstacle }
+        return Self.noWorker
+    }
+
     /// Nothing would be lost with it, if no message waits in the mailbox.
     var isDisposable: Bool {
         if case .dormant = self.phase {

@@ -4,6 +4,8 @@ internal import MeshRaft
 
 // The life of an activation: find a host, read the actor's state, have it granted, and end it.
 extension PartitionLead {
+    private static let notStarted = "its handler has not started; 'meshnode actors --stuck' says why"
+
     mutating func activate(
         _ path: ActorPath, over state: PartitionState, in context: LeadContext, into effects: inout Effects
     ) {
@@ -54,7 +56,8 @@ extension PartitionLead {
     /// The question or its answer was lost; it is asked anew.
     mutating func notPlaced(_ path: ActorPath, _ id: ActivationID, at now: Instant) {
         self.placements[id] = nil
-        self.stop(path, because: "its handler has not started; 'meshnode actors --stuck' says why", at: now)
+        let reason = self.slots[path]?.kind.methods == nil ? Self.notStarted : LeadSlot.noWorker
+        self.stop(path, because: reason, at: now)
     }
 
     /// Answers the message's callers with the obstacle. The message itself stays in the mailbox.

@@ -17,7 +17,9 @@ extension PartitionLead {
                 // It has seen the state of the turns before it.
                 return self.commit(TurnResult(), .failed(error), of: source, at: path, in: context, into: &effects)
             }
-            return self.callers.reject(arrival.id, error.afterLastAttempt("a read is tried once"), into: &effects)
+            var told = error.afterLastAttempt("")
+            told.hint = "a failed read has changed nothing, so you can repeat it; the worker's output may say more"
+            return self.callers.reject(arrival.id, told, into: &effects)
         }
         if case .ephemeral(let arrival) = source {
             self.noteIfUnheard(error, about: source, at: path, into: &effects)

@@ -103,7 +103,7 @@ extension PartitionLead {
     mutating func wake(over state: PartitionState, in context: LeadContext, into effects: inout Effects) {
         guard self.isLeading else { return }
         let now = context.now
-        self.callers.expire(at: now, obstacle: { [slots = self.slots] in slots[$0]?.obstacle }, into: &effects)
+        self.callers.expire(at: now, obstacle: { [slots = self.slots] in slots[$0]?.reasonForWaiting }, into: &effects)
         while let path = self.pauses.popDue(at: now) {
             self.lineUp(path, over: state)
         }

@@ -70,6 +70,9 @@ export function method<
   checkOptions(definition, "description input output private readonly run", "a method");
   const { run, ...options } = definition;
   if (typeof run !== "function") throw new TypeError("a method needs a function: run(args, ctx) { ... }");
+  for (const flag of ["private", "readonly"] as const) {
+    if (typeof (options[flag] ?? false) !== "boolean") throw new TypeError(`a method's '${flag}' is true or false`);
+  }
   return Object.assign((args: never, ctx: Context) => run(args, ctx as never), { options }) as never;
 }
 
