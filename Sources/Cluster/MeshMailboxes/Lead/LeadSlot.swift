@@ -69,6 +69,8 @@ struct Activation: Sendable {
     /// Its grant counts against no message: the host has it from an earlier leader and lives, or the grant before was given back
     /// unused.
     var isUncounted = false
+    /// An earlier host was lost with its first message. No turn runs ahead of that one, which would be blamed for it.
+    var isSuspect = false
     /// Keys of state after the last turn.
     var keys: Int
 

@@ -184,7 +184,8 @@ extension PartitionLead {
             return self.lineUp(path, over: state)
         }
         switch outcome {
-        case .granted(let token, let version, _):
+        case .granted(let token, let version, let attempts):
+            activation.isSuspect = attempts > 1
             activation.standing = .granted(token)
             guard activation.version == version else {
                 // Somebody else's turn came between: the state that was read is not the state any more.
@@ -224,7 +225,6 @@ extension PartitionLead {
                 // It has changed nothing, so it can run again.
                 self.rerun(read.arrival, isEphemeral: read.isEphemeral, at: path, isRetry: false)
             } else {
-                if !read.isEphemeral { self.intake.settle(read.arrival) }
                 self.rejectEphemeral(read.arrival, at: path, into: &effects)
             }
         }

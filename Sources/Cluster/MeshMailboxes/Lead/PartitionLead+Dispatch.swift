@@ -152,6 +152,7 @@ extension PartitionLead {
         if let last = slot.running.last, source.envelope.priority < last.source.envelope.priority { return false }
         // The next leader can take a mobile turn over only if it builds on committed state. A quick one is just repeated.
         guard slot.kind.isMobile || !slot.running.isEmpty else { return true }
+        guard slot.applied > 0 || slot.activation?.isSuspect != true else { return false }
         return slot.running.window > 1 && slot.kind.isMethod(source.envelope) && (source.isRead || !source.isEphemeral)
     }
 

@@ -95,10 +95,11 @@ extension LeadSlot {
 }
 
 extension MessageRequest {
-    /// A node that does not know the method as read-only has sent a key or a session along, and gets an ordinary turn.
-    /// So does a delayed call, which has to wait in the log.
+    /// The sender's node decides, since its definition may be older or newer than this node's. It sends a read with
+    /// neither a key nor a session, and repeats it freely, so such a call must never write.
     func isRead(of kind: ActorKind) -> Bool {
-        kind.methods?.role(of: self.letter.envelope) == .read && self.delivery == .durable && self.session == nil
+        self.session == nil && self.delivery == .durable && self.letter.envelope.isClientsCall
+            && kind.isMethod(self.letter.envelope)
             && self.letter.envelope.message.idempotency == nil && self.letter.notBefore == nil
     }
 }

@@ -63,7 +63,8 @@ public struct ActorContract: Codable, Hashable, Sendable {
         return RetryPolicy(faultsUpTo: self.retry?.attempts ?? 10, backoff: backoff)
     }
 
-    var methodSet: MethodSet? { self.methods.map { MethodSet(reads: $0.filter { $0.readonly == true }.map(\.name)) } }
+    var reads: [String]? { self.methods?.filter { $0.readonly == true }.map(\.name) }
+    var methodSet: MethodSet? { self.reads.map(MethodSet.init) }
 
     /// It changes how the actor runs, and does not only describe it.
     public var hasRules: Bool { self.retryPolicy != nil || self.timeout != nil || self.version != nil }

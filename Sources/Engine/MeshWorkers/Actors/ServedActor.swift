@@ -69,7 +69,9 @@ final class ServedActor: Sendable {
     }
 
     /// The answer's turn with the starts of its runs, if the worker has the rights for all of it.
-    func permittedTurn(of answer: WorkerAnswer, to order: TurnOrder, hub: WorkerHub) throws(TurnFailure) -> TurnAnswer {
+    func permittedTurn(of answer: WorkerAnswer, to order: TurnOrder, in code: ActorCode?, hub: WorkerHub)
+        throws(TurnFailure) -> TurnAnswer
+    {
         func refusal(_ message: String) -> TurnFailure {
             .refused(MeshError(.handlerFailed, message, accepted: .yes), as: .invalidResult)
         }
@@ -85,8 +87,13 @@ final class ServedActor: Sendable {
             let origin = TurnStarts.Origin(message: order.envelope.message.id, key: answer.key)
             turn.sendings += try TurnStarts.sendings(starts, of: origin, at: order.path)
         }
-        let onlyMigrates = answer.changes.isEmpty || answer.changes.contains { $0.key == "$version" }
-        guard !order.isRead || onlyMigrates && turn.sendings.isEmpty && turn.timers.isEmpty else {
+        guard order.isRead else { return turn }
+        // Only code that knows the method as read-only keeps the method's own writes out of a migration.
+        let onlyMigrates =
+            answer.changes.isEmpty
+            || answer.changes.contains { $0.key == "$version" }
+                && MethodSet(reads: code?.reads ?? []).role(of: order.envelope) == .read
+        guard onlyMigrates && turn.sendings.isEmpty && turn.timers.isEmpty else {
             throw .invalidAnswer(
                 "a read-only method of \(order.path) changed the state, sent a message, set a timer or started a run",
                 hint: "remove 'readonly' from the method in every version that is attached")

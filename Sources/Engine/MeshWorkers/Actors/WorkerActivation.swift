@@ -193,7 +193,7 @@ struct WorkerActivation: Sendable {
             // An older worker beside a newer one keeps the rules that its code was written for.
             let retry = code?.isTransactional == true ? self.actor.definition.retry : nil
             let answer = try WorkerAnswer(frame, to: self.actor.visibleID(of: order, in: code), retry: retry)
-            let turn = try self.actor.permittedTurn(of: answer, to: order, hub: self.hub)
+            let turn = try self.actor.permittedTurn(of: answer, to: order, in: code, hub: self.hub)
             for (key, value) in answer.changes { self.state[key] = value }
             if self.firstVersion == nil, !order.isRead, code?.methods != nil, self.hub.knowsActorMethods {
                 // An order does not count the turns that were still running before it.

@@ -27,6 +27,7 @@ import Testing
         priority: Envelope.Priority = .normal
     ) {
         let body = Array(#"{"$method":"\#(method)","args":{}}"#.utf8)
+        let key = method == "get" ? nil : key ?? 1_000 + number
         self.group.submit(
             self.group.letter(
                 number, to: Self.actor, asks: asks, priority: priority, key: key, deadline: deadline, body: body))
@@ -238,19 +239,23 @@ import Testing
         #expect(self.group.error(to: 3)?.code == .unavailable)
     }
 
-    @Test("a call that has changed nothing leaves the counts when its activation ends before the reply")
-    func unchangedCallIsSettled() throws {
-        self.submit(1)
-        self.group.hasLease = false
-        try self.finishFirst(.finished(TurnResult(keys: 1)))
-        self.group.request(.restart(revisions: [0], endsActivations: true))
-        self.group.hasLease = true
-        self.submit(2)
-        self.runAll()
-        self.group.confirm()
-        #expect(self.group.error(to: 1)?.accepted == .unknown && self.group.reply(to: 2) == [7])
-        self.group.pass(.seconds(301))
-        #expect(self.group.nodes[0].lead.isAtRest)
+    @Test("a call that its node has sent as a read is one, whatever the leader's definition says")
+    func outdatedRead() {
+        self.group.submit(self.group.letter(1, to: Self.actor, body: Array(#"{"$method":"add","args":{}}"#.utf8)))
+        #expect(self.group.hosted.map(\.order.isRead) == [true])
+    }
+
+    @Test("a message that ends its host is not blamed on the uncommitted turn before it")
+    func poisonAhead() throws {
+        for number: UInt64 in 1...2 { self.submit(number, asks: false) }
+        for boot: UInt64 in 1...8 {
+            self.group.settle()
+            // Message 2 ends the host as soon as it begins.
+            if self.group.hosted.first?.order.envelope.message.id == id(1) { try self.finishFirst() }
+            if self.group.hosted.isEmpty { self.group.settle() }
+            self.group.request(.hostGone(LeadGroup.host(0, boot: boot)))
+        }
+        #expect(self.counter == 7 && self.group.nodes[0].replica.disk.range(PartitionKeys.deadLetters).count == 1)
     }
 
     @Test("a delayed read waits for its time")
