@@ -29,9 +29,11 @@ public struct ActorMethods: Sendable {
                 .invalidInput, "the arguments of '\(method.prefix(64))' are not a JSON object",
                 hint: #"give them by name, as in {"amount": 5}"#)
         }
-        let schema = try self.schema(of: method, in: definition, at: path)
+        let schema = try self.schema(of: method, in: definition, at: path).flatMap {
+            CheckedSchemas.shared.schema($0, for: .init(definition: definition.name, method: method))
+        }
         // A schema that this node cannot check is left to the worker.
-        if let problems = schema.flatMap({ try? JSONSchema($0) })?.violations(in: value), !problems.isEmpty {
+        if let problems = schema?.violations(in: value), !problems.isEmpty {
             throw AgentError(
                 .invalidInput,
                 "the arguments of '\(method)' are invalid: \(problems.prefix(8).joined(separator: "; "))",
