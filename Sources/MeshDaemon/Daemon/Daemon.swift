@@ -23,7 +23,7 @@ internal import UnixSignals
 
 /// The daemon: network, storage, runtime and gateway put together. Decides nothing that a part could decide.
 package struct Daemon: Sendable {
-    package static let version = "0.6.0"
+    package static let version = "0.7.0"
 
     /// Closer together, two signals are one request.
     private static let signalsApart = Duration.milliseconds(500)
