@@ -52,6 +52,7 @@ struct BackupScan: SnapshotInspector {
     private var isMeta = false
     private var meta = MetaState()
     private var runs = StoredRuns()
+    private var plans = StoredPlans()
     private var dueTimers = 0
     private let now = wallClock()
 
@@ -68,6 +69,7 @@ struct BackupScan: SnapshotInspector {
                 if let due = try? PartitionKeys.timer(ofDue: entry.key).due, due <= self.now { self.dueTimers += 1 }
             } else {
                 self.runs.read(entry)
+                self.plans.read(entry)
             }
         }
     }
@@ -81,7 +83,7 @@ struct BackupScan: SnapshotInspector {
 
     private var definitions: [ActorDefinition] { self.meta.definitions.entries.compactMap(\.definition) }
 
-    /// What the original mesh has encrypted. The scan sees which key a secret needs, but not which the others need.
+    /// What the original mesh has encrypted. The scan sees which key a secret or a project needs, but not the others.
     private func unreadable(with kept: KeptKeys) -> [BackupReport.Caveat] {
         let cause = kept.all.isEmpty ? "because a backup has no keys and --keys gave none" : nil
         let lost = cause.map { "lost, \($0)" } ?? "lost if their key is not among those of --keys"
@@ -104,14 +106,19 @@ struct BackupScan: SnapshotInspector {
                     names: Array(secrets.map { ($0.namespace.map { $0 + "/" } ?? "") + $0.name }.sorted().prefix(1_000))
                 ))
         }
-        let projects = ((try? Project.all(in: self.meta.definitions)) ?? []).map(\.name)
+        let projects = ((try? Project.all(in: self.meta.definitions)) ?? []).compactMap { project in
+            project.current.map { (name: project.name, isReadable: self.plans.isReadable($0, with: kept)) }
+        }.filter { $0.isReadable != true }
         if !projects.isEmpty {
+            let fate =
+                cause == nil && projects.allSatisfy { $0.isReadable == false }
+                ? "lost, because --keys lacks the key" : lost
             caveats.append(
                 .init(
                     kind: "project_variables",
-                    text: "The variables of \(counted(projects.count, "deployed project")) are \(lost). Deploy a "
-                        + "project that had any again with --env-file.",
-                    names: Array(projects.sorted().prefix(1_000))))
+                    text: "The variables of \(counted(projects.count, "deployed project")) are \(fate). Their "
+                        + "workers start only after a deploy with --env-file.",
+                    names: Array(projects.map(\.name).sorted().prefix(1_000))))
         }
         return caveats
     }

@@ -81,8 +81,11 @@ struct BackupCommand: DataDirectoryCommand {
                 "the backup is intact: mesh \(report.origin.mesh) at \(report.origin.time), "
                     + "with \(counted(report.openRuns.count, "open run"))")
             guard self.kept.keys != nil else { return }
-            let secrets = report.caveats.first { $0.kind == "secrets" }
-            if let secrets { printCaveat(secrets) } else { printLine("the keys decrypt all of its stored secrets") }
+            let losses = report.caveats.filter { ["secrets", "project_variables"].contains($0.kind) }
+            for loss in losses { printCaveat(loss) }
+            if losses.isEmpty {
+                printLine("the keys decrypt all of its stored secrets and the variables of its projects")
+            }
         }
     }
 
