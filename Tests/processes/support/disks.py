@@ -3,6 +3,8 @@ import os
 import pathlib
 import subprocess
 
+from namespaces import is_lacking
+
 MIB = 1 << 20
 
 
@@ -11,6 +13,8 @@ def unavailable():
         return "mounting a small disk needs root"
     probe = subprocess.run(
         ["unshare", "--mount", "sh", "-c", "mount -t tmpfs -o size=1m none /mnt"], capture_output=True, text=True)
+    if probe.returncode != 0 and not is_lacking(probe.stderr):
+        raise RuntimeError(f"a small disk cannot be mounted: {probe.stderr.strip()}")
     return None if probe.returncode == 0 else f"no mount namespace can be made: {probe.stderr.strip()}"
 
 

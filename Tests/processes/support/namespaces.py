@@ -21,6 +21,11 @@ def run(*command):
     return result.stdout
 
 
+def is_lacking(error):
+    """Whether a right or a feature of the kernel is missing. Any other fault of the set-up must fail the test."""
+    return any(words in str(error).lower() for words in ("not permitted", "permission denied", "not supported"))
+
+
 def unavailable():
     """Why no namespaces with a firewall can be made here; None where they can."""
     if os.geteuid() != 0:
@@ -32,10 +37,14 @@ def unavailable():
     try:
         run("ip", "netns", "add", name)
     except RuntimeError as error:
+        if not is_lacking(error):
+            raise
         return f"no network namespace can be made: {error}"
     try:
         run("ip", "netns", "exec", name, "nft", "add", "table", "inet", "meshnode")
     except RuntimeError as error:
+        if not is_lacking(error):
+            raise
         return f"the kernel has no nftables for namespaces: {error}"
     finally:
         run("ip", "netns", "delete", name)
