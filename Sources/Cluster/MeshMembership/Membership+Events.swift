@@ -19,7 +19,7 @@ extension Membership {
         else { return try reader.skipEventBody() }
         let event = try reader.eventBody(of: header)
         self.events.note(event, from: index)
-        if self.isQuiet {
+        if self.isCatchingUp {
             // Raised before this node joined: noted, so that it does not come again, and told to nobody.
             _ = self.events.keep(event, at: now)
         } else {

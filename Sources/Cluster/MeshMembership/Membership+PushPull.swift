@@ -237,7 +237,8 @@ extension Membership {
         // Most of the mesh knows what it tells a newcomer. It tells a little of it on, for those that join with it.
         let isFirst = self.joinedAt.map { now - $0 < self.configuration.probeInterval } ?? true
         self.isQuiet = isFirst && header.wantsAnswer
-        defer { self.isQuiet = false }
+        self.isCatchingUp = self.isQuiet && self.joinedAt == nil
+        defer { (self.isQuiet, self.isCatchingUp) = (false, false) }
         self.noteJoined(at: now)
         var comparison = DeltaComparison(members: self.table.end)
         while !reader.isAtEnd {

@@ -148,6 +148,8 @@ public struct Membership: Sendable {
     var streamPartner: NodeID?
     /// Set while what is learned need not be told on as often as other news.
     var isQuiet = false
+    /// Set while the first exchange is merged. Only its events were raised before this node joined.
+    var isCatchingUp = false
 
     // Coming and going.
     var phase = Phase.active

@@ -37,6 +37,19 @@ struct DisseminationTests {
         #expect(!mesh.events.contains { $0.node == late })
     }
 
+    @Test("an exchange brings a newcomer the event that was raised just after its join")
+    func eventAfterJoin() {
+        var mesh = TestMesh.joined(2)
+        let late = mesh.boot()
+        mesh.join(late, through: 0)
+        mesh.run(for: .milliseconds(100))
+        mesh.loses = { _, _ in true }
+        mesh.step(0, .raise(name: "deploy", payload: [1]))
+        mesh.step(late, .exchange(TestMesh.id(0)))
+        mesh.run(for: .milliseconds(100))
+        #expect(mesh.events.count { $0.node == late } == 1)
+    }
+
     @Test("an event of a new boot that overtakes the news of that boot is still seen once")
     func eventBeforeBoot() {
         var mesh = TestMesh.joined(3, settle: .seconds(20))
