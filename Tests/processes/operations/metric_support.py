@@ -15,7 +15,9 @@ PROMTOOL = os.environ.get("MESHNODE_TEST_PROMTOOL") or shutil.which("promtool")
 
 def promtool(test, *arguments, input=None):
     if not PROMTOOL or not os.path.exists(PROMTOOL):
-        (test.fail if os.environ.get("CI") else test.skipTest)("NOT TESTED HERE: there is no promtool (scripts/setup fetches it)")
+        (test.fail if os.environ.get("CI") else test.skipTest)(
+            "NOT TESTED HERE: there is no promtool (scripts/setup fetches it)"
+        )
     return subprocess.run(
         [PROMTOOL, *map(str, arguments)], input=input, capture_output=True, text=True, timeout=PATIENCE
     )

@@ -5,44 +5,27 @@ import http.client
 import pathlib
 import re
 import shutil
-import signal
-import threading
+import subprocess
 import time
 import unittest
 
 from disks import MIB, small_node, times_down, unavailable, wait_back
-from support import MeshCase
+from support import ROOT, MeshCase
 
 WHY_NOT = unavailable()
 
 
 class SlowDisk(MeshCase):
     def test_a_write_that_took_long_is_told_of(self):
-        alpha = self.mesh.create("alpha")
-        over = threading.Event()
-
-        def send():
-            while not over.is_set():
-                self.assertEqual(alpha.request("POST", "/v1/send/meshnode/counter/a", b'{"add":1}').status, 202)
-
-        def told():
-            # The disk is not to be had; to the node it is the same if it stands still itself while something is being written.
-            alpha.process.send_signal(signal.SIGSTOP)
-            time.sleep(0.6)
-            alpha.process.send_signal(signal.SIGCONT)
-            for sender in senders:
-                if sender.done():
-                    sender.result()
-            return "a slow write delayed messages" in alpha.log.read_text()
-
-        with concurrent.futures.ThreadPoolExecutor(2) as threads:
-            senders = [threads.submit(send) for _ in range(2)]
-            try:
-                alpha.wait_until("the log tells of it", told)
-            finally:
-                over.set()
-        for sender in senders:
-            sender.result()
+        library, marker = self.mesh.folder / "slow.so", self.mesh.folder / "slow"
+        source = ROOT / "Tests/faults/slow_commits.c"
+        subprocess.run(["cc", "-shared", "-fPIC", f'-DSLOWER_WHILE="{marker}"', "-o", library, source], check=True)
+        alpha = self.mesh.create("alpha", environment={"LD_PRELOAD": str(library)})
+        self.mesh.wait_settled()
+        marker.touch()
+        self.assertEqual(alpha.request("POST", "/v1/send/meshnode/counter/a", b'{"add":1}').status, 202)
+        marker.unlink()
+        alpha.wait_until("the log tells of it", lambda: "a slow write delayed messages" in alpha.log.read_text())
         self.assertEqual(alpha.stop(), 0)
 
 
