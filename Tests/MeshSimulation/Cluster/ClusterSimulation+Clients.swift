@@ -198,7 +198,8 @@ extension ClusterSimulation {
             if case .register(_, .read) = operation.intent { true } else { operation.ledgerCall?.isRead == true }
         let request = PartitionRouter.Request(
             number: operation.attempt, partition: partition, letter: letter, delivery: .durable,
-            deadline: moment.now + limit, isRead: isRead && letter.envelope.message.idempotency == nil)
+            deadline: moment.now + limit, isRead: isRead && letter.envelope.message.idempotency == nil,
+            isMethodRead: operation.ledgerCall?.isRead == true)
         self.queue.schedule(
             .timeout(client, attempt: operation.attempt), at: self.now + Self.attemptTimeout + Self.routerSlack)
         self.route(.request(request), of: partition, on: host)

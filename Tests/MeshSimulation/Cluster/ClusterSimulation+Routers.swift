@@ -124,7 +124,7 @@ extension ClusterSimulation {
             if isLate, self.now >= self.scenario.quietAt { return }
             let request = MessageRequest(
                 requester: requester, letter: ask.letter, session: ask.session, delivery: ask.delivery,
-                isRetry: ask.isRetry, waitLimit: ask.waitLimit)
+                isRetry: ask.isRetry, isSentAsRead: ask.isSentAsRead, waitLimit: ask.waitLimit)
             self.submit(.message(request), to: partition.group, on: host)
         case .openSession(let partition):
             self.submit(.openSession(requester), to: partition.group, on: host)

@@ -10,17 +10,20 @@ public enum PartitionFrame: Hashable, Sendable {
         public var session: Enqueue.Request?
         public var delivery: MessageRequest.Delivery
         public var isRetry: Bool
+        /// See `MessageRequest.isSentAsRead`. It needs protocol 13.
+        public var isSentAsRead: Bool
         /// For how long the sender waits for the answer.
         public var waitLimit: Duration
 
         public init(
             _ letter: Letter, session: Enqueue.Request?, delivery: MessageRequest.Delivery, isRetry: Bool,
-            waitLimit: Duration
+            isSentAsRead: Bool = false, waitLimit: Duration
         ) {
             self.letter = letter
             self.session = session
             self.delivery = delivery
             self.isRetry = isRetry
+            self.isSentAsRead = isSentAsRead
             self.waitLimit = waitLimit
         }
     }
@@ -116,6 +119,7 @@ extension WireWriter {
         if ask.session != nil { flags |= 1 }
         if ask.delivery == .ephemeral { flags |= 2 }
         if ask.isRetry { flags |= 4 }
+        if ask.isSentAsRead { flags |= 8 }
         self.write(flags)
         if let session = ask.session {
             self.write(session.session)
@@ -191,14 +195,14 @@ extension WireReader {
     fileprivate mutating func ask(at wall: UInt64) throws(WireError) -> PartitionFrame.Ask {
         let start = self.offset
         let flags = try self.read(UInt8.self)
-        guard flags & ~7 == 0 else { throw WireError(.invalidValue, at: start) }
+        guard flags & ~15 == 0 else { throw WireError(.invalidValue, at: start) }
         let session =
             flags & 1 == 0 ? nil : Enqueue.Request(session: try self.sessionID(), number: try self.read())
         let waitLimit = Duration.milliseconds(Int64(try self.read(UInt32.self)))
         let letter = try self.letter().arriving(at: wall)
         return PartitionFrame.Ask(
             letter, session: session, delivery: flags & 2 == 0 ? .durable : .ephemeral, isRetry: flags & 4 != 0,
-            waitLimit: waitLimit)
+            isSentAsRead: flags & 8 != 0, waitLimit: waitLimit)
     }
 
     fileprivate mutating func partitionAnswer() throws(WireError) -> PartitionAnswer {

@@ -105,18 +105,21 @@ public final class MessageRequest: Sendable {
     public let delivery: Delivery
     /// An earlier try may have reached a leader, and may have been what ended it.
     public let isRetry: Bool
+    /// The sender's node knows the method as read-only and repeats the call freely, so it must never write.
+    public let isSentAsRead: Bool
     /// How long the requester waits for an answer.
     public let waitLimit: Duration
 
     public init(
         requester: Requester, letter: Letter, session: Enqueue.Request? = nil, delivery: Delivery = .durable,
-        isRetry: Bool = false, waitLimit: Duration = .seconds(30)
+        isRetry: Bool = false, isSentAsRead: Bool = false, waitLimit: Duration = .seconds(30)
     ) {
         self.requester = requester
         self.letter = letter
         self.session = session
         self.delivery = delivery
         self.isRetry = isRetry
+        self.isSentAsRead = isSentAsRead
         self.waitLimit = waitLimit
     }
 }

@@ -225,6 +225,7 @@ extension PartitionLead {
                 // It has changed nothing, so it can run again.
                 self.rerun(read.arrival, isEphemeral: read.isEphemeral, at: path, isRetry: false)
             } else {
+                if !read.isEphemeral { self.intake.settle(read.arrival) }
                 self.rejectEphemeral(read.arrival, at: path, into: &effects)
             }
         }

@@ -95,11 +95,12 @@ extension LeadSlot {
 }
 
 extension MessageRequest {
-    /// The sender's node decides, since its definition may be older or newer than this node's. It sends a read with
-    /// neither a key nor a session, and repeats it freely, so such a call must never write.
+    /// The sender's definition may be older or newer than this node's. A call with a key or a session gets an ordinary
+    /// turn. So does a delayed call, which has to wait in the log.
     func isRead(of kind: ActorKind) -> Bool {
-        self.session == nil && self.delivery == .durable && self.letter.envelope.isClientsCall
-            && kind.isMethod(self.letter.envelope)
+        let role = kind.methods?.role(of: self.letter.envelope)
+        return (role == .read || role == .method && self.isSentAsRead) && self.delivery == .durable
+            && self.session == nil
             && self.letter.envelope.message.idempotency == nil && self.letter.notBefore == nil
     }
 }

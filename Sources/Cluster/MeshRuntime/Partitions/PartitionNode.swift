@@ -279,11 +279,13 @@ public final class PartitionNode: Sendable {
     /// - Parameter deadline: on the same clock as the configuration's.
     func route(_ number: UInt64, _ letter: Letter, _ delivery: MessageRequest.Delivery, deadline: Instant) {
         let partition = self.configuration.placement.partition(of: letter.path)
+        let isRead = self.hosted.kinds.onlyReads(letter)
+        let isMethodRead = isRead && self.hosted.kinds.methods(at: letter.path) != nil
         self.surroundings.service(of: partition)?.route(
             .request(
                 PartitionRouter.Request(
                     number: number, partition: partition, letter: letter, delivery: delivery, deadline: deadline,
-                    isRead: self.hosted.kinds.onlyReads(letter))), here: true)
+                    isRead: isRead, isMethodRead: isMethodRead)), here: true)
     }
 
     /// Nobody waits for that request to the path any more.
@@ -346,7 +348,7 @@ public final class PartitionNode: Sendable {
             }
             let request = MessageRequest(
                 requester: requester, letter: ask.letter, session: ask.session, delivery: ask.delivery,
-                isRetry: ask.isRetry, waitLimit: ask.waitLimit)
+                isRetry: ask.isRetry, isSentAsRead: ask.isSentAsRead, waitLimit: ask.waitLimit)
             self.submit(.message(request), to: partition, of: requester)
         case .openSession(let partition): self.submit(.openSession(requester), to: partition, of: requester)
         case .relay(let relayed): self.relay(relayed, number: number, from: node)

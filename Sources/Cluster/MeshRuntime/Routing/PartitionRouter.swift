@@ -18,12 +18,15 @@ public struct PartitionRouter {
         public let deadline: Instant
         /// Its turn changes nothing, so that it may run twice, and leaves nothing in the log.
         public let isRead: Bool
+        /// It calls a read-only method, which the leader may know as a writing one.
+        public let isMethodRead: Bool
 
         public init(
             number: UInt64, partition: Partition, letter: Letter, delivery: MessageRequest.Delivery, deadline: Instant,
-            isRead: Bool = false
+            isRead: Bool = false, isMethodRead: Bool = false
         ) {
             self.isRead = isRead
+            self.isMethodRead = isMethodRead
             self.number = number
             self.partition = partition
             self.letter = letter
@@ -295,11 +298,11 @@ public struct PartitionRouter {
                         MessageRequest(
                             requester: Requester(node: nil, number: id), letter: pending.request.letter,
                             session: pending.place, delivery: pending.request.delivery, isRetry: pending.isRetry,
-                            waitLimit: waitLimit)), partition))
+                            isSentAsRead: pending.request.isMethodRead, waitLimit: waitLimit)), partition))
         } else {
             let ask = PartitionFrame.Ask(
                 pending.request.letter, session: pending.place, delivery: pending.request.delivery,
-                isRetry: pending.isRetry, waitLimit: waitLimit)
+                isRetry: pending.isRetry, isSentAsRead: pending.request.isMethodRead, waitLimit: waitLimit)
             let frame = PartitionFrame.message(ask, partition)
             effects.append(.send(relay == nil ? frame : .relay(frame), number: id, to: node))
         }

@@ -27,7 +27,6 @@ import Testing
         priority: Envelope.Priority = .normal
     ) {
         let body = Array(#"{"$method":"\#(method)","args":{}}"#.utf8)
-        let key = method == "get" ? nil : key ?? 1_000 + number
         self.group.submit(
             self.group.letter(
                 number, to: Self.actor, asks: asks, priority: priority, key: key, deadline: deadline, body: body))
@@ -239,10 +238,27 @@ import Testing
         #expect(self.group.error(to: 3)?.code == .unavailable)
     }
 
-    @Test("a call that its node has sent as a read is one, whatever the leader's definition says")
-    func outdatedRead() {
-        self.group.submit(self.group.letter(1, to: Self.actor, body: Array(#"{"$method":"add","args":{}}"#.utf8)))
-        #expect(self.group.hosted.map(\.order.isRead) == [true])
+    @Test("a call that has changed nothing leaves the counts when its activation ends before the reply")
+    func unchangedCallIsSettled() throws {
+        self.submit(1)
+        self.group.hasLease = false
+        try self.finishFirst(.finished(TurnResult(keys: 1)))
+        self.group.request(.restart(revisions: [0], endsActivations: true))
+        self.group.hasLease = true
+        self.submit(2)
+        self.runAll()
+        self.group.confirm()
+        #expect(self.group.error(to: 1)?.accepted == .unknown && self.group.reply(to: 2) == [7])
+        self.group.pass(.seconds(301))
+        #expect(self.group.nodes[0].lead.isAtRest)
+    }
+
+    @Test("a writing method's call without a session is a read only if it was sent as one", arguments: [true, false])
+    func outdatedRead(isSentAsRead: Bool) {
+        let letter = self.group.letter(1, to: Self.actor, body: Array(#"{"$method":"add","args":{}}"#.utf8))
+        let requester = Requester(node: nil, number: 1)
+        self.group.request(.message(MessageRequest(requester: requester, letter: letter, isSentAsRead: isSentAsRead)))
+        #expect(self.group.hosted.map(\.order.isRead) == [isSentAsRead])
     }
 
     @Test("a message that ends its host is not blamed on the uncommitted turn before it")

@@ -29,7 +29,7 @@ import Testing
             .message(
                 .init(
                     Self.letter(deadline: nil), session: .init(session: session, number: 8), delivery: .durable,
-                    isRetry: true, waitLimit: .seconds(3)), Partition(index: 7)),
+                    isRetry: true, isSentAsRead: true, waitLimit: .seconds(3)), Partition(index: 7)),
             .message(
                 .init(
                     Self.letter(deadline: 5_000), session: nil, delivery: .ephemeral, isRetry: false,
