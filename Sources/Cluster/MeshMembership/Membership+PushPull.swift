@@ -65,7 +65,10 @@ extension Membership {
     }
 
     mutating func exchange(with id: NodeID, at endpoint: Endpoint, now: Instant, into effects: inout Effects) {
-        guard self.phase == .active else { return }
+        // After a pause, each waiting packet of a restarted peer is a reason to ask. The peer refuses more than eight.
+        guard self.phase == .active,
+            self.exchangeLimits[id, default: RateLimit(pause: .seconds(1), burst: 6)].allows(at: now)
+        else { return }
         let start = effects.bytes.count
         var writer = self.openFrame(&effects)
         writer.write(MessageKind.exchange)
@@ -77,6 +80,7 @@ extension Membership {
 
     mutating func exchangeWithSomebody(at now: Instant, into effects: inout Effects) {
         self.scheduleExchange(at: now)
+        self.exchangeLimits = self.exchangeLimits.filter { !$0.value.isRested(at: now) }
         self.exchangeWithStreamPartner(at: now, into: &effects)
         self.draw(1, besides: 0, orRecentlyDead: false, at: now)
         guard let partner = self.gossipTargets.first.map(Int.init) else { return }

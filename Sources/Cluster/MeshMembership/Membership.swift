@@ -144,6 +144,8 @@ public struct Membership: Sendable {
     var gossipTargets: [UInt32] = []
     var exchangeAt = Instant.distantFuture
     var exchangePause = Duration.zero
+    /// By the peers that were asked for an exchange lately.
+    var exchangeLimits: [NodeID: RateLimit] = [:]
     /// The seed, or the last member that pinged this node over a stream.
     var streamPartner: NodeID?
     /// Set while what is learned need not be told on as often as other news.

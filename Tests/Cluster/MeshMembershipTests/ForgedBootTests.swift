@@ -167,6 +167,15 @@ struct ForgedBootTests {
         #expect(mesh.refusals.filter { $0.reason == .tooOften }.count >= 90)
     }
 
+    @Test("an honest node asks for no more exchanges than its peer allows")
+    func ownExchanges() {
+        var mesh = self.trio()
+        mesh.openStream(between: 0, and: 1)
+        for _ in 0..<20 { mesh.step(1, .exchange(TestMesh.id(0))) }
+        mesh.run(for: .seconds(1))
+        #expect(!mesh.refusals.contains { $0.reason == .tooOften })
+    }
+
     @Test("strangers without a stream push out none that have one")
     func strangers() {
         var mesh = self.trio()
