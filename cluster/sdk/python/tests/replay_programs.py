@@ -400,21 +400,21 @@ async def search(
 ):
     """What went wrong, one line for each run."""
     trials, problems, loop = {}, [], asyncio.get_running_loop()
-    setup_of, executions = {}, collections.Counter()
+    setup_of, moves = {}, collections.Counter()
     if libraries:
         from libraries import SETUPS, trace, worker
 
     def on_execution(trial):
         before, trial.setup = trial.setup, threading.current_thread().name
-        setups_used[trial.setup] += before not in (None, trial.setup)
+        for counter in setups_used, moves:
+            counter[trial.setup] += before not in (None, trial.setup)
         if libraries:
             loop.call_soon_threadsafe(switch, trial.chance, trial.setup, context=contextvars.Context())
 
     def switch(chance, setup):
         trace(chance.random() < 0.5)
-        if not real_node:  # It prefers the first idle worker, so each setup gets its turn.
-            executions[setup] += 1
-            node.peers.sort(key=lambda peer: (executions[setup_of.get(peer)], chance.random()))
+        if not real_node:  # It prefers the first idle worker, so the next run moves to a setup that has had few.
+            node.peers.sort(key=lambda peer: (setup_of.get(peer) == setup, moves[setup_of.get(peer)], chance.random()))
 
     async def cancel(run, is_due):
         await is_due.wait()
