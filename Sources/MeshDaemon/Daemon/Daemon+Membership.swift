@@ -49,8 +49,8 @@ extension Daemon {
             metadata: ["members": "\(self.network.placeable.count)", "mesh": "\(self.mesh.cluster)"])
         await greeted
         // A seed is a lasting acquaintance, for a node that knows its mesh as well.
-        try await self.network.stayAcquainted(with: seeds) { refusal in
-            self.state.warn("\(refusal); remove it from --join, or check which mesh it belongs to")
+        try await self.network.stayAcquainted(with: seeds) { refusals in
+            self.state.seedRefusals = refusals.map(\.description)
         }
     }
 

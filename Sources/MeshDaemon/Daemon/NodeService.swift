@@ -148,11 +148,22 @@ struct NodeService: NodeControl {
 
     private func warnings(of members: [Member], with troubles: [Warning]) -> [String] {
         let others =
-            self.pauseWarnings.map(\.description) + self.state.warnings
+            self.pauseWarnings.map(\.description) + self.state.warnings + self.seedWarnings
             + (self.troubles.ownWarnings + troubles).map(\.description)
             + (self.linkReport(of: members).warnings + self.refusalWarnings(of: members)).map(\.description)
             + Self.nameWarnings(of: members) + self.machineWarnings(of: members).map(\.description)
         return others + ClockReport.warnings(among: members, local: self.facts.id).map(\.description)
+    }
+
+    /// A node without partitions also advises `meshnode init`, which would create a second mesh beside a restored one.
+    private var seedWarnings: [String] {
+        var fix = "remove it from --join, or check which mesh it belongs to"
+        if !self.runtime.isBootstrapped {
+            fix +=
+                ". If that seed was restored from a backup, do not run 'meshnode init': empty this node's data "
+                + "directory, and give it the token that 'meshnode token' prints on the seed"
+        }
+        return self.state.seedRefusals.map { "\($0); \(fix)" }
     }
 
     func warnings(about troubles: [ServingTrouble]) -> [Warning] {

@@ -22,6 +22,7 @@ final class NodeState: Sendable {
         var withheld: String?
         /// Why the token that was given is not used.
         var tokenWarning: String?
+        var seedRefusals: [String] = []
         /// Members of the last boot that this one has not met.
         var unmet: [MemberDescription] = []
     }
@@ -46,6 +47,12 @@ final class NodeState: Sendable {
     var isWithdrawn: Bool {
         get { self.contents.withLock { $0.isWithdrawn } }
         set { self.contents.withLock { $0.isWithdrawn = newValue } }
+    }
+
+    /// What the seeds that refuse this node have said.
+    var seedRefusals: [String] {
+        get { self.contents.withLock { $0.seedRefusals } }
+        set { self.contents.withLock { $0.seedRefusals = newValue } }
     }
 
     var http: String? { self.contents.withLock { $0.http } }

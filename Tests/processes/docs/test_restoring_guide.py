@@ -5,6 +5,7 @@ import os
 import re
 import shlex
 import signal
+import socket
 import subprocess
 import unittest
 
@@ -159,6 +160,22 @@ class Separation(RestoreCase):
         joining = "--join", self.live.address, "--token-file", self.mesh.token_file
         self.refuse(self.refused_start(*joining, data=twin.data), 1, "different meshes")
         self.check_works_with(self.live)
+
+    def test_nodes_with_another_token_are_told_not_to_bootstrap_until_they_have(self):
+        token = self.mesh.folder / "old.token"
+        token.write_text(self.succeed(self.mesh.command("token", "--new")).stdout)
+        # A node that only meets a refusal exits, so these two let each other in.
+        absent = self.enterContext(socket.socket())
+        absent.bind((self.mesh.address, 0))
+        first, second = self.node("first"), self.node("second")
+        first.start("--join", f"{self.mesh.address}:{absent.getsockname()[1]}", "--token-file", token, wait=False)
+        first.wait_until("it listens", (first.data / "addresses.json").exists)
+        second.start("--join", f"{first.address},{self.live.address}", "--token-file", token, wait=False).wait_api()
+        self.wait_warning(second, "If that seed was restored from a backup, do not run 'meshnode init'")
+
+        self.succeed(second.command("init"))
+        second.wait_until("the advice ends", lambda: "empty this node's data" not in str(second.status()))
+        self.wait_warning(second, f"seed {self.live.address}")
 
     def test_a_restore_names_its_losses_and_refuses_wrong_keys(self):
         self.succeed(self.live.command("backup", self.backup))

@@ -85,24 +85,28 @@ extension MeshNetwork {
     ///
     /// Members tell each other of members, but of two groups that never met neither can tell of the other: nodes that
     /// were started together and let each other in two by two, or halves that were apart for longer than the dead are
-    /// remembered. Whoever names the same seeds ends in one mesh. `onRefusal` hears of a seed that wants nothing of
-    /// this node and is not asked again.
-    public func stayAcquainted(with seeds: [HostAndPort], onRefusal: (TransportError) -> Void) async throws {
-        var seeds = seeds
+    /// remembered. Nodes with the same seeds end in one mesh. A seed that refuses this node is not asked again.
+    /// `onRefusals` gets the current refusals whenever they change. One ends when a member has that seed's address.
+    public func stayAcquainted(with seeds: [HostAndPort], onRefusals: ([TransportError]) -> Void) async throws {
         var found: [HostAndPort: NodeID] = [:]
+        var refusals: [HostAndPort: TransportError] = [:]
         var pause = self.configuration.membership.probeInterval
         while !seeds.isEmpty {
             try await Task.sleep(for: pause * Double.random(in: 0.75...1.25))
             pause = min(pause * 2, self.configuration.membership.pushPullInterval)
             for seed in seeds where found[seed].flatMap(self.directory.reachable) == nil {
-                guard try await !self.isMember(at: seed) else { continue }
+                if try await self.isMember(at: seed) {
+                    if refusals.removeValue(forKey: seed) != nil { onRefusals(seeds.compactMap { refusals[$0] }) }
+                    continue
+                }
+                guard refusals[seed] == nil else { continue }
                 switch try await self.knock(at: seed) {
                 case .met(let id):
                     found[seed] = id
                     self.logger.info("connected to a seed", metadata: ["seed": "\(seed)", "id": "\(id.short)"])
                 case .missed(_, let refusal?):
-                    seeds.removeAll { $0 == seed }
-                    onRefusal(refusal)
+                    refusals[seed] = refusal
+                    onRefusals(seeds.compactMap { refusals[$0] })
                 case .missed(let reasons, nil):
                     self.logger.debug("a seed is unreachable", metadata: ["why": "\(reasons.joined(separator: "; "))"])
                 }

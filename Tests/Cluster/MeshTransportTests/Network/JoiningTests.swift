@@ -2,6 +2,7 @@ import MeshCore
 import MeshMembership
 import NIOCore
 import NIOPosix
+import Synchronization
 import Testing
 
 @testable import MeshTransport
@@ -106,7 +107,11 @@ struct JoiningTests {
         _ = await seed.network.askGossip { $0.isSilent = true }
         async let greeted: Void = node.network.greet([seed.seed])
         try await eventually("the stream is open") { await seed.network.askStreams { $0.openCount } == 1 }
-        seed.network.onStreams { $0.open[node.id]?.closeOnPurpose() }
+        // A question that leaves just as the stream closes opens another stream, so the seed closes each one.
+        try await eventually("the node has given up") {
+            seed.network.onStreams { $0.open[node.id]?.closeOnPurpose() }
+            return node.network.seedFailures[seed.seed] != nil
+        }
         await greeted
         #expect(node.network.seedFailures[seed.seed]?.hasSuffix("it closed the connection without an answer") == true)
         for node in [seed, node] { await node.stop() }
@@ -134,11 +139,11 @@ struct JoiningTests {
         let node = try await TestNode.start(self.mesh, membership: .quick)
         let friend = try await TestNode.start(self.mesh, membership: .quick)
         let (network, seeds) = (node.network, [stranger.seed, friend.seed])
-        let (refusals, refused) = AsyncStream.makeStream(of: TransportError.self)
+        let (refusals, refused) = AsyncStream.makeStream(of: [TransportError].self)
         let acquaintance = Task {
             try await network.stayAcquainted(with: seeds) { refused.yield($0) }
         }
-        for await error in refusals.prefix(1) { #expect(error.code == .refusedBySeed) }
+        for await errors in refusals.prefix(1) { #expect(errors.map(\.code) == [.refusedBySeed]) }
         try await eventually("it met the other") { network.placeable.count == 2 }
         await friend.crash()
         try await eventually("the other is gone") { network.placeable.count == 1 }
@@ -147,6 +152,27 @@ struct JoiningTests {
         acquaintance.cancel()
         #expect(stranger.network.refused["stream.unknownKey"] == 1)
         for node in [stranger, node, back] { await node.stop() }
+    }
+
+    @Test("a seed's refusal ends when a member has its address, and that seed is then asked for again")
+    func refusalEnds() async throws {
+        let stranger = try await TestNode.start(TestMesh(), host: self.mesh.host)
+        let node = try await TestNode.start(self.mesh, membership: .quick)
+        let (network, seeds, port) = (node.network, [stranger.seed], stranger.addresses.bound.port)
+        let counts = Mutex<[Int]>([])
+        async let _: Void = network.stayAcquainted(with: seeds) { refusals in
+            counts.withLock { $0.append(refusals.count) }
+        }
+        try await eventually("it is refused") { counts.withLock { $0 } == [1] }
+        await stranger.stop()
+        let friend = try await TestNode.start(self.mesh, port: port, membership: .quick)
+        try await friend.network.join(seeds: [node.seed])
+        try await eventually("the refusal has ended") { counts.withLock { $0 } == [1, 0] }
+        await friend.crash()
+        try await eventually("the friend is gone") { network.placeable.count == 1 }
+        let back = try await TestNode.start(self.mesh, port: port, membership: .quick)
+        try await eventually("it met the friend's successor") { network.placeable.contains(back.id) }
+        for node in [node, back] { await node.stop() }
     }
 
     @Test("cancelling ends joining")
