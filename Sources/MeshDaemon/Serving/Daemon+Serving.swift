@@ -24,7 +24,7 @@ extension Daemon {
         await self.serving.run { name in
             let load = workers.load(ofWorker: name)
             let depth = max(load.depth, self.depthThatKeepsReplicas(of: name, in: workers))
-            return WorkerDemand(depth: depth, attached: load.attached, isKnown: load.isKnown)
+            return WorkerDemand(runs: load.runs, depth: depth, attached: load.attached, isKnown: load.isKnown)
         }
     }
 

@@ -23,13 +23,16 @@ public protocol ServingHost: Sendable {
 /// The mesh-wide figures of a `kind: Worker`.
 public struct WorkerDemand: Sendable {
     /// Runs that wait or execute.
+    public var runs: Int
+    /// What decides the number of replicas. It is at least `runs`.
     public var depth: Int
     /// Its processes that are connected and take work.
     public var attached: Int
     /// It has registered its agents at least once.
     public var isKnown: Bool
 
-    public init(depth: Int, attached: Int, isKnown: Bool) {
+    public init(runs: Int, depth: Int, attached: Int, isKnown: Bool) {
+        self.runs = runs
         self.depth = depth
         self.attached = attached
         self.isKnown = isKnown

@@ -88,6 +88,7 @@ extension ServingService {
         for worker in self.catalog.all where worker.kind == .worker {
             guard let load = self.workerLoad.withLock({ $0 })?.read(worker.name) else { break }
             survey.demand[worker.key] = Demand(depth: load.depth, needsRegistration: !load.isKnown)
+            survey.workerRuns[worker.key] = load.runs
         }
         return survey
     }

@@ -50,7 +50,7 @@ extension ServingService {
 
 extension Round {
     fileprivate func view(of deployment: Deployment) -> ServingView {
-        let live = self.live(deployment.key)
+        let live = self.live(deployment.key).filter(self.isOnMember)
         let demand = self.survey.demand[deployment.key] ?? Demand()
         let failures = self.ledger.failures(of: deployment, at: self.survey.now)
         // A replica that has its files and no devices is not starting yet.
@@ -69,15 +69,19 @@ extension Round {
             }
         return ServingView(
             name: deployment.name, kind: deployment.kind.rawValue, state: state, min: deployment.scaling.min,
-            max: deployment.scaling.max, queue: deployment.kind == .model ? demand.waiting : demand.depth,
+            max: deployment.scaling.max, queue: self.survey.workerRuns[deployment.key] ?? demand.waiting,
             obstacle: state == "idle" ? nil : obstacle?.reason, commit: self.ledger.pin(of: deployment)?.commit,
             warnings: self.warnings(of: deployment),
-            replicas: self.ledger.replicas(of: deployment.key).map { self.view(of: $0, deployment) },
+            replicas: self.ledger.replicas(of: deployment.key).filter(self.isOnMember)
+                .map { self.view(of: $0, deployment) },
             failures: failures.map {
                 ServingView.Failure(
                     node: self.name(of: $0.node), count: $0.count, at: wallTime($0.at), reason: $0.reason)
             })
     }
+
+    /// After a restore, the ledger keeps the replicas of the original's nodes until the planner gives them up.
+    private func isOnMember(_ replica: Ledger.Replica) -> Bool { self.survey.site(replica.node) != nil }
 
     private func warnings(of deployment: Deployment) -> [String] {
         let ofReplicas = self.live(deployment.key).flatMap { self.activity(of: $0)?.fit?.warnings ?? [] }

@@ -1,4 +1,4 @@
-"""`backup --verify` and `restore` say whether the kept keys decrypt the variables of each project."""
+"""What a backup and a restored mesh say about a project's variables and workers."""
 
 import json
 import unittest
@@ -40,6 +40,27 @@ class Variables(ProjectCase):
                 printed, lost = self.verify("--keys", self.node.data)
                 self.assertEqual(lost, [])
                 self.assertIn("decrypt all", printed)
+
+
+class Workers(ProjectCase):
+    def view(self, node):
+        [view] = json.loads(self.succeed(node.command("models", "-o", "json")).stdout)["deployments"]
+        return view
+
+    def test_an_idle_actor_is_no_queue_and_a_restore_shows_no_replica_of_the_original(self):
+        self.deploy({"shop.py": shop("a"), "meshnode.deploy.yaml": "replicas: {min: 1}"})
+        self.succeed(self.node.command("call", "/till/a", "--data", '"HOME"'))
+        view = self.view(self.node)
+        self.assertEqual((view["state"], view["queue"]), ("ready", 0))
+
+        backup, spare = self.mesh.folder / "backup", self.mesh.node("spare", environment=self.environment())
+        self.succeed(self.node.command("backup", backup))
+        self.succeed(self.mesh.command("restore", backup, "--paused", "--keys", self.node.data, "--data", spare.data))
+        spare.start()
+        spare.wait_until("it is ready", lambda: spare.command("status", "--ready").returncode == 0)
+        view = self.view(spare)
+        self.assertLessEqual({each["node"] for each in view["replicas"]}, {"spare"})
+        self.assertEqual(view["state"] == "ready", any(each["state"] == "ready" for each in view["replicas"]))
 
 
 if __name__ == "__main__":

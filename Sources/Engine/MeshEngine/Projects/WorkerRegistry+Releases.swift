@@ -50,8 +50,9 @@ extension WorkerRegistry {
         let workers = self.hub.workers.filter { $0.release == worker }
         let waiting = self.hub.waiting[.deployed(worker: worker.description)] ?? 0
         let hasActors = workers.contains { $0.activations > 0 }
+        let runs = workers.reduce(waiting) { $0 + $1.busy }
         return Load(
-            depth: workers.reduce(waiting) { $0 + $1.busy } + (hasActors ? 1 : 0),
+            runs: runs, depth: runs + (hasActors ? 1 : 0),
             attached: workers.count { !$0.draining && $0.node == self.mesh.name(of: self.mesh.localNode) },
             isKnown: true)
     }

@@ -92,7 +92,9 @@ public struct WorkerRegistry: Sendable {
 
     /// The demand for the processes of one `kind: Worker`, in the whole mesh.
     public struct Load: Sendable {
-        /// Runs that wait or execute. Active actors count as one.
+        /// Runs that wait or execute.
+        public var runs: Int
+        /// What decides the number of replicas: the runs, and one more for any active actors.
         public var depth: Int
         /// Its processes that are connected and take work.
         public var attached: Int
@@ -236,7 +238,7 @@ public struct WorkerRegistry: Sendable {
         let projects = (try? Project.all(in: self.mesh.allDefinitions)) ?? []
         let least = projects.contains { $0.predecessors?.contains(name) == true } ? 1 : 0
         return Load(
-            depth: max(least, runs + (hasActors ? 1 : 0)), attached: workers.count { !$0.draining },
+            runs: runs, depth: max(least, runs + (hasActors ? 1 : 0)), attached: workers.count { !$0.draining },
             isKnown: !agents.isEmpty || !actors.isEmpty)
     }
 

@@ -68,6 +68,8 @@ struct Survey: Sendable {
     var now: UInt64
     var sites: [Site]
     var demand: [String: Demand] = [:]
+    /// Each worker's runs that wait or execute. Its demand can be higher, to keep a replica.
+    var workerRuns: [String: Int] = [:]
     /// Every member understands `Ledger.Change.keep`.
     var keepsReplicas = false
     /// Every member understands `Ledger.Change.assign`, pins and UUIDs.
