@@ -50,7 +50,8 @@ extension ModelOptions {
             self.servesEmbeddings = try spec.optional("embeddings") ?? false
         }
         if case .hub(let file)? = self.source, file.path.isEmpty, ![.vllm, .tgi, .onnx, nil].contains(self.engine) {
-            throw spec.error("source", "must name a file for this engine", hint: "write hf://OWNER/REPO/FILE")
+            let hint = "write hf://OWNER/REPO/FILE, where FILE is one of that repository's .gguf files"
+            throw spec.error("source", "must name a file for this engine", hint: hint)
         }
         if self.engine == .onnx { self.tokenizer = try spec.optional("tokenizer") ?? self.source?.tokenizer }
         self.aliases = try spec.optional("aliases") ?? []
