@@ -22,6 +22,7 @@ struct AnthropicProvider: Provider {
     var defaultModel: String? { nil }
     var optionalFields: [String] { ["cache_control"] }
     var keyHeader: String { "x-api-key" }
+    /// Version 2026-10-21 has removed `temperature`, which a definition may set.
     var headers: [String: String] { ["anthropic-version": "2023-06-01"] }
     var fileKinds: [ChatFile.Kind] { [.image, .pdf] }
 
