@@ -265,6 +265,14 @@ struct TypedActorTests {
         #expect(newer["set"] == ["balance": 1] && newer["delete"] == nil)
     }
 
+    @Test("a state that does not fit after a rollback names the version that has stored it")
+    func unreadableAfterRollback() async throws {
+        let turn = frame(call("add", ["amount": 1]), state: ["$version": "3", "balance": "many"])
+        let hint = try await first(turn, newer: ["3"])["answer"]?["error"]?["hint"]
+        let fixes = "deploy that version again, or repair it with 'meshnode state set'"
+        #expect(hint == .string("the newer version 3 has stored it; \(fixes)"))
+    }
+
     @Test("an answer has the turn's messages, timers and runs")
     func effects() async throws {
         let undo = call("undo")

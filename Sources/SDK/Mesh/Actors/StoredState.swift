@@ -21,7 +21,7 @@ struct StoredState<Actor: TypedActor> {
         if self.isMigrated { keys = try Self.migrate(keys, from: found?.text, by: actor) }
         self.keys = keys
         self.version = isNewer ? found : own ?? found
-        self.value = try decodeState(keys, over: Actor.initialState)
+        self.value = try decodeState(keys, over: Actor.initialState, ofNewerVersion: isNewer ? found?.text : nil)
     }
 
     /// All keys that are stored after the migration alone. Nil if there was none.
@@ -79,11 +79,15 @@ func fields(of state: some Encodable) throws(AgentError) -> JSONObject {
 }
 
 /// Decodes stored keys. `initial` supplies the fields that are not stored.
-func decodeState<State: Codable>(_ keys: JSONObject, over initial: State) throws(AgentError) -> State {
+func decodeState<State: Codable>(
+    _ keys: JSONObject, over initial: State, ofNewerVersion newer: String? = nil
+) throws(AgentError) -> State {
     let json = ExactJSON.object(try fields(of: initial).merging(keys) { $1 })
     do { return try convert(json, code: .invalidValue, as: "the state") } catch {
+        let fix = newer.map { "the newer version \($0) has stored it; deploy that version again" }
         throw AgentError(
-            "invalid_state", error.message, hint: "convert it in migrate, or repair it with 'meshnode state set'")
+            "invalid_state", error.message,
+            hint: "\(fix ?? "convert it in migrate"), or repair it with 'meshnode state set'")
     }
 }
 

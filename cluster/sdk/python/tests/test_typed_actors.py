@@ -412,6 +412,21 @@ async def test_migrate_runs_once_and_a_rollback_keeps_the_newer_keys() -> None:
     assert (turns.state, len(seen)) == ({**newer, "cents": 3}, 2)
 
 
+async def test_data_that_does_not_fit_after_a_rollback_names_the_version_that_has_stored_it() -> None:
+    @dataclass
+    class Purse:
+        cents: int = 0
+
+    class Second(Actor[Purse]):
+        @method
+        async def total(self) -> int:
+            return self.state.cents
+
+    failed = await Turns(Second, {"cents": "many", "$version": "3"}, ["3"], version="2").call("total")
+    assert "the data that the newer version 3 has stored does not fit" in failed["error"]["message"]
+    assert "deploy that version again" in failed["error"]["message"]
+
+
 async def test_an_unchanged_field_keeps_what_other_code_has_stored_in_it_and_gains_its_defaults() -> None:
     class Item(BaseModel):
         name: str

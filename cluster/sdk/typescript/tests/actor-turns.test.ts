@@ -315,6 +315,12 @@ test("stored data that does not fit names both fixes", async () => {
   assert.match(await messageOf(careless), /^what `migrate` made of the stored data does not fit .*correct `migrate`/);
 });
 
+test("data that does not fit after a rollback names the version that has stored it", async () => {
+  const { call } = activate(accountWith({ version: "1" }), { balance: "3", $version: "2" }, ["2"]);
+  const { message } = (await call("credit", { amount: 1 })).answer.error;
+  assert.match(message, /^the data that the newer version 2 has stored does not fit .*deploy that version again/);
+});
+
 test("changing the state of a newer version is logged once for each type", async () => {
   const first = accountWith({ version: "1" });
   const logOf = async ($version: string, amount: number) => {

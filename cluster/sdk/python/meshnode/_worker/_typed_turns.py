@@ -11,7 +11,7 @@ from .. import _threads
 from .._actors._awaited import checking_awaits
 from .._actors._calls import InvalidPath, executing
 from .._actors._class import ActorClass
-from .._actors._context import given
+from .._actors._context import ActorContext, given
 from .._actors._model import encode_fields
 from .._actors._reads import write_in_read
 from .._actors._state import Changes, State
@@ -114,7 +114,7 @@ class TypedTurns:
             return {}
         await self._migrate(instance, keys)
         keys[_VERSION] = self._version
-        self._load_stored(_json.join(keys._encoded(self._model.keys)), context.path, is_migrated=True)
+        self._load_stored(_json.join(keys._encoded(self._model.keys)), context, (), is_migrated=True)
         return keys.changes()
 
     async def with_state(self, instance: Any, newer_versions: Sequence[str], action: Action) -> Any:
@@ -124,7 +124,7 @@ class TypedTurns:
         context = members["_actor_context"]
         keys: State = context.state
         stored = _json.join(fields := keys._encoded(self._model.keys))
-        state = members["_actor_state"] = self._load_stored(stored, context.path)
+        state = members["_actor_state"] = self._load_stored(stored, context, newer_versions)
         loaded = _Loaded(fields, stored, self._model.encode(state), set(getattr(state, "__dict__", ())), bool(keys))
         try:
             with checking_awaits():
@@ -188,14 +188,18 @@ class TypedTurns:
                 newer,
             )
 
-    def _load_stored(self, stored: bytes, path: str, *, is_migrated: bool = False) -> Any:
+    def _load_stored(
+        self, stored: bytes, context: ActorContext, newer_versions: Sequence[str], *, is_migrated: bool = False
+    ) -> Any:
         try:
             return self._load(stored)
         except ValueError as error:
             source, fix = "the stored data", "give the class a new `version` with a `migrate` that converts it"
             if is_migrated:
                 source, fix = f"what {self._name}.migrate made of the stored data", "correct `migrate`"
-            repair = f"repair the data with `meshnode state set {path} KEY JSON`"
+            elif (version := _version_in(context.state)) in newer_versions:
+                source, fix = f"the data that the newer version {version} has stored", "deploy that version again"
+            repair = f"repair the data with `meshnode state set {context.path} KEY JSON`"
             raise ValueError(f"{source} does not fit the class: {error}; {fix}, or {repair}") from None
 
     def _load(self, stored: bytes) -> Any:

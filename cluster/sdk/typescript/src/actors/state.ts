@@ -108,9 +108,12 @@ export class StoredState {
       return await this.#parse(entries);
     } catch (cause) {
       if (!(cause instanceof MeshError)) throw cause;
-      const [source, fix] = isMigrated
-        ? ["what `migrate` made of the stored data", "correct `migrate`"]
-        : ["the stored data", "give the actor a new `version` with a `migrate` that converts it"];
+      let [source, fix] = ["the stored data", "give the actor a new `version` with a `migrate` that converts it"];
+      if (isMigrated) {
+        [source, fix] = ["what `migrate` made of the stored data", "correct `migrate`"];
+      } else if (this.#newerVersions.includes(this.#version)) {
+        [source, fix] = [`the data that the newer version ${this.#version} has stored`, "deploy that version again"];
+      }
       const repair = `repair the data with \`meshnode state set ${this.#path} KEY JSON\``;
       const message = `${source} does not fit the schema: ${cause.message}; ${fix}, or ${repair}`;
       throw sdkError("invalid_state", message, { details: cause.details });
