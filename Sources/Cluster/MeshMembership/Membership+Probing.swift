@@ -15,13 +15,16 @@ struct Probe: Sendable {
     var triedAt = Instant.distantFuture
     /// A helper tried in vain.
     var failedIndirectly = false
-    var askedOthers = false
+    /// When the helpers and the stream were asked.
+    var askedOthersAt: Instant?
     var answeredByStream = false
     /// When the witnesses are asked, unless the target has answered by then.
     var witnessesAt = Instant.distantFuture
     var answeredToWitness = false
     /// The target named another epoch and was asked again.
     var askedAgain = false
+
+    var askedOthers: Bool { self.askedOthersAt != nil }
 }
 
 /// How many probes ended how.
@@ -142,7 +145,7 @@ extension Membership {
         }
         self.streamPing(probe.target, sequence: probe.sequence, into: &effects)
         self.probes[place].helpers = self.gossipTargets.count
-        self.probes[place].askedOthers = true
+        self.probes[place].askedOthersAt = now
         self.probes[place].triedAt = now + timeout / 2
         self.probes[place].deadline = min(now + timeout, probe.endsAt)
         // After a single lost packet, the helpers answer before this. An open stream gets time for a slow link.
@@ -266,6 +269,9 @@ extension Membership {
             return self.streamAnsweredLate(index, at: now, into: &effects)
         }
         self.probes[place].answeredByStream = true
-        if self.table[index].roundTrip == 0 { self.note(roundTrip: now - self.probes[place].sentAt, to: index) }
+        // The stream is asked only after the datagram has timed out, and that wait is no part of its round trip.
+        if self.table[index].roundTrip == 0, let askedAt = self.probes[place].askedOthersAt {
+            self.note(roundTrip: now - askedAt, to: index)
+        }
     }
 }

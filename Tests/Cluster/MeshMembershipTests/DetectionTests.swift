@@ -87,6 +87,16 @@ struct DetectionTests {
         #expect(mesh.nodes[0]?.isStreamOnly(TestMesh.id(1)) == false)
     }
 
+    @Test("the round trip over a stream leaves out the wait for the datagram")
+    func streamRoundTrip() {
+        var mesh = TestMesh()
+        mesh.loses = { _, _ in true }
+        for _ in 0..<2 { mesh.boot() }
+        mesh.join(1, through: 0)
+        mesh.run(for: .seconds(10))
+        #expect(mesh.nodes[0]?.roundTrip(to: TestMesh.id(1)) == .milliseconds(2))
+    }
+
     @Test("UDP blocked between two is told by both, though the others ping in their place", arguments: [3, 6])
     func streamOnlyPair(count: Int) {
         var mesh = TestMesh.joined(count)
