@@ -93,7 +93,7 @@ extension Membership {
                 deadline: now + self.scaled(self.configuration.probeTimeout),
                 endsAt: now + self.scaled(self.configuration.probeInterval)))
         self.ping(target, sequence: sequence, into: &effects)
-        self.askLastWitness(of: self.probes[self.probes.count - 1], into: &effects)
+        self.askWitnessesEarly(self.probes.count - 1, into: &effects)
         return true
     }
 

@@ -21,12 +21,18 @@ extension Membership {
 
     // MARK: Asking
 
-    /// Asks the member that reported the target's last answer, so that most probes need not ask everyone.
-    mutating func askLastWitness(of probe: Probe, into effects: inout Effects) {
-        guard let id = self.details[probe.target]?.path.witness, !self.hasStream(to: probe.target),
-            let witness = self.table.find(id), self.mayAsk(witness)
-        else { return }
-        self.ask(witness, about: probe, by: self.route(to: witness, for: probe), into: &effects)
+    /// Gives a member that may be behind NAT nearly as long to answer as any other.
+    ///
+    /// The member that reported its last answer is asked at once, so that most probes need not ask everyone. A target
+    /// that has never answered gets a short time for its datagram, unless this node has no UDP to judge it by.
+    mutating func askWitnessesEarly(_ place: Int, into effects: inout Effects) {
+        let probe = self.probes[place]
+        guard !self.hasStream(to: probe.target) else { return }
+        if let id = self.details[probe.target]?.path.witness, let witness = self.table.find(id), self.mayAsk(witness) {
+            self.ask(witness, about: probe, by: self.route(to: witness, for: probe), into: &effects)
+        } else if self.table[probe.target].roundTrip == 0, self.lastDatagramAt != nil {
+            self.probes[place].witnessesAt = probe.sentAt + (probe.deadline - probe.sentAt) / 4
+        }
     }
 
     /// Asks every member that may hold a stream to the target. In a large mesh these are its likeliest neighbours.
@@ -37,12 +43,14 @@ extension Membership {
         let target = self.table[probe.target].id
         let scored = self.order.members.map { Int($0) }.filter { $0 != probe.target && self.mayAsk($0) }
             .map { (index: $0, score: Neighbours.score(of: self.table[$0].id, for: target)) }
+        // While the datagram may still be answered, the question is not worth a new stream.
+        let dialsMax = probe.askedOthers ? Self.witnessDialsMax : 0
         var dials = 0
         for (witness, _) in scored.sorted(by: { $0.score > $1.score }).prefix(Self.witnessesMax) {
             var route = self.route(to: witness, for: probe)
             if route == .stream, !self.hasStream(to: witness) {
                 dials += 1
-                if dials > Self.witnessDialsMax { route = .datagram }
+                if dials > dialsMax { route = .datagram }
             }
             self.ask(witness, about: probe, by: route, into: &effects)
         }

@@ -75,6 +75,22 @@ struct WitnessTests {
         #expect(!self.frames(.witnessRequest, in: mesh).contains { $0.from == prober })
     }
 
+    @Test("the first probe of a member behind NAT waits for a witness that needs 700 ms")
+    func slowFirstWitness() {
+        var mesh = TestMesh.joined(2)
+        let newcomer = mesh.boot()
+        mesh.loses = { $1 == newcomer }
+        mesh.isCut = { [$0, $1].sorted() == [1, newcomer] }
+        mesh.join(newcomer, through: 0)
+        let isAsked = mesh.run(for: .seconds(5)) { mesh in
+            self.frames(.witnessRequest, in: mesh).contains { $0.from == TestMesh.id(1) }
+        }
+        mesh.pause(0, for: .milliseconds(700))
+        mesh.run(for: .seconds(5))
+        #expect(isAsked)
+        #expect(!mesh.changes.contains { $0.node == 1 && $0.change.to != .alive })
+    }
+
     @Test("a member of an older version is not asked")
     func olderMember() {
         #expect(self.requests(to: 0, in: self.mesh(protocolMax: ProtocolVersion.sixthRunFormat)) == 0)
