@@ -23,7 +23,9 @@ extension Membership {
         guard self.table[target].isLive, self.table[target].boot.epoch == probe.epoch else { return }
         self.details[target, default: MemberDetails()].path.misses += 1
         if probe.answeredByStream { self.details[target]?.path.streamAnswered = true }
-        if probe.answeredToWitness, !probe.answeredByStream, !self.hasStream(to: target) {
+        // If a helper has ended the probe, one datagram may have been lost while the stream was still being dialled.
+        let isCertain = now >= probe.endsAt || self.details[target]?.path.misses != 1
+        if isCertain, probe.answeredToWitness, !probe.answeredByStream, !self.hasStream(to: target) {
             self.setOutOfReach(true, target)
         }
         self.judgePath(to: target, at: now, into: &effects)

@@ -24,14 +24,14 @@ extension Membership {
     /// Gives a member that may be behind NAT nearly as long to answer as any other.
     ///
     /// The member that reported its last answer is asked at once, so that most probes need not ask everyone. A target
-    /// that has never answered gets a short time for its datagram, unless this node has no UDP to judge it by.
+    /// that has never answered has its witnesses asked after half of the timeout, unless no datagram reaches this node.
     mutating func askWitnessesEarly(_ place: Int, into effects: inout Effects) {
         let probe = self.probes[place]
         guard !self.hasStream(to: probe.target) else { return }
         if let id = self.details[probe.target]?.path.witness, let witness = self.table.find(id), self.mayAsk(witness) {
             self.ask(witness, about: probe, by: self.route(to: witness, for: probe), into: &effects)
         } else if self.table[probe.target].roundTrip == 0, self.lastDatagramAt != nil {
-            self.probes[place].witnessesAt = probe.sentAt + (probe.deadline - probe.sentAt) / 4
+            self.probes[place].witnessesAt = probe.sentAt + (probe.deadline - probe.sentAt) / 2
         }
     }
 
@@ -43,10 +43,11 @@ extension Membership {
         let target = self.table[probe.target].id
         let scored = self.order.members.map { Int($0) }.filter { $0 != probe.target && self.mayAsk($0) }
             .map { (index: $0, score: Neighbours.score(of: self.table[$0].id, for: target)) }
-        // While the datagram may still be answered, the question is not worth a new stream.
-        let dialsMax = probe.askedOthers ? Self.witnessDialsMax : 0
+        // While the datagram may still be answered, only a few members are asked, and no stream is opened.
+        let (countMax, dialsMax) =
+            probe.askedOthers ? (Self.witnessesMax, Self.witnessDialsMax) : (2 * Neighbours.count, 0)
         var dials = 0
-        for (witness, _) in scored.sorted(by: { $0.score > $1.score }).prefix(Self.witnessesMax) {
+        for (witness, _) in scored.sorted(by: { $0.score > $1.score }).prefix(countMax) {
             var route = self.route(to: witness, for: probe)
             if route == .stream, !self.hasStream(to: witness) {
                 dials += 1

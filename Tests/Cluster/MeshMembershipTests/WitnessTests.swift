@@ -91,6 +91,39 @@ struct WitnessTests {
         #expect(!mesh.changes.contains { $0.node == 1 && $0.change.to != .alive })
     }
 
+    @Test("only six members are asked early about a member that has not answered yet")
+    func fewAskedEarly() {
+        var mesh = TestMesh.joined(20)
+        let newcomer = mesh.boot()
+        mesh.loses = { $0 == 1 && $1 == newcomer }
+        mesh.join(newcomer, through: 0)
+        // A helper's answer ends that probe before all witnesses would be asked.
+        let isProbed = mesh.run(for: .seconds(60)) { $0.nodes[1]?.probeTally.indirect == 1 }
+        let requests = mesh.arrivals.count { arrival in
+            switch arrival.delivery {
+            case .datagram(let bytes, let from, _):
+                from == TestMesh.endpoint(1) && bytes[PacketHeader.byteCount] == MessageKind.witnessRequest.rawValue
+            case .frame(let bytes, let from, _):
+                from == TestMesh.id(1) && bytes[1] == MessageKind.witnessRequest.rawValue
+            }
+        }
+        #expect(isProbed)
+        #expect(requests == 6)
+    }
+
+    @Test("a member that a helper reaches is out of reach after the second probe, not after the first")
+    func reachedByHelper() {
+        var mesh = TestMesh.joined(2)
+        let newcomer = mesh.boot()
+        mesh.isCut = { [$0, $1].sorted() == [1, newcomer] }
+        mesh.join(newcomer, through: 0)
+        for (probes, isNeighbour) in [(1, true), (2, false)] {
+            let isProbed = mesh.run(for: .seconds(5)) { $0.nodes[1]?.probeTally.indirect == UInt64(probes) }
+            #expect(isProbed)
+            #expect(mesh.neighbours[1]?.contains(TestMesh.id(newcomer)) == isNeighbour)
+        }
+    }
+
     @Test("a member of an older version is not asked")
     func olderMember() {
         #expect(self.requests(to: 0, in: self.mesh(protocolMax: ProtocolVersion.sixthRunFormat)) == 0)
