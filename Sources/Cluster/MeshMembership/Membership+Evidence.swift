@@ -23,6 +23,9 @@ extension Membership {
             // An earlier handshake proved a later boot, or this one with another nonce: a restored snapshot.
             return effects.refuse(boot.epoch < known.epoch ? .staleBoot : .clonedBoot)
         }
+        if !self.hasStream(to: index), let place = self.probes.firstIndex(where: { $0.target == index }) {
+            self.probes[place].streamPingedAt = now
+        }
         self.streams.opened(id, boot: boot)
         if boot == known { self.table[index].flags.insert(.proven) }
         self.setOutOfReach(false, index)

@@ -15,16 +15,15 @@ struct Probe: Sendable {
     var triedAt = Instant.distantFuture
     /// A helper tried in vain.
     var failedIndirectly = false
-    /// When the helpers and the stream were asked.
-    var askedOthersAt: Instant?
+    var askedOthers = false
+    /// When the ping left over the stream. If it had to be dialled, that is when it opened.
+    var streamPingedAt: Instant?
     var answeredByStream = false
     /// When the witnesses are asked, unless the target has answered by then.
     var witnessesAt = Instant.distantFuture
     var answeredToWitness = false
     /// The target named another epoch and was asked again.
     var askedAgain = false
-
-    var askedOthers: Bool { self.askedOthersAt != nil }
 }
 
 /// How many probes ended how.
@@ -145,7 +144,8 @@ extension Membership {
         }
         self.streamPing(probe.target, sequence: probe.sequence, into: &effects)
         self.probes[place].helpers = self.gossipTargets.count
-        self.probes[place].askedOthersAt = now
+        self.probes[place].askedOthers = true
+        self.probes[place].streamPingedAt = now
         self.probes[place].triedAt = now + timeout / 2
         self.probes[place].deadline = min(now + timeout, probe.endsAt)
         // After a single lost packet, the helpers answer before this. An open stream gets time for a slow link.
@@ -269,9 +269,10 @@ extension Membership {
             return self.streamAnsweredLate(index, at: now, into: &effects)
         }
         self.probes[place].answeredByStream = true
-        // The stream is asked only after the datagram has timed out, and that wait is no part of its round trip.
-        if self.table[index].roundTrip == 0, let askedAt = self.probes[place].askedOthersAt {
-            self.note(roundTrip: now - askedAt, to: index)
+        // Datagrams give the round trip wherever they pass.
+        let isMeasured = self.table[index].roundTrip != 0 && !self.table[index].flags.contains(.streamOnly)
+        if !isMeasured, let pingedAt = self.probes[place].streamPingedAt {
+            self.note(roundTrip: now - pingedAt, to: index)
         }
     }
 }

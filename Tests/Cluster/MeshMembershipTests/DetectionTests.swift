@@ -97,6 +97,26 @@ struct DetectionTests {
         #expect(mesh.nodes[0]?.roundTrip(to: TestMesh.id(1)) == .milliseconds(2))
     }
 
+    @Test("the round trip over a stream leaves out the time to dial it")
+    func dialledRoundTrip() {
+        var mesh = TestMesh()
+        mesh.loses = { _, _ in true }
+        for _ in 0..<3 { mesh.boot() }
+        for node in 1..<3 { mesh.join(node, through: 0) }
+        let isPinged = mesh.run(for: .seconds(10)) { mesh in
+            guard case .frame(let bytes, TestMesh.id(1), TestMesh.id(2))? = mesh.arrivals.last?.delivery else {
+                return false
+            }
+            return bytes[1] == MessageKind.streamPing.rawValue
+        }
+        mesh.pause(2, for: .milliseconds(50))
+        mesh.run(for: .milliseconds(49))
+        mesh.openStream(between: 1, and: 2)
+        mesh.run(for: .milliseconds(10))
+        #expect(isPinged)
+        #expect(mesh.nodes[1]?.roundTrip(to: TestMesh.id(2)) == .milliseconds(2))
+    }
+
     @Test("UDP blocked between two is told by both, though the others ping in their place", arguments: [3, 6])
     func streamOnlyPair(count: Int) {
         var mesh = TestMesh.joined(count)
