@@ -269,7 +269,7 @@ struct TypedActorTests {
     func unreadableAfterRollback() async throws {
         let turn = frame(call("add", ["amount": 1]), state: ["$version": "3", "balance": "many"])
         let hint = try await first(turn, newer: ["3"])["answer"]?["error"]?["hint"]
-        let fixes = "deploy that version again, or repair it with 'meshnode state set'"
+        let fixes = "deploy that version again, or repair the state with 'meshnode state set'"
         #expect(hint == .string("the newer version 3 has stored it; \(fixes)"))
     }
 

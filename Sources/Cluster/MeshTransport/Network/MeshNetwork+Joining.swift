@@ -85,8 +85,8 @@ extension MeshNetwork {
     ///
     /// Members tell each other of members, but of two groups that never met neither can tell of the other: nodes that
     /// were started together and let each other in two by two, or halves that were apart for longer than the dead are
-    /// remembered. Nodes with the same seeds end in one mesh. A seed that refuses this node is not asked again.
-    /// `onRefusals` gets the current refusals whenever they change. One ends when a member has that seed's address.
+    /// remembered. Nodes with the same seeds end in one mesh. A seed that refuses this node is not asked again
+    /// until a member has had its address, which ends the refusal. `onRefusals` gets the refusals whenever they change.
     public func stayAcquainted(with seeds: [HostAndPort], onRefusals: ([TransportError]) -> Void) async throws {
         var found: [HostAndPort: NodeID] = [:]
         var refusals: [HostAndPort: TransportError] = [:]

@@ -87,7 +87,7 @@ func decodeState<State: Codable>(
         let fix = newer.map { "the newer version \($0) has stored it; deploy that version again" }
         throw AgentError(
             "invalid_state", error.message,
-            hint: "\(fix ?? "convert it in migrate"), or repair it with 'meshnode state set'")
+            hint: "\(fix ?? "convert it in migrate"), or repair the state with 'meshnode state set'")
     }
 }
 
