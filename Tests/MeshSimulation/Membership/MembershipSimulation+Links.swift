@@ -119,6 +119,10 @@ extension MembershipSimulation {
     }
 
     private mutating func streamOpened(_ peer: NodeID, boot: Boot, at target: Int, on host: Int) {
+        // As in the daemon, it replaces a stream to an earlier boot, whose end a power cut may have hidden.
+        for link in self.hosts[host].process?.links ?? [] where link.peer == peer && link.isOpen && link.boot != boot {
+            self.drop(link.connection, on: host)
+        }
         self.trace.record(self.now.nanoseconds, UInt64(host), 6, peer.low)
         self.step(.streamOpened(peer, boot: boot, endpoint: Host.endpoint(of: target)), on: host)
     }
