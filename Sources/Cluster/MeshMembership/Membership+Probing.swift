@@ -21,6 +21,7 @@ struct Probe: Sendable {
     var answeredByStream = false
     /// When the witnesses are asked, unless the target has answered by then.
     var witnessesAt = Instant.distantFuture
+    var dials = WitnessDials()
     var answeredToWitness = false
     /// The target named another epoch and was asked again.
     var askedAgain = false
@@ -46,12 +47,12 @@ extension Membership {
     /// When failure detection has something to do.
     var detectionDue: Instant {
         var due = self.probeAt
-        for probe in self.probes { due = min(due, probe.deadline, probe.witnessesAt) }
+        for probe in self.probes { due = min(due, probe.deadline, probe.witnessesAt, probe.dials.nextAt) }
         return due
     }
 
     /// Lifeguard: a node that does not hear well gives others more time.
-    private func scaled(_ duration: Duration) -> Duration { duration * (Int(self.localHealth) + 1) }
+    func scaled(_ duration: Duration) -> Duration { duration * (Int(self.localHealth) + 1) }
 
     mutating func worsenHealth(by count: Int) {
         guard self.configuration.lifeguard else { return }
@@ -75,11 +76,11 @@ extension Membership {
         if let running = self.probes.firstIndex(where: { $0.target == target }) {
             guard !self.probes[running].askedOthers else { return }
             self.askOthers(running, at: now, into: &effects)
-            return self.askWitnesses(running, into: &effects)
+            return self.askWitnesses(running, at: now, into: &effects)
         }
         guard self.probe(target, at: now, into: &effects) else { return }
         self.askOthers(self.probes.count - 1, at: now, into: &effects)
-        self.askWitnesses(self.probes.count - 1, into: &effects)
+        self.askWitnesses(self.probes.count - 1, at: now, into: &effects)
     }
 
     @discardableResult
@@ -156,7 +157,8 @@ extension Membership {
     mutating func concludeProbes(at now: Instant, into effects: inout Effects) {
         var place = 0
         while place < self.probes.count {
-            if self.probes[place].witnessesAt <= now { self.askWitnesses(place, into: &effects) }
+            if self.probes[place].witnessesAt <= now { self.askWitnesses(place, at: now, into: &effects) }
+            if self.probes[place].dials.nextAt <= now { self.dialWitnesses(place, at: now, into: &effects) }
             let probe = self.probes[place]
             if probe.deadline > now {
                 place += 1

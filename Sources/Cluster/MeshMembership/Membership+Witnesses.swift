@@ -8,6 +8,14 @@ struct WitnessPing: Sendable {
     var target: Int
 }
 
+/// The witnesses that one probe can ask only over new streams, likeliest first. Some may be behind NAT themselves.
+struct WitnessDials: Sendable {
+    var candidates: [Int] = []
+    /// The first so many have been dialled.
+    var count = 0
+    var nextAt = Instant.distantFuture
+}
+
 // A member behind NAT can be reached only over the streams that it opened. The members at the other end of those streams
 // are its witnesses: on request, each pings it there and reports the answer. A witness never reports from memory, so a
 // member that is gone is suspected as early as any other.
@@ -16,7 +24,7 @@ extension Membership {
 
     /// One probe asks at most so many members.
     static let witnessesMax = 64
-    /// One probe opens at most so many streams to ask. A member keeps streams to as many neighbours.
+    /// A probe dials so many witnesses at a time, until as many have accepted. A member has as many neighbours.
     static let witnessDialsMax = Neighbours.count
 
     // MARK: Asking
@@ -36,7 +44,7 @@ extension Membership {
     }
 
     /// Asks every member that may hold a stream to the target. In a large mesh these are its likeliest neighbours.
-    mutating func askWitnesses(_ place: Int, into effects: inout Effects) {
+    mutating func askWitnesses(_ place: Int, at now: Instant, into effects: inout Effects) {
         self.probes[place].witnessesAt = .distantFuture
         let probe = self.probes[place]
         guard self.configuration.reliesOnStreams, !probe.answeredByStream, !probe.answeredToWitness else { return }
@@ -44,17 +52,29 @@ extension Membership {
         let scored = self.order.members.map { Int($0) }.filter { $0 != probe.target && self.mayAsk($0) }
             .map { (index: $0, score: Neighbours.score(of: self.table[$0].id, for: target)) }
         // While the datagram may still be answered, only a few members are asked, and no stream is opened.
-        let (countMax, dialsMax) =
-            probe.askedOthers ? (Self.witnessesMax, Self.witnessDialsMax) : (2 * Neighbours.count, 0)
-        var dials = 0
+        let countMax = probe.askedOthers ? Self.witnessesMax : 2 * Neighbours.count
+        var candidates: [Int] = []
         for (witness, _) in scored.sorted(by: { $0.score > $1.score }).prefix(countMax) {
-            var route = self.route(to: witness, for: probe)
-            if route == .stream, !self.hasStream(to: witness) {
-                dials += 1
-                if dials > dialsMax { route = .datagram }
-            }
-            self.ask(witness, about: probe, by: route, into: &effects)
+            let route = self.route(to: witness, for: probe)
+            let needsDial = route == .stream && !self.hasStream(to: witness)
+            if needsDial { candidates.append(witness) }
+            self.ask(witness, about: probe, by: needsDial ? .datagram : route, into: &effects)
         }
+        guard probe.askedOthers else { return }
+        self.probes[place].dials = WitnessDials(candidates: candidates)
+        self.dialWitnesses(place, at: now, into: &effects)
+    }
+
+    mutating func dialWitnesses(_ place: Int, at now: Instant, into effects: inout Effects) {
+        self.probes[place].dials.nextAt = .distantFuture
+        let probe = self.probes[place]
+        let accepted = probe.dials.candidates.prefix(probe.dials.count).count { self.hasStream(to: $0) }
+        let next = probe.dials.candidates.dropFirst(probe.dials.count).prefix(Self.witnessDialsMax)
+        guard !probe.answeredByStream, !probe.answeredToWitness, accepted < Self.witnessDialsMax, !next.isEmpty
+        else { return }
+        for witness in next where self.mayAsk(witness) { self.ask(witness, about: probe, by: .stream, into: &effects) }
+        self.probes[place].dials.count += next.count
+        self.probes[place].dials.nextAt = now + self.scaled(self.configuration.probeTimeout) / 8
     }
 
     /// An older member would refuse the request as malformed.

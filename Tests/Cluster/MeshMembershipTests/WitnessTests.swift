@@ -48,7 +48,7 @@ struct WitnessTests {
         }
     }
 
-    @Test("without UDP, a probe opens at most three streams to witnesses")
+    @Test("without UDP, a probe dials three witnesses at a time")
     func fewDials() {
         var mesh = TestMesh.joined(12)
         mesh.loses = { _, _ in true }
@@ -59,6 +59,38 @@ struct WitnessTests {
         let dials = self.frames(.witnessRequest, in: mesh).filter { ![$0.from, $0.to].contains(TestMesh.id(0)) }
         let byProbe = Dictionary(grouping: dials) { "\($0.from) \($0.at)" }
         #expect(byProbe.values.map(\.count).max() == 3)
+    }
+
+    @Test("without UDP, a probe dials further witnesses if the first cannot be dialled")
+    func furtherDials() {
+        var mesh = TestMesh.joined(12)
+        mesh.loses = { _, _ in true }
+        mesh.run(for: .seconds(3))
+        mesh.closeStreams(of: 1)
+        mesh.isCut = { ($0 == 1 || $1 == 1) && $0 != 0 && $1 != 0 }
+        mesh.run(for: .seconds(12))
+        #expect(mesh.nodes[1]?.probeTally.failed == 0)
+        #expect(mesh.nodes[1]?.probeTally.indirect ?? 0 >= 9)
+    }
+
+    @Test("a probe dials no further witness once three have accepted")
+    func enoughDials() {
+        var mesh = TestMesh.joined(12)
+        mesh.loses = { _, _ in true }
+        mesh.closeStreams()
+        mesh.run(for: .seconds(3))
+        mesh.isCut = { $0 == 11 || $1 == 11 }
+        let earlier = self.frames(.witnessRequest, in: mesh).count
+        let isAsked = mesh.run(for: .seconds(12)) { mesh in
+            guard case .frame(let bytes, _, _)? = mesh.arrivals.last?.delivery else { return false }
+            return bytes[1] == MessageKind.witnessRequest.rawValue && mesh.arrived < mesh.arrivals.count
+        }
+        let first = self.frames(.witnessRequest, in: mesh).dropFirst(earlier)
+        for request in first { mesh.openStream(between: Int(request.from.low), and: Int(request.to.low)) }
+        mesh.run(for: .milliseconds(400))
+        let later = self.frames(.witnessRequest, in: mesh).dropFirst(earlier).filter { $0.from == first.last?.from }
+        #expect(isAsked)
+        #expect(later.count == 3)
     }
 
     @Test("no witness is asked about a member that answers over an open stream after 80 ms")
