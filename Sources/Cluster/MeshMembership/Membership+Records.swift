@@ -187,8 +187,8 @@ extension Membership {
         if wasLive != self.table[index].isLive {
             self.toggleFields(of: index)
             if wasLive { self.becameAbsent(index, at: now) } else { self.becameLive(index, at: now) }
-            self.tellDependents(about: index, into: &effects)
         }
+        if state != before { self.tellDependents(about: index, into: &effects) }
         if let cause {
             self.record(
                 index, from: before, cause: cause, accuser: accuser, confirmations: confirmations, at: now,

@@ -31,6 +31,16 @@ struct UndialledMemberTests {
         #expect(self.run(seed) { $0.faults = .swarm }.violation == nil)
     }
 
+    /// In these runs, a workstation without UDP has lost a server and must hear of a refutation over its streams.
+    @Test("do not call a living one dead after a power cut", arguments: [753, 810] as [UInt64])
+    func refutation(seed: UInt64) {
+        let report = self.run(seed) {
+            ($0.workstations, $0.faults, $0.hardEvidence) = (9, .only([.power]), false)
+            $0.duration = .seconds(120)
+        }
+        #expect(report.violation == nil)
+    }
+
     @Test("join after a mass restart in which one seed stays silent")
     func silentSeed() {
         let kinds: Set<FaultKind> = [.crash, .power, .massrestart, .leave, .wipe, .drift, .join, .news]
