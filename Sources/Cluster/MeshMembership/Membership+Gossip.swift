@@ -32,8 +32,8 @@ extension Membership {
         }
     }
 
-    /// Tells the peers that depend on their stream that a member's state has changed. Only their few stream peers can
-    /// reach them, so random gossip would often leave them unaware until the next exchange, and a suspicion unrefuted.
+    /// Tells the peers that depend on their stream of a member's new state or incarnation. Only their few stream
+    /// peers can reach them, so random gossip would often leave them unaware until the next exchange.
     mutating func tellDependents(about index: Int, into effects: inout Effects) {
         guard self.configuration.reliesOnStreams else { return }
         for id in self.streams.dependents {

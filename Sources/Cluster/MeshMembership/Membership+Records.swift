@@ -170,6 +170,7 @@ extension Membership {
             "the incarnation of \(self.table[index].id) decreases from \(self.table[index].incarnation) to \(incarnation)"
         )
         let before = self.table[index].state
+        let isNews = state != before || incarnation != self.table[index].incarnation
         let wasLive = self.table[index].isLive
         // Before `since` is overwritten, which tells when the member joined.
         if cause != nil { self.beginHistory(index) }
@@ -188,7 +189,7 @@ extension Membership {
             self.toggleFields(of: index)
             if wasLive { self.becameAbsent(index, at: now) } else { self.becameLive(index, at: now) }
         }
-        if state != before { self.tellDependents(about: index, into: &effects) }
+        if isNews { self.tellDependents(about: index, into: &effects) }
         if let cause {
             self.record(
                 index, from: before, cause: cause, accuser: accuser, confirmations: confirmations, at: now,

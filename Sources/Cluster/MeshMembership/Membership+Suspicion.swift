@@ -12,6 +12,7 @@ extension Membership {
         } else {
             // What was known is out of date by then, its evidence too.
             self.table[index].flags.remove(.hardEvidence)
+            if hardEvidence { self.table[index].flags.insert(.hardEvidence) }
             self.suspicions[index] = Suspicion(
                 by: accuser, members: self.counts.live, configuration: self.configuration, at: now)
             self.change(

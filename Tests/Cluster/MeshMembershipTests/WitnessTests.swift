@@ -156,6 +156,18 @@ struct WitnessTests {
         }
     }
 
+    @Test("a member that depends on its stream hears at once of a suspicion and of its refutation")
+    func refutationOverStream() {
+        var mesh = self.mesh(protocolMax: ProtocolVersion.current)
+        mesh.pause(3, for: .seconds(3))
+        let isSuspected = mesh.run(for: .seconds(3)) { $0.state(of: 3, at: 0) == .suspect }
+        mesh.run(for: .milliseconds(2))
+        #expect(isSuspected && mesh.state(of: 3, at: 1) == .suspect)
+        let isRefuted = mesh.run(for: .seconds(4)) { $0.state(of: 3, at: 0) == .alive }
+        mesh.run(for: .milliseconds(2))
+        #expect(isRefuted && mesh.state(of: 3, at: 1) == .alive)
+    }
+
     @Test("a member of an older version is not asked")
     func olderMember() {
         #expect(self.requests(to: 0, in: self.mesh(protocolMax: ProtocolVersion.sixthRunFormat)) == 0)
