@@ -40,11 +40,11 @@ class SmallDisk:
 
     def fill(self, until):
         """Leaves so many bytes free, or none."""
-        with open(self.inside / "filler", "ab") as file:
+        # The node may take the last block first, and closing would then fail on what is left in a buffer.
+        with open(self.inside / "filler", "ab", buffering=0) as file:
             try:
                 while self.free > until:
                     file.write(b"x" * min(MIB, self.free - until))
-                    file.flush()
             except OSError:
                 pass  # full is what was asked for
 
