@@ -93,6 +93,9 @@ class ClockJumps(MeshCase):
         self.clock.set(YEAR)
         right.wait_until("status warns", lambda: warns(right, "jumped forward by 36"), poll=0.2)
         right.wait_until("the schedules are in the future", lambda: min(due_in()) > YEAR / 2, poll=0.2)
+        # The node with the right clock learns of the jump only at its next comparison, which is seconds away.
+        for node in nodes:
+            node.wait_until("it has followed", lambda node=node: "jumped forward" in node.log.read_text())
         self.assert_kept(right, orders)
 
         self.clock.set(0)
