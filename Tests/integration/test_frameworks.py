@@ -6,8 +6,8 @@ import signal
 from pathlib import Path
 
 from agent_support import AgentCase
+from fixture_workers import FIXTURES, released_sdk
 from framework_support import IdentifyingHandler
-from released_support import FIXTURES, released_sdk
 from scripted import Call, ScriptedServer
 from sdk_support import sockets, spawn_python
 from support import PATIENCE

@@ -18,8 +18,8 @@ import unittest
 
 from chart_support import render
 from deployment_support import conda_program, run
+from fixture_workers import FIXTURES, released_sdk
 from machines_support import Load, MachineCase, call
-from released_support import FIXTURES, released_sdk
 from restore_support import binary, gauge
 from sdk_support import sockets, spawn_python, start_worker
 from seaweed import BUCKET, Seaweed

@@ -13,8 +13,8 @@ import unittest
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from api_support import document
 from deployed_upgrade import SHOP, TIMERS, DeployedUpgradeCase
-from released_support import document
 from sdk_support import sockets, spawn_python
 from serving_support import QUESTION
 from support import PATIENCE, ROOT, Node, Spawned, wait_until

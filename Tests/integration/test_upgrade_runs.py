@@ -6,7 +6,8 @@ import pathlib
 import unittest
 from typing import Any
 
-from released_support import FIXTURES, document, effects, need, released_sdk, send, start_plans
+from api_support import document, need, send
+from fixture_workers import FIXTURES, effects, released_sdk, start_plans
 from run_load import RunLoad
 from sandbox_support import RUN_CODE, obey, require_namespaces, rounds, shell
 from scripted import ModelHandler, ScriptedServer

@@ -4,8 +4,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from call_table import AGENTS, KINDS, Script, Scripts
-from released_conversations import start_typescript
-from released_support import Services, released_sdk, start_plans
+from fixture_workers import released_sdk, start_plans, start_typescript
+from released_support import Services
 from scripted import Request
 from support import Mesh, Node
 

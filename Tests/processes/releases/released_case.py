@@ -6,7 +6,8 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
-from released_support import Clock, Services, differences, need, send
+from api_support import need, send
+from released_support import Clock, Services, differences
 from support import Failure, MeshCase
 
 # isort: split

@@ -11,7 +11,7 @@ from typing import Any
 
 import aiohttp
 
-from released_support import send
+from api_support import send
 from support import PATIENCE, Failure, Node
 
 # isort: split

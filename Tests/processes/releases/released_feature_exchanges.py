@@ -5,8 +5,9 @@ import contextlib
 import json
 from typing import Any
 
+from api_support import document, need, send
 from released_exchanges import ASYNC, Conversation, Frame, Socket, conversation
-from released_support import Services, document, need, send
+from released_support import Services
 from support import PATIENCE, Node
 
 AGENTS = [{"name": "job", "version": "1", "source": "one", "on_new_version": "replay", "hold_slot": False}]

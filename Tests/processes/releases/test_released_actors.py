@@ -6,8 +6,9 @@ Tests/fixtures/make_actor_directories.py saved them, and Tests/fixtures/actor_ag
 import shutil
 import unittest
 
+from api_support import need
+from fixture_workers import FIXTURES, effects, released_sdk, start_plans
 from released_case import HOUR, NEW, OLD, ReleasedCase
-from released_support import FIXTURES, effects, need, released_sdk, start_plans
 from serving_support import FOLDER
 
 RELEASE = FIXTURES / "0af5cc3"

@@ -5,9 +5,10 @@ import unittest
 from collections.abc import Callable
 from typing import Any
 
+from fixture_workers import FIXTURES, released_sdk
 from released_exchanges import record_exchanges
 from released_feature_exchanges import record_feature_exchanges
-from released_support import FIXTURES, differences, released_sdk
+from released_support import differences
 from sdk_support import sockets, spawn_python
 from support import PATIENCE, MeshCase, Node
 

@@ -9,10 +9,10 @@ from pathlib import Path
 
 from call_conversation import Conversation
 from call_table import AGENTS
+from fixture_workers import FIXTURES
 from released_calls import CASES, CallServices
 from released_case import ReleasedCase
-from released_conversations import is_summary
-from released_support import FIXTURES
+from scripted import is_summary
 from typescript_support import needs_typescript
 
 RELEASE = FIXTURES / "daa9d75"

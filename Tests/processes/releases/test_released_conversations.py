@@ -10,9 +10,12 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
+from api_support import need
+from fixture_workers import FIXTURES, effects, released_sdk, start_plans, start_typescript
 from released_case import NEW, ReleasedCase
-from released_conversations import NOTE, PICTURE, TOOLS, ConversationServices, is_summary, start_typescript, text_of
-from released_support import FIXTURES, differences, effects, need, released_sdk, start_plans
+from released_conversations import NOTE, PICTURE, TOOLS, ConversationServices
+from released_support import differences
+from scripted import is_summary, text_of
 from typescript_support import needs_typescript
 
 RELEASE = FIXTURES / "1d85fa5"

@@ -6,18 +6,10 @@ Tests/fixtures/make_feature_directories.py started them, and Tests/fixtures/feat
 import unittest
 from typing import Any
 
+from api_support import need, send
+from fixture_workers import FIXTURES, effects, released_sdk, start_plans
 from released_case import HOUR, NEW, OLD, ReleasedCase
-from released_support import (
-    FEATURE_SERVER_ADDRESS,
-    FIXTURES,
-    Services,
-    differences,
-    effects,
-    need,
-    released_sdk,
-    send,
-    start_plans,
-)
+from released_support import FEATURE_SERVER_ADDRESS, Services, differences
 
 # isort: split
 from agent_client import list_runs

@@ -6,9 +6,9 @@ Tests/fixtures/make_retry_directories.py started them, and Tests/fixtures/retry_
 import unittest
 from typing import Any
 
+from api_support import need, send
+from fixture_workers import FIXTURES, effects, released_sdk, start_plans, start_typescript
 from released_case import NEW, ReleasedCase
-from released_conversations import start_typescript
-from released_support import FIXTURES, effects, need, released_sdk, send, start_plans
 from typescript_support import needs_typescript
 
 RELEASE = FIXTURES / "5871295"

@@ -8,8 +8,10 @@ import json
 import unittest
 from typing import Any
 
+from api_support import need, send
+from fixture_workers import FIXTURES, effects, released_sdk, start_plans
 from released_case import HOUR, NEW, OLD, ReleasedCase
-from released_support import FIXTURES, Services, differences, effects, need, released_sdk, send, start_plans
+from released_support import Services, differences
 
 # isort: split
 from agent_client import follow, list_runs

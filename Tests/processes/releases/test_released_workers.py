@@ -3,7 +3,7 @@
 import unittest
 
 from agent_support import AgentCase
-from released_support import FIXTURES, released_sdk
+from fixture_workers import FIXTURES, released_sdk
 from sdk_support import sockets, spawn_python
 from support import wait_until
 

@@ -11,9 +11,10 @@ import unittest
 from pathlib import Path
 from typing import Any
 
+from api_support import download, need, stored_files
+from fixture_workers import FIXTURES, released_sdk, start_plans
 from released_case import NEW, ReleasedCase
-from released_support import FIXTURES, need, released_sdk, start_plans
-from released_workspaces import NOTES, SURVEY, WorkspaceServices, download, run_files, stored_files
+from released_workspaces import NOTES, SURVEY, WorkspaceServices, run_files
 from sandbox_support import require_namespaces, rounds, shell
 
 RELEASE = FIXTURES / "1d85fa5"

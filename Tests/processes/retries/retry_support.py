@@ -1,7 +1,7 @@
 """A test case that retries generated programs."""
 
+from api_support import send
 from engine_support import EngineCase
-from released_support import send
 
 EXECUTE = {"execute": True}
 

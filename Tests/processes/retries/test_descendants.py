@@ -3,8 +3,8 @@
 import json
 import unittest
 
-from released_conversations import start_typescript
-from released_support import send
+from api_support import send
+from fixture_workers import start_typescript
 from retry_support import EXECUTE, RetryCase
 from scripted import Call
 from support import ROOT

@@ -16,10 +16,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+from api_support import need, send
 from engine_support import EngineCase
 from order_books import Books, Ledger
 from order_programs import Generator, Operation, outline, walk
-from released_support import need, send
 from retry_support import EXECUTE
 from sdk_support import start_worker
 from support import PATIENCE, Node

@@ -4,9 +4,9 @@ import json
 import unittest
 
 from agent_support import webhook_tool
+from api_support import document, send
 from engine_support import EngineCase
-from released_conversations import start_typescript
-from released_support import document, send
+from fixture_workers import start_typescript
 from scripted import Call, Status
 from support import ROOT
 from typescript_support import needs_typescript

@@ -9,10 +9,10 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from agent_support import AgentCase
+from api_support import need
 from call_conversation import Conversation
 from call_table import KINDS, NOT_EXECUTED, PAUSE, SECRET, Kind, Script, Scripts, Use, define, set_secret
-from released_conversations import start_typescript
-from released_support import need, start_plans
+from fixture_workers import start_plans, start_typescript
 from sandbox_support import require_namespaces
 from scripted import ModelHandler, ScriptedServer
 from typescript_support import needs_typescript

@@ -4,9 +4,9 @@ import json
 import unittest
 from typing import Any
 
+from api_support import need, send
 from call_table import Scripts, images_in
-from released_conversations import text_of
-from released_support import need, send
+from scripted import text_of
 from support import Node
 
 ASYNC = {"Prefer": "respond-async"}

@@ -10,10 +10,9 @@ import threading
 from dataclasses import dataclass, field
 from typing import Any
 
-from released_conversations import is_summary, text_of
-from released_support import document, need
+from api_support import document, need
 from sandbox_support import RUN_CODE
-from scripted import Call, Request, Status
+from scripted import Call, Request, Status, is_summary, text_of
 from support import Node
 
 AGENTS = ("yaml", "python", "typescript")

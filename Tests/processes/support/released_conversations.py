@@ -1,34 +1,16 @@
 """What the recording of a release's conversations shares with the tests that continue them."""
 
-import json
-import os
-import shutil
-import subprocess
-import tarfile
 import threading
-from pathlib import Path
 from typing import Any
 
-from released_support import FIXTURES, Services
-from scripted import Call, Request, Status
-from sdk_support import sockets
-from support import MARK, ROOT, Failure, Mesh, Node, Spawned, wait_until
-from typescript_support import NODE
+from released_support import Services
+from scripted import Call, Request, Status, is_summary, text_of
 
 ADDRESS = ("127.67.0.3", 17967)
 TOOLS = ("quick", "slow", "bulky", "risky")
 # Of the model `small`, at four bytes a token.
 WINDOW_TOKENS = 4500
 NOTE, PICTURE = b"the code is 4711", b"\x89PNG\r\n\x1a\n a picture"
-
-
-def text_of(message: dict[str, Any]) -> str:
-    content = message.get("content") or ""
-    return content if isinstance(content, str) else "\n".join(part.get("text", "") for part in content)
-
-
-def is_summary(request: Request) -> bool:
-    return text_of(request.body["messages"][0]).startswith("Summarize")
 
 
 class ConversationServices(Services):
@@ -68,29 +50,3 @@ class ConversationServices(Services):
     def last_messages(self) -> list[dict[str, Any]]:
         """The latest request for a turn."""
         return next(request for request in reversed(self.accepted) if not is_summary(request)).body["messages"]
-
-
-def start_typescript(
-    mesh: Mesh, node: Node, phase: str, release: Path | None, source: str = "conversation_agents.ts", **variables: str
-) -> Spawned:
-    """Starts a worker of Tests/fixtures with a release's SDK, or else with that of the checkout."""
-    sdk, project = ROOT / "cluster/sdk/typescript", mesh.folder / "project"
-    if release:
-        with tarfile.open(release / "typescript.tar.xz") as archive:
-            archive.extractall(sdk := mesh.folder / "typescript")
-    # Node strips no types below node_modules, but follows a link out of it.
-    (project / "node_modules").mkdir(parents=True, exist_ok=True)
-    (project / "node_modules/meshnode").unlink(missing_ok=True)
-    (project / "node_modules/meshnode").symlink_to(sdk)
-    (project / "package.json").write_text(json.dumps({"type": "module"}))
-    command = [NODE, shutil.copy(FIXTURES / source, project)]
-    environment = {**os.environ, MARK: str(mesh.folder), "MESHNODE_NODE": sockets([node]), "PHASE": phase, **variables}
-    with (output := project / "output").open("wb") as file:
-        process = subprocess.Popen(
-            command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, cwd=mesh.folder, env=environment
-        )
-    mesh.spawned.append(worker := Spawned(process, output))
-    wait_until("the worker is attached", lambda: "serving" in worker.text() or process.poll() is not None)
-    if process.poll() is not None:
-        raise Failure(f"the worker exited with {process.returncode}:\n{worker.text()}")
-    return worker

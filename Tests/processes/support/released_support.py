@@ -1,25 +1,18 @@
 """What the recording of a release's runs shares with the tests that open them."""
 
-import contextlib
 import errno
-import http.client
 import json
-import shutil
 import struct
 import subprocess
-import tarfile
 import threading
 import time
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
 
 from memory_support import embed
 from scripted import Call, ModelHandler, Request, ScriptedServer, Status
-from sdk_support import sockets, spawn_python
-from support import PATIENCE, ROOT, Failure, Mesh, Node, Spawned, wait_until
+from support import PATIENCE, ROOT, wait_until
 
-FIXTURES = ROOT / "Tests" / "fixtures"
 # Open runs keep their definitions, and so these addresses of their model and tools.
 SERVER_ADDRESS, FEATURE_SERVER_ADDRESS = ("127.67.0.1", 17967), ("127.67.0.2", 17967)
 TOOL_ARGUMENTS = '{"zeta": 1.0, "alpha": [2.50, 1e3, {"y": 1, "x": 12345678901234567890}]}'
@@ -81,58 +74,6 @@ class Services:
     def close(self) -> None:
         self.gate.set()
         self.server.close()
-
-
-def released_sdk(mesh: Mesh, release: Path) -> dict[str, str]:
-    """Unpacks a release's SDK, and returns the environment in which Python imports it."""
-    with tarfile.open(release / "sdk.tar.xz") as archive:
-        archive.extractall(mesh.folder / "sdk")
-    return {"PYTHONPATH": str(mesh.folder / "sdk")}
-
-
-def start_plans(mesh: Mesh, node: Node, file: str = "run_agents.py", **environment: str) -> Spawned:
-    """Starts the worker of the saved runs. It runs a copy, so that no stored traceback names the checkout."""
-    arguments = ["-B", "-m", "meshnode", "worker", shutil.copy(FIXTURES / file, mesh.folder)]
-    worker = spawn_python(mesh, *arguments, MESHNODE_NODE=sockets([node]), **environment)
-    wait_until("the worker is attached", lambda: "serving" in worker.text() or worker.process.poll() is not None)
-    if worker.process.poll() is not None:
-        raise Failure(f"the worker exited with {worker.process.returncode}:\n{worker.text()}")
-    return worker
-
-
-def document(kind: str, name: str, spec: dict[str, Any]) -> dict[str, Any]:
-    return {"apiVersion": "meshnode/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
-
-
-def effects(mesh: Mesh) -> list[str]:
-    """The steps that the worker has executed, in order."""
-    file = mesh.folder / "effects"
-    return file.read_text().split() if file.exists() else []
-
-
-def send(
-    node: Node, method: str, path: str, body: Any = None, headers: dict[str, str] | None = None, key: str | None = None
-) -> tuple[int, Any]:
-    """The status and the body, which is JSON or else text. A request with an API key goes over TCP."""
-    content = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-    if key is None:
-        response = node.request(method, path, content, headers)
-        status, kind, data = response.status, response.headers.get("Content-Type", ""), response.body
-    else:
-        place = urlsplit(node.addresses["http"]).netloc
-        with contextlib.closing(http.client.HTTPConnection(place, timeout=PATIENCE)) as connection:
-            connection.request(method, path, content, {"Authorization": f"Bearer {key}", **(headers or {})})
-            opened = connection.getresponse()
-            status, kind, data = opened.status, opened.headers.get("Content-Type", ""), opened.read()
-    return status, json.loads(data) if "json" in kind and data else data.decode()
-
-
-def need(node: Node, method: str, path: str, body: Any = None, **options: Any) -> Any:
-    """The body of a response that must be a success."""
-    status, answer = send(node, method, path, body, **options)
-    if status >= 300:
-        raise Failure(f"{method} {path} answered {status}: {answer}")
-    return answer
 
 
 def differences(released: Any, current: Any, place: str = "") -> list[str]:

@@ -1,12 +1,12 @@
 """What the recording of a release's sandbox files shares with the tests that open them."""
 
 from typing import Any
-from urllib.parse import quote
 
-from released_support import Services, need
+from api_support import download, need
+from released_support import Services
 from sandbox_support import obey, shell
 from scripted import Request, Status
-from support import Failure, Node
+from support import Node
 
 ADDRESS = ("127.67.0.4", 17967)
 RISKY, BROKEN = ["risky", {}], ["broken", {}]
@@ -28,23 +28,6 @@ class WorkspaceServices(Services):
         if self.phase == "old" and getattr(reply[0], "name", None) == "broken":
             return [Status(400, {"error": {"message": "as planned"}})]
         return reply
-
-
-def download(node: Node, path: str) -> bytes:
-    response = node.request("GET", path)
-    if response.status != 200:
-        raise Failure(f"GET {path} answered {response.status}: {response.body!r}")
-    return response.body
-
-
-def stored_files(node: Node, agent: str, session: str | None) -> dict[str, str]:
-    """The content of each file and empty directory that the store API lists."""
-    root, query = f"/v1/agents/{agent}/files", f"?session={session}" if session else ""
-    paths = [file["path"] for file in need(node, "GET", root + query)["files"]]
-    return {
-        path: "" if path.endswith("/") else download(node, f"{root}/{quote(path)}{query}").decode("latin-1")
-        for path in paths
-    }
 
 
 def run_files(node: Node, run: str) -> list[list[str]]:

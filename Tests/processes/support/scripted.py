@@ -19,6 +19,7 @@ import socket
 import threading
 import time
 from dataclasses import dataclass, field
+from typing import Any
 
 from support import PATIENCE, wait_until
 
@@ -184,3 +185,12 @@ class ScriptedServer(http.server.ThreadingHTTPServer):
 def echo(request):
     """A model's reply that repeats the last message."""
     return ["re: ", request.body["messages"][-1]["content"]]
+
+
+def text_of(message: dict[str, Any]) -> str:
+    content = message.get("content") or ""
+    return content if isinstance(content, str) else "\n".join(part.get("text", "") for part in content)
+
+
+def is_summary(request: Request) -> bool:
+    return text_of(request.body["messages"][0]).startswith("Summarize")

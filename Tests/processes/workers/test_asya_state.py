@@ -6,7 +6,7 @@ import pathlib
 
 from access_support import AccessCase
 from agent_support import NUMBERS, AgentCase
-from released_support import FIXTURES, released_sdk
+from fixture_workers import FIXTURES, released_sdk
 from sdk_support import sockets, spawn_python, start_worker, with_mesh
 from support import ROOT
 

@@ -3,8 +3,8 @@
 import subprocess
 import unittest
 
-from released_support import need, start_plans
-from released_workspaces import stored_files
+from api_support import need, stored_files
+from fixture_workers import start_plans
 from support import ROOT, MeshCase
 
 
