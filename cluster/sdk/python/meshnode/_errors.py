@@ -199,10 +199,6 @@ class ContinueAsNew(BaseException):
     """Unwinds a handler after `ctx.continue_as_new`. It is no `Exception`, so that `except Exception` lets it pass."""
 
 
-def node_too_old(feature: str) -> MeshError:
-    return MeshError("unsupported", f"the node is too old for {feature}", hint="upgrade the mesh")
-
-
 _HTTP_CODES = {
     "invalid_argument": "invalid_input",
     "unauthenticated": "connection_denied",

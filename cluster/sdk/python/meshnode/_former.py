@@ -1,4 +1,4 @@
-"""Keeps the module names that journals, checkpoints and pickles of earlier versions contain."""
+"""Keeps the module names under which journals, checkpoints and pickles refer to classes."""
 
 import importlib
 import sys

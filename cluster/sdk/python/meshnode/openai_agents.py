@@ -312,7 +312,7 @@ async def _invoke_tool(**given: Any) -> Any:
             return await invoke()
     fields, has_executed = _fields_of(context.context), False
     execution = recording.context._execution
-    # A journal of 0.2.0 has no place for a step's changes, so whole fields are part of the result there.
+    # A journal without an exact order has no place for a step's changes, so whole fields are part of the result there.
     carried = fields if current_observer.get() is None else {}
 
     async def body() -> dict[str, Any]:

@@ -12,7 +12,6 @@ from pydantic import Field
 from meshnode import AgentMesh, BlockingContext, Budget, BudgetExceeded, Context, InvalidOutput, MeshError, MeshTimeout
 from meshnode._run._round import Round
 from meshnode.testing import Boundary, ChatRequest, FakeNode, ToolCall, crash_at_every_step
-from meshnode.testing._runs import FakeRun
 
 pytestmark = pytest.mark.fake_only("the model is the fake node's")
 
@@ -302,33 +301,21 @@ async def test_the_next_turn_has_the_tool_calls_and_ctx_history_does_not(mesh: A
     assert not any("history_blocks" in each or "steer" in each for each in chat_frames(node))
 
 
-async def test_an_older_node_gets_whole_conversations(mesh: AgentMesh, monkeypatch: pytest.MonkeyPatch) -> None:
-    send = FakeRun.send
-    monkeypatch.setattr(FakeRun, "send", lambda run, kind, /, conversation=None, **fields: send(run, kind, **fields))
-    serve_looking_up(mesh, history=True)
-
+async def test_steering_needs_history(mesh: AgentMesh) -> None:
     @mesh.agent
     async def steered(history: bool, ctx: Context) -> str:
         return await ctx.chat("small", "Hi", history=history, steer=True)
 
-    async with FakeNode(mesh, replies=LOOKUPS) as node:
-        await mesh.call("support", "Hi")
-        for history, message in ((True, "too old for ctx.chat with steer"), (False, "needs history")):
-            with pytest.raises(MeshError, match=message):
-                await mesh.call(steered, history)
-    assert [len(each["messages"]) for each in chat_frames(node)] == [1, 3, 5]
-    assert not any({"after", "recall", "history_blocks"} & each.keys() for each in chat_frames(node))
+    async with FakeNode(mesh):
+        with pytest.raises(MeshError, match="needs history"):
+            await mesh.call(steered, False)
 
 
-async def test_strict_tools_need_a_node_that_knows_them(mesh: AgentMesh, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_strict_tools_are_marked(mesh: AgentMesh) -> None:
     serve_looking_up(mesh, strict_tools=True)
     async with FakeNode(mesh, replies=["Done."]) as node:
         await mesh.call("support", "Hi")
         assert [tool["strict"] for tool in chat_frames(node)[0]["tools"]] == [True]
-        send = FakeRun.send
-        monkeypatch.setattr(FakeRun, "send", lambda run, kind, /, conversation=None, **more: send(run, kind, **more))
-        with pytest.raises(MeshError, match=r"too old for ctx\.chat with strict_tools"):
-            await mesh.call("support", "Hi")
 
 
 async def test_the_nodes_calls_of_recall_take_no_step(mesh: AgentMesh, monkeypatch: pytest.MonkeyPatch) -> None:

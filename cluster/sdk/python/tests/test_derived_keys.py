@@ -24,9 +24,7 @@ from meshnode import (
     _derived_keys,
 )
 from meshnode._derived_keys import DerivedKeys, deriving, key_for
-from meshnode._network._connection import Frame
 from meshnode.testing import FakeNode, crash_at_every_step
-from meshnode.testing._peer import Peer
 
 
 class Crash(BaseException):
@@ -207,29 +205,6 @@ async def test_a_replay_sends_again_what_derives_no_key(mesh: AgentMesh) -> None
         await mesh.call(sender)
     assert Counter(log) == {"derived": 1, "ephemeral": 2, "own key": 2, "outside": 2}
     assert not any(frame.get("keyed") for _, frame in node.frames)
-
-
-async def test_an_older_node_gets_random_keys(mesh: AgentMesh, monkeypatch: pytest.MonkeyPatch) -> None:
-    send, keys = Peer.send, []
-
-    def older(peer: Peer, frame: Frame) -> None:
-        send(peer, {name: value for name, value in frame.items() if name not in ("derives_keys", "try")})
-
-    @mesh.actor("/asked/{key}")
-    class Asked:
-        async def on_receive(self) -> None:
-            keys.append(key_of())
-
-    @mesh.agent
-    async def stepping(ctx: Context) -> None:
-        keys.append(await ctx.step("look", key_of))
-
-    async with FakeNode(mesh):
-        for _ in range(2):
-            await mesh.ask("/asked/a")
-            await mesh.call(stepping)
-            monkeypatch.setattr(Peer, "send", older)
-    assert [key is None for key in keys] == [False, False, True, True]
 
 
 async def test_a_task_that_outlives_its_turn_and_a_start_hook_derive_no_keys(mesh: AgentMesh) -> None:

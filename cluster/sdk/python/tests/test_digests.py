@@ -83,10 +83,10 @@ class Basket:
 
 def test_other_arguments_extend_the_digest_of_earlier_releases() -> None:
     def of(*arguments: Any) -> str:
-        return digest(arguments, {"n": 1}, detailed=True)
+        return digest(arguments, {"n": 1})
 
     released = "1909172f862bd1e34bcfaeff"
-    assert of(object()) == digest((Cart(items=set()),), {"n": 1}, detailed=False) == released
+    assert of(object()) == of(Cart(items=set())).partition(".")[0] == released
     assert of(Cart(items={"a", "b"})) == of(Cart(items={"b", "a"})) == of(Basket({"a", "b"}))
     assert of(Cart(items=set(), token=SecretStr("a"))) == of(Cart(items=set(), token=SecretStr("b")))
     different = [Cart(items={"a"}), Cart(items={"a"}, due=date(2030, 1, 2)), Basket({"a"}, ["x"]), b"a", [b"a"]]

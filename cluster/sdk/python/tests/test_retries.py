@@ -257,7 +257,7 @@ async def play(mesh: AgentMesh, script: Callable[[ScriptedNode], Awaitable[None]
         node = ScriptedNode(socket)
         try:
             assert "retries" in (await node.take("hello"))["features"]
-            await node.send("welcome", protocol=1, node="test", features=["deploys"])
+            await node.send("welcome", protocol=1, node="test", features=["actor_methods"])
             await script(node)
             ended.set_result(None)
         except Exception as error:

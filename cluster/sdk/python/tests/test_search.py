@@ -8,8 +8,7 @@ from typing import Any
 import pytest
 
 from meshnode import AgentMesh, BlockingContext, Context, MeshError, NotFound, Passage
-from meshnode.testing import FakeNode, _pipelines, crash_at_every_step
-from meshnode.testing._runs import FakeRun
+from meshnode.testing import FakeNode, crash_at_every_step
 
 pytestmark = pytest.mark.fake_only("the pipelines are the fake node's")
 DOCUMENTS = {"docs": {"orders": "Where the order is going\n\nA-10293 has shipped", "terms": "退款需要五天"}}
@@ -40,7 +39,7 @@ async def test_the_client_ingests_and_searches(mesh: AgentMesh, tmp_path: Path) 
             await mesh.ingest("docs", b"%PDF", source="a.pdf")
 
 
-async def test_a_filter_is_obeyed_or_refused(mesh: AgentMesh, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_filter_is_obeyed_or_refused(mesh: AgentMesh) -> None:
     @mesh.agent
     async def find(wanted: dict[str, Any], ctx: Context) -> str:
         return "".join(each.source for each in await ctx.search("docs", "frogs", filter=wanted))
@@ -52,16 +51,6 @@ async def test_a_filter_is_obeyed_or_refused(mesh: AgentMesh, monkeypatch: pytes
         assert [await mesh.call(find, each) for each in filters] == ["a", "bc", "c", "", "", "abc"]
         with pytest.raises(MeshError, match="the filter's 'k'"):
             await mesh.call(find, {"k": None})
-
-        # A node of 0.3.0 ignores the filter.
-        send = FakeRun.send
-        monkeypatch.setattr(FakeRun, "send", lambda run, kind, /, conversation=None, **more: send(run, kind, **more))
-        monkeypatch.setattr(_pipelines, "is_allowed", lambda *_: True)
-        assert await mesh.call(find, {}) == "abc"
-        with pytest.raises(MeshError, match="too old"):
-            await mesh.call(find, {"k": 1})
-        with pytest.raises(MeshError, match="too old"):
-            await mesh.search("docs", "frogs", filter={"k": 1})
 
 
 async def test_searches_survive_crashes(mesh: AgentMesh) -> None:

@@ -482,18 +482,15 @@ async def test_a_class_without_methods_loses_nothing_in_silence(caplog: pytest.L
 
     class Store:
         async def on_receive(self, key: str, ctx: ActorContext) -> None:
-            if key == "start":
-                ctx.start("review")
             ctx.state[key] = values[key]
             ctx.state.count = 1
 
-    turns = Turns(Store, old=True)
+    turns = Turns(Store)
     for key in values:
         assert "error" not in await turns.turn(key)
         assert (f"the state '{key}' will not read back" in caplog.text) == (key != "plain")
     assert "a key of the type int becomes a string at /*/*" in caplog.text
     assert caplog.text.count("ctx.state.count is an attribute, which is not stored") == 1
-    assert "too old for ctx.start" in (await turns.turn("start"))["error"]["message"]
     assert "error" not in await turns.turn("text", "reply")
     for kind in ("failure", "timer"):
         assert f"has no method on_{kind}" in (await turns.turn("text", kind))["error"]["message"]
@@ -557,7 +554,8 @@ async def test_a_turn_is_the_parent_of_the_users_spans() -> None:
 async def test_a_node_without_the_feature_is_named_as_too_old(mesh: AgentMesh, monkeypatch: pytest.MonkeyPatch) -> None:
     mesh.actor("/accounts/{user}")(Account)
     monkeypatch.setattr("meshnode._worker._worker._calls", types.SimpleNamespace(FEATURE="a_later_feature"))
-    with pytest.raises(MeshError, match=r"too old for the methods.* of the actor 'account' \(upgrade the mesh\)"):
+    monkeypatch.setattr("meshnode._worker._worker._NEW_MESH_SECONDS", 0.05)
+    with pytest.raises(MeshError, match=r"this SDK needs meshnode 0\.7\.0 or later"):
         async with FakeNode(mesh):
             pass
 

@@ -49,9 +49,9 @@ class Turns:
     """The event loop does not keep the task of an idle activation alive."""
     is_draining = False
 
-    def __init__(self, cls: type, state: Frame | None = None, newer: Any = (), old: bool = False, **options: Any):
+    def __init__(self, cls: type, state: Frame | None = None, newer: Any = (), **options: Any):
         (mesh := AgentMesh()).actor("/accounts/{user}", name="actor", **options)(cls)
-        self.features, self.state, self.ended = [] if old else ["actor_methods"], dict(state or {}), asyncio.Event()
+        self.state, self.ended = dict(state or {}), asyncio.Event()
         self.frames: asyncio.Queue[Frame] = asyncio.Queue()
         self._first = {"state": dict(self.state)}
         self._all.append(self)

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Literal
 
 from .._derived_keys import digest
-from .._errors import MeshError, from_actor, node_too_old
+from .._errors import MeshError, from_actor
 from .._values import _json
 from .._values._durations import Seconds, milliseconds
 from .._values._targets import Target, agent_name
@@ -31,9 +31,7 @@ class ActorContext:
         return len(ctx.state["items"])
     """
 
-    def __init__(
-        self, path: str, params: dict[str, str], *, has_methods: bool = False, is_node_old: bool = False
-    ) -> None:
+    def __init__(self, path: str, params: dict[str, str], *, has_methods: bool = False) -> None:
         self.path = path
         """The actor's own path."""
         self.params = params
@@ -49,7 +47,7 @@ class ActorContext:
         self._reader: str | None = None
         """The title of the turn's method, if that is read-only."""
         self.is_stopping = False
-        self._has_methods, self._is_node_old = has_methods, is_node_old
+        self._has_methods = has_methods
 
     @property
     def message_id(self) -> str:
@@ -136,7 +134,6 @@ class ActorContext:
         """
         self._refuse_in_read("start a run")
         callbacks = self._callbacks(on_reply, on_error)
-        self._require("ctx.start")
         if self._starts is None:
             raise RuntimeError("only a turn can start a run; on_started, on_restart and on_stopped cannot")
         name = agent_name(agent)
@@ -173,7 +170,6 @@ class ActorContext:
         if len(when) != 1:
             raise ValueError(f"the timer '{name}' needs exactly one of after, at, every and cron")
         if not replace:
-            self._require("ctx.set_timer with replace=False")
             # A turn's answer has one change for each name.
             earlier = next((timer for timer in self.timers if timer["name"] == name), None)
             if earlier is None:
@@ -212,10 +208,6 @@ class ActorContext:
     def _refuse_in_read(self, action: str) -> None:
         if self._reader is not None:
             raise write_in_read(self._reader, action)
-
-    def _require(self, what: str) -> None:
-        if self._is_node_old:
-            raise node_too_old(what)
 
 
 def given(**fields: Any) -> dict[str, Any]:

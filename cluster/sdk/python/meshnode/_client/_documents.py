@@ -11,10 +11,9 @@ from typing import Any
 
 from pydantic import BaseModel, Field
 
-from .._errors import node_too_old
 from .._network._http import Transport, segment
 from .._values import _json
-from .._values._passages import Filter, Passage, is_allowed, passages, search_fields
+from .._values._passages import Filter, Passage, passages, search_fields
 
 
 class Ingested(BaseModel):
@@ -45,11 +44,7 @@ class Documents:
         fields = search_fields(pipeline, query, top_k, filter)
         body = _json.encode_input(fields, "the query")
         response = await self._transport.request("POST", "/v1/rag/query", body, timeout=timeout)
-        found = passages(response.json()["results"])
-        # A node of 0.3.0 ignores the filter.
-        if not all(is_allowed(each.source, each.metadata, fields.get("filter", {})) for each in found):
-            raise node_too_old("a search with a filter")
-        return found
+        return passages(response.json()["results"])
 
     async def ingest(
         self,

@@ -201,18 +201,11 @@ class Run:
         fields = {"question": question.id if isinstance(question, Question) else question, "by": by, "comment": comment}
         body = {"input": input, **{name: value for name, value in fields.items() if value is not None}}
         encoded = _json.encode_input(body, "the answer")
-        run = self
-        while True:
-            try:
-                # Sent twice without a question's id, it could answer the next question too.
-                path, is_named = f"{run._path}/resume", question is not None
-                response = await self._transport.request("POST", path, encoded, repeatable=is_named)
-                return RunInfo.model_validate(response.json())
-            except (Conflict, NotFound):
-                # A node of 0.2.0 does not pass an answer on to the run's successor.
-                if _names(run.id, latest := (await self._latest()).id):
-                    raise
-                run = Run(self._transport, latest)
+        # Sent twice without a question's id, it could answer the next question too.
+        response = await self._transport.request(
+            "POST", f"{self._path}/resume", encoded, repeatable=question is not None
+        )
+        return RunInfo.model_validate(response.json())
 
     async def signal(self, name: str, input: Any = None, *, idempotency_key: str | None = None) -> None:
         """Sends a signal, which is kept until the run calls `ctx.receive(name)`. Raises `Conflict` if it has ended."""

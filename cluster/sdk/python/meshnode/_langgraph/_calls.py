@@ -229,7 +229,7 @@ class GraphCall:
             return self._context.ask_human(interrupt.value, bool)
         value = to_jsonable_python(interrupt.value, fallback=str)
         schema = getattr(interrupt, "response_schema", None) or {}
-        # The SDK 0.2.0 noted no asker, and a replay must repeat its questions word for word.
+        # A journal may name no asker, and a replay must repeat its questions word for word.
         is_noted = self._notes and any(id == interrupt.id for _, id in self._notes.topics["asker"].values())
         if is_noted and (approval := approval_in(value, schema)):
             respond = approval.response

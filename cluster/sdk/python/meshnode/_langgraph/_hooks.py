@@ -35,7 +35,7 @@ from ._undo import Route
 from ._usage import Meter, current_meter
 
 _PATCH = "patch:meshnode.langgraph"
-"""False in a run that an earlier SDK has taken past this call. Its steps keep their keys."""
+"""False in a run whose journal has passed this call without the patch. Its steps keep their keys."""
 _END: Any = object()
 _PRIVATE_NAMES = {
     "CONFIG_KEY_TASK_ID": "__pregel_task_id",
@@ -113,7 +113,7 @@ def _managing(graph: Any, config: Any, saver: type) -> Context | None:
         return None
     configs = (config, var_child_runnable_config.get())
     is_nested = any("__pregel_task_id" in ((each or {}).get("configurable") or {}) for each in configs)
-    return None if is_nested or managed_scope.get() or not context._execution.has_deploys else context
+    return None if is_nested or managed_scope.get() else context
 
 
 async def _astream(
@@ -209,7 +209,7 @@ def _without_notes(managed: Managed, chunks: Any) -> Generator[Any]:
 
 
 async def _is_new(context: Context, prefix: str) -> bool:
-    """In a run of an earlier SDK, keys come from LangGraph's tasks, which differ after a checkpoint."""
+    """In a run without the patch, keys come from LangGraph's tasks, which differ after a checkpoint."""
     if not (is_new := await context._patched(_PATCH)):
         for task in ("arun_with_retry.", "RunnableCallable.", "RunnableSeq."):
             context._execution.skip(prefix + task)

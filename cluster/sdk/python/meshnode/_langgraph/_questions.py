@@ -97,7 +97,7 @@ class Answers:
         asker = self._asker()
         with self._lock:
             for index in range(len(self._given)):
-                # The SDK 0.2.0 noted no asker.
+                # A journal may name no asker.
                 if index not in self._taken and self._askers.get(f"{self._name}/{index}", [asker])[0] == asker:
                     break
             else:

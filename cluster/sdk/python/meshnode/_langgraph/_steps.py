@@ -31,7 +31,7 @@ class Managed(NamedTuple):
 
 
 managed_scope: ContextVar[Managed | None] = ContextVar("meshnode_graph", default=None)
-"""Where it is None, `GraphSteps` serve runs of earlier SDKs."""
+"""Where it is None, `GraphSteps` serve runs whose journals lack the patch."""
 
 
 class GraphSteps:

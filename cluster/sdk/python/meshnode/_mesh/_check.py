@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator, Mapping
 
 import aiohttp
 
-from .._errors import ConnectionDenied, ConnectionFailed, MeshError, MeshTimeout, from_wire, node_too_old
+from .._errors import ConnectionDenied, ConnectionFailed, MeshError, MeshTimeout, from_wire
 from .._network._connection import Connection, Frame
 from .._network._http import NETWORK_ERRORS, Transport, unreachable
 from .._run._jobs import follow_jobs
@@ -84,8 +84,6 @@ async def _check(
             elif kind == "run":
                 handler, files = agents[frame["agent"]], file_system.files(frame, ())
                 executions[frame["id"]] = Runner(connection, frame, handler, files, executions.pop, lambda *_: None)
-            elif kind == "welcome":
-                connection.features = frame.get("features", [])
             elif kind == "checked":
                 yield frame
             elif kind == "check_done":
@@ -112,8 +110,6 @@ async def _connect(transport: Transport) -> Connection:
                 hint = "set MESHNODE_API_KEY to a key that may read all runs, or set MESHNODE_ADMIN_TOKEN"
                 raise ConnectionDenied(f"the node at {node} refused the token for a check", hint=hint) from None
             failure = ConnectionFailed(f"the node at {node} answered {error.status} to a check")
-            if error.status in (404, 405):
-                failure = node_too_old("--check")
         except NETWORK_ERRORS as error:
             failure = unreachable(node, error)
     raise failure

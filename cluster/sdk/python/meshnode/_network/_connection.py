@@ -38,8 +38,6 @@ def clock() -> int:
 class Connection:
     def __init__(self, websocket: aiohttp.ClientWebSocketResponse, *, is_check: bool = False) -> None:
         self._socket, self.is_check = websocket, is_check
-        self.features: list[str] = []
-        """What the node has announced in its `welcome`."""
         self.is_draining = False
         """The worker or the node has sent `drain`."""
         self.messages = 0

@@ -6,7 +6,7 @@ import functools
 from collections.abc import Callable
 from typing import Any
 
-from .._actors._calls import FEATURE, ActorCall, take_message
+from .._actors._calls import ActorCall, take_message
 from .._actors._limits import check_path
 from .._actors._methods import BoundMethod
 from .._errors import InvalidOutput
@@ -42,7 +42,6 @@ class ActorMethods(CurrentRun):
         return self._watch("call", self._post(fields, convert))
 
     def _post(self, fields: dict[str, Any], convert: Callable[[Any], Any]) -> Pending[Any]:
-        self._execution.require(FEATURE, "a run's call of an actor")
         scope = self._scope()
         return self._wait("actor", scope.key(fields["name"]), fields, convert, scope.steps())
 

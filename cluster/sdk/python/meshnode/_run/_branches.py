@@ -16,7 +16,7 @@ from ._scope import Scope
 from ._steps import run_step
 
 Start = Awaitable[Any] | Callable[[], Awaitable[Any]]
-# A node of 0.2.0 fails the steps beyond 250 in progress. This leaves room for those beside the branches.
+# The branches that run at once without a given limit. Journals depend on it, since it decides when steps begin.
 _RUNNING_MAX = 200
 
 
@@ -36,7 +36,7 @@ async def run_branches(
         execution.enter(scopes[number])
         start = starts[number]
         await room.acquire()
-        # With a limit, nothing begins in place of a failure. Without one, a journal of 0.2.0 may have such a step.
+        # With a limit, nothing begins in place of a failure. Without one, a journal may have such a step.
         makes_room = limit is None
         try:
             with execution.containing_exit():

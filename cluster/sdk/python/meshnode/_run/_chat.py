@@ -12,7 +12,7 @@ from typing import Any, TypedDict
 
 from pydantic import PydanticUserError
 
-from .._errors import InvalidInput, InvalidOutput, MeshError, from_wire, node_too_old
+from .._errors import InvalidInput, InvalidOutput, MeshError, from_wire
 from .._network._connection import Frame
 from .._state._files import View, current_view
 from .._values import _json
@@ -88,8 +88,6 @@ class Chat:
         if mcp and tools_of:
             raise ValueError("give either mcp or tools_of, which includes the agent's MCP tools")
         others = _parameters(parameters, reasoning_effort, temperature=temperature, max_tokens=max_tokens)
-        if others or mcp:
-            context._execution.require("chat_options", "ctx.chat with parameters, reasoning_effort or mcp")
         self._lender: Frame = {"agent": tools_of, "all": True} if tools_of else {"agent": mcp} if mcp else {}
         """The fields that all its `mcp` frames have."""
         self._servers: dict[str, str] = {}
@@ -110,10 +108,6 @@ class Chat:
             raise ValueError(f"temperature is a number that is not negative, not {temperature!r}")
         if steer and not history:
             raise ValueError("steer=True needs history, since a steering message belongs to the session")
-        self._node_keeps_dialog = bool(context._execution.frame.get("conversation"))
-        for name, is_used in (("steer", steer), ("tools_of", tools_of), ("strict_tools", strict_tools)):
-            if is_used and not self._node_keeps_dialog:
-                raise node_too_old(f"ctx.chat with {name}")
         if callable(tools):
             raise TypeError("tools is a list of functions, as in tools=[lookup]")
         self._context, self._blocking, self._max_turns = context, blocking, max_turns
@@ -138,10 +132,10 @@ class Chat:
             "tools": [tool.description | ({"strict": True} if strict_tools else {}) for tool in listed] or None,
             "schema": self._format and self._format.schema,
             "history": _EXCHANGES if history is True else history or None,
-            "history_blocks": (history is True and self._node_keeps_dialog) or None,
+            "history_blocks": history is True or None,
             "steer": bool(steer) or None,
             "tools_of": tools_of,
-            "recall": self._node_keeps_dialog or None,
+            "recall": True,
             # A generator's chunks are what it yields.
             "stream": returns is str and not context._execution.handler.streaming if stream is None else bool(stream),
             "temperature": temperature,
@@ -207,8 +201,7 @@ class Chat:
     async def _ask(self, key: str) -> Frame:
         messages = _json.encode_lossy(self._messages[self._sent :], "the conversation", InvalidInput)
         reply: Frame = await self._request("chat", key, self._fields, "messages", messages)
-        if self._node_keeps_dialog:
-            self._sent, self._fields = len(self._messages), self._fields | {"after": key}
+        self._sent, self._fields = len(self._messages), self._fields | {"after": key}
         return reply
 
     async def _request(self, kind: str, key: str, fields: Frame, *value: Any) -> Any:

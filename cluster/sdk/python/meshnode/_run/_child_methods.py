@@ -124,7 +124,7 @@ class ChildMethods(CurrentRun):
         return self._scope().key(name), _json.decode(encoded), _json.loss_in(fields, encoded)
 
     async def _call(self, key: str, fields: dict[str, Any], loss: Loss | None, convert: Callable[[Any], T]) -> T:
-        # An earlier SDK started children with such an input, and their parents must be able to continue.
+        # A journal may have a child with such an input, and its parent must be able to continue.
         if loss is not None and not await self._execution.has_begun(key):
             _json.refuse(loss, f"the input for '{fields['agent']}'", InvalidInput)
         return await self._wait("call", key, fields, convert)

@@ -5,7 +5,7 @@ after a crash, and the cancel may then reach it at another `await`. Keys only co
 `except` can get the key of one in `try`. An event without a position therefore marks each cleanup step.
 
 A `once` step always gets a mark, which says whether it is a cleanup. A step without a mark never stalls a run: either
-it may be repeated, or a worker of 0.3.0 has taken it.
+it may be repeated, or its journal has no marks.
 """
 
 from __future__ import annotations

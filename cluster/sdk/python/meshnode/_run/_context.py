@@ -8,7 +8,6 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypedDict, TypeVar, cast, overload
 
 from .._actors._calls import ActorCall
-from .._errors import node_too_old
 from .._threads import block
 from .._values._durations import Seconds
 from .._values._passages import Filter, Passage, passages, search_fields
@@ -228,19 +227,11 @@ def _call(context: Methods, target: Any, input: Any, options: dict[str, Any]) ->
 def _chat(
     context: Methods, blocking: BlockingMethods, model: str, prompt: Prompt, returns: Any, options: ChatOptions
 ) -> Pending[Any]:
-    context._execution.require("chat", "ctx.chat")
     chat, scope = Chat(context, blocking, model, prompt, returns, **options), context._scope()
     return chat.run(scope.below(scope.key("chat")))
 
 
 def _search(context: Methods, fields: dict[str, Any]) -> Pending[list[Passage]]:
-    execution = context._execution
-    execution.require("search", "ctx.search")
-    # During an upgrade an older node may execute the run, and it would reject the worker for this frame.
-    if not (execution.frame.get("diagnostics") or execution.frame.get("ephemeral")):
-        raise node_too_old("ctx.search")
-    if "filter" in fields and not execution.frame.get("conversation"):
-        raise node_too_old("ctx.search with a filter")
     return context._wait("search", context._scope().key("search"), fields, passages)
 
 

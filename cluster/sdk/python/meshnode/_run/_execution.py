@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable, Coroutine
 from typing import Any, NamedTuple, NoReturn, Protocol
 
-from .._errors import ConnectionDenied, NotFound, node_too_old
+from .._errors import ConnectionDenied, NotFound
 from .._network._connection import Connection, Frame, clock
 from .._network._http import segment
 from .._processes import ChildProcesses
@@ -94,7 +94,7 @@ class Execution(abc.ABC):
         self.loop = asyncio.get_running_loop()
         self._thread = threading.get_ident()
         self.order: Order | None = None
-        """None in an ephemeral run, on a node of 0.2.0, and in some runs that 0.2.0 began."""
+        """None in an ephemeral run, and in one whose journal does not give the order of its outcomes."""
         self.is_ordered: bool = frame.get("order", {}).get("exact", False)
         """Every execution of the run has followed the journal's order."""
         self._grant = Grant(frame) if "grant" in frame else None
@@ -118,7 +118,6 @@ class Execution(abc.ABC):
         """Called at each request that counts for `is_waiting`."""
         self.listeners: dict[str, Callable[[Frame], None]] = {}
         """Receivers of a child's chunks, by key."""
-        self.has_deploys = "deploys" in connection.features
         self.has_changed: bool = frame.get("changed", False)
         """Other code than this has written the journal."""
         self.continuation: Frame | None = None
@@ -350,7 +349,7 @@ class Execution(abc.ABC):
         return ExitGuard(self._task)
 
     def warn(self, key: str, text: str) -> None:
-        """Logs the text, and makes it a warning of the run unless the node is too old for that."""
+        """Logs the text, and makes it a warning of the run if the run takes diagnostics."""
         log.warning("run %s: %s", self.frame.get("run"), text)
         if self.frame.get("diagnostics") and not self.is_stopped:
             self.connection.send({"type": "warn", "id": self.id, "key": key, "message": text[:512]})
@@ -387,7 +386,7 @@ class Execution(abc.ABC):
         """Exempts the steps whose keys begin like this from the replay check. Any thread may call it."""
         if threading.get_ident() != self._thread:
             self.loop.call_soon_threadsafe(self.skip, prefix)
-        elif self.has_deploys and not self.is_stopped:
+        elif not self.is_stopped:
             self.send("skip", prefix, {})
             if self.order is not None:
                 self.order.skip(prefix)
@@ -397,10 +396,6 @@ class Execution(abc.ABC):
         current_scope.set(scope)
         if (task := asyncio.current_task()) is not None:
             self.timeouts.tasks[task] = scope
-
-    def require(self, feature: str, what: str) -> None:
-        if feature not in self.connection.features:
-            raise node_too_old(what)
 
     async def has_begun(self, key: str) -> bool:
         """Whether an earlier execution has begun the step or the child."""

@@ -1,10 +1,11 @@
-"""Tells the runs whose tasks are independent of libraries from those that 0.3.0 began.
+"""Tells the two formats of a run's task keys apart.
 
-In 0.3.0, a task had the name of its outermost wrapper, the loop's own task factory created it, and anyio's timeouts had
-no position. An open run keeps those rules. Any other run records an event when the difference first matters.
+In the current format, tasks are independent of libraries. In the wrapper format, a task has the name of its outermost
+wrapper, the loop's own task factory creates it, and anyio's timeouts have no position. A journal without a format event
+has the wrapper format. A new run records that event when the difference first matters.
 
-Without libraries, both rules give the same keys, so a worker of 0.3.0 may take over. Where they differ, it would
-execute recorded steps again. Further events therefore make the node stall the run on a worker that lacks `FEATURE`.
+Without libraries, both formats give the same keys. Where they differ, further events require `FEATURE` of any worker
+that continues the run, since one without it would execute recorded steps again.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ class Format:
 
     def __init__(self, execution: Execution) -> None:
         self._execution = execution
-        # A node of 0.3.0 ignores `requires`, and a frame has this field only when the mesh has no such node.
+        # A frame has `conversation` if every node of the mesh obeys `requires`.
         self._is_possible = execution.is_ordered and execution.frame.get("conversation", False)
         self._is_current: bool | None = None
 
@@ -47,7 +48,7 @@ class Format:
         return self._is_current
 
     def note_departure(self, scope: Scope, wrapper: str = "") -> None:
-        """A worker of 0.3.0 would give this scope another order, or have the wrapper's name in its keys."""
+        """The wrapper format would give this scope another order, or have the wrapper's name in its keys."""
         if wrapper in self._departures or (order := self._execution.order) is None:
             return
         if scope.step is not None and not scope.step.has_steps:
@@ -57,7 +58,7 @@ class Format:
             _record(order, {"data": {"wrapper": wrapper}, "requires": FEATURE})
 
     def keeps(self, wrapper: str) -> bool:
-        """Whether a worker of 0.3.0 has taken over, and was the first to start a task with this wrapper."""
+        """Whether the journal's first task with this wrapper has a key of the wrapper format."""
         return wrapper not in self._departures and wrapper in self.task_names
 
     @functools.cached_property

@@ -20,7 +20,7 @@ from ._wakeups import is_delivery
 
 # Timeouts and sleeps are recognized by the callbacks of their timers.
 _TIMEOUTS = {("asyncio.tasks", "_release_waiter"), ("asyncio.timeouts", "_on_timeout")}
-# Those of `as_completed` and of the package async-timeout, which runs of 0.2.0 leave to the clock.
+# Those of `as_completed` and of the package async-timeout, which runs without an exact order leave to the clock.
 _ORDERED_TIMEOUTS = _TIMEOUTS | {
     ("asyncio.tasks", "_on_timeout"),
     ("asyncio.tasks", "_handle_timeout"),

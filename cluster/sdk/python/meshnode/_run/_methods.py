@@ -84,7 +84,6 @@ class Methods(ChildMethods, ActorMethods, Steps):
         `@mesh.agent(undo_on_failure=True)` also if it fails.
         """
         options = Options.checked(timeout, retry, undo)
-        self._execution.require("deploys", "ctx.with_options")
         return Steps(self._take_step, options)
 
     def _take_step(
@@ -108,12 +107,10 @@ class Methods(ChildMethods, ActorMethods, Steps):
             place = "in an ephemeral run" if self.ephemeral else "inside another step"
             raise ValueError(f"the step '{name}' cannot have `undo` {place}, since no replay would reach it")
         name = self._identity.step_name(name)
-        call = _arguments.Call(args, kwargs, detailed=self._execution.has_deploys)
+        call = _arguments.Call(args, kwargs)
         digest = call.digest
         fields: dict[str, Any] = {"kind": "step", "name": name[:128], "digest": digest, **(more_fields or {})}
-        fields |= self._identity.earlier_digests(
-            digest, lambda old: _arguments.digest(args, kwargs, detailed=True, rewrite=old)
-        )
+        fields |= self._identity.earlier_digests(digest, lambda old: _arguments.digest(args, kwargs, rewrite=old))
         if once:
             fields["once"] = True
         if not self._execution.handler.has_text_chunks:
@@ -166,7 +163,6 @@ class Methods(ChildMethods, ActorMethods, Steps):
         """
         if not isinstance(name, str) or not name:
             raise TypeError('a patch has a name: await ctx.patched("fraud-check")')
-        self._execution.require("deploys", "ctx.patched")
         return self._watch("patched", self._patched(f"patch:{escaped(name)}"))
 
     @overload
@@ -180,7 +176,6 @@ class Methods(ChildMethods, ActorMethods, Steps):
         """
         if not isinstance(name, str) or not name:
             raise TypeError('a signal has a name: await ctx.receive("paid", Payment)')
-        self._execution.require("deploys", "ctx.receive")
         name = self._identity.step_name(name)
         adapter, fields = _json.adapter_for(returns), {"name": name, **timeout_field(timeout)}
         convert = functools.partial(_json.convert, adapter=adapter, what=f"the signal '{name}'", failure=InvalidInput)
@@ -193,7 +188,6 @@ class Methods(ChildMethods, ActorMethods, Steps):
         """
         if self._step() is not None:
             raise RuntimeError("a step cannot continue its run; call ctx.continue_as_new in the handler")
-        self._execution.require("deploys", "ctx.continue_as_new")
         data = _json.decode(_json.encode_input(input, "the input of the new run"))
         self._execution.handler.parse_input(data)
 
@@ -284,10 +278,7 @@ class Methods(ChildMethods, ActorMethods, Steps):
             rule["approvers"] = [] if isinstance(names, str) else list(names)
             if not rule["approvers"] or not all(isinstance(name, str) and name for name in rule["approvers"]):
                 raise TypeError(f'approvers are a list of names or patterns, such as ["ops-*"], not {names!r}')
-        if rule:
-            self._execution.require("approvers", "questions that name who may answer")
         if end_user:
-            self._execution.require("end_user", "questions for the end user")
             rule["end_user"] = True
         return rule
 

@@ -24,7 +24,7 @@ Taker = Callable[[Position], Action | None]
 
 CANCEL = "cancel"
 OVERDUE = "overdue"
-"""A timeout that 0.4.0 may have fired without an event, so it also fires in a replay that cannot go on."""
+"""A timeout that may have fired without an event in the journal, so it also fires in a replay that cannot go on."""
 LOOKUPS = ("peek", "history", "file", "patch")
 """Requests without a position. Their answers come before any further outcome."""
 # Tasks may wake each other without end.

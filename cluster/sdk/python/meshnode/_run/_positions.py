@@ -59,7 +59,7 @@ class Position:
 
 
 def unpositioned(kind: str, fields: Frame) -> Frame:
-    """An event that follows no outcome, so that a worker of 0.3.0 ignores it."""
+    """An event that follows no outcome, so that it has no place in the order."""
     return {"after": "%", "kind": kind, "key": "", "needs": [], **fields}
 
 

@@ -21,7 +21,7 @@ class Round:
         if not isinstance(error, MeshError) or error.code != "secret_unavailable":
             return
         stem, _, number = self.step.rpartition("#")
-        # An SDK up to 0.4.0 gave this error to the model. The replay of a chat that went on must go on too.
+        # A journal may show that the model got this error. The replay of a chat that went on must go on too.
         if self._is_new(f"{stem}#{int(number) + 1}"):
             self._failure = self._failure or error
             if is_ordered:

@@ -140,8 +140,6 @@ async def run_step(
         try:
             value = _results.restore(answer["value"], adapter, what, has_changed=execution.has_changed)
         except InvalidOutput as error:
-            if not execution.has_deploys:
-                raise
             await execution.stall(key, str(error))
         if on_value is not None:
             await on_value(value)

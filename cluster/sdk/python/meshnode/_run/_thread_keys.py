@@ -187,4 +187,4 @@ def _parts_of(function: Any) -> list[Any]:
 
 
 current_keys: ContextVar[ThreadKeys | None] = ContextVar("meshnode_thread_keys", default=None)
-"""None in a run whose journal may have the keys of 0.2.0, and in an ephemeral one."""
+"""None in a run whose journal has no exact order, and in an ephemeral one."""

@@ -1,4 +1,4 @@
-"""Timeouts in a run that 0.2.0 began or executes, where they have no position.
+"""Timeouts in a run without an exact order, such as an ephemeral one, where they have no position.
 
 The node answers `canceled` for a step that an earlier execution canceled. If a timeout did that, it is fired at once.
 By default it is the innermost timeout around the step. Otherwise the step `KEY/timeout` records which one it was, or
@@ -40,7 +40,7 @@ class UnorderedTimeouts(Timeouts):
 
     def note_cancel(self, key: str) -> None:
         scope = current_scope.get()
-        if scope is None or key in self._canceled or not self._execution.has_deploys:
+        if scope is None or key in self._canceled:
             return
         position = max((index for index, timer in enumerate(scope.active_timers()) if timer.has_fired), default=None)
         if position != 0 and any(each.timers for each in scope.chain()):

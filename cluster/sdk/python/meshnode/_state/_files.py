@@ -53,7 +53,7 @@ def view_here() -> View | None:
 
 
 def scope_query(run: Mapping[str, Any]) -> dict[str, Any]:
-    # An empty owner is the admin token. An older node names no owner.
+    # An empty owner is the admin token.
     return {"session": run.get("session"), "owner": run["owner"] or "" if "owner" in run else None}
 
 
@@ -359,7 +359,7 @@ class Files(Tree):
     def _fetch(self, path: str, first: str | None = None) -> Response:
         """Blocks, like a real file call. The caller may be on the event loop, so a thread makes the request."""
         route = f"/v1/agents/{segment(self._run['agent'])}/files" + (f"/{segment(path)}" if path else "")
-        # Without a session, an end user's runs have files of their own. An older node knows no users.
+        # Without a session, an end user's runs have files of their own.
         has_user = self._run.get("user") is not None and not self._run.get("ephemeral")
         # A retry begins with the files that the first run began with, whatever that one has given to the session.
         is_retry = self.can_join_workspace and self._run.get("earlier") and self._run.get("conversation")

@@ -92,7 +92,7 @@ class FileSystem:
         self._thread.close(self._disconnect)
 
     def _volume(self, run: Mapping[str, Any]) -> Volume | None:
-        """None if the mesh is too old."""
+        """None if the mesh cannot share files."""
         if run.get("workspace"):
             problem = "an agent with shared files cannot share its parent's workspace; remove 'workspace: true'"
             raise failure(errno.ENOTSUP, "", problem)

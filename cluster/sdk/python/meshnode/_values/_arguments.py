@@ -23,10 +23,10 @@ _EMPTY_FACTORIES = (list, dict, set, tuple)
 class Call:
     """A step's arguments, with their digest."""
 
-    def __init__(self, args: tuple[Any, ...], kwargs: Mapping[str, Any], *, detailed: bool) -> None:
+    def __init__(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> None:
         self.args, self.kwargs, self.values = args, kwargs, (*args, *kwargs.values())
         self._others: dict[str, Any] = {}
-        self.digest = digest(args, kwargs, detailed=detailed, others=self._others)
+        self.digest = digest(args, kwargs, others=self._others)
 
     def covers(self, argument: Any) -> bool:
         """Whether the digest depends on all of this argument."""
@@ -38,18 +38,16 @@ def digest(
     arguments: tuple[Any, ...],
     keywords: Mapping[str, Any],
     *,
-    detailed: bool,
     rewrite: Callable[[str], str] = str,
     others: dict[str, Any] | None = None,
 ) -> str:
-    """The digest of the plain data. With `detailed`, a dot and the digest of the other arguments may follow.
+    """The digest of the plain data. A dot and the digest of the other arguments may follow.
 
-    Journals of earlier releases have only the first part, so it must never change. `others` gets the other
-    arguments.
+    A journal may have only the first part, so that must never change. `others` gets the other arguments.
     """
     others = {} if others is None else others
     plain = _json.digest(arguments, keywords, others, rewrite)
-    if not detailed or not others:
+    if not others:
         return plain
     try:
         forms = {name: _stable(value) for name, value in others.items()}

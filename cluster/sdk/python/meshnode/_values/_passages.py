@@ -43,14 +43,5 @@ def search_fields(pipeline: str, query: str, top_k: int | None, filter: Filter |
     return fields
 
 
-def is_allowed(source: str, metadata: Mapping[str, Any], allowed: Mapping[str, list[Any]]) -> bool:
-    """Whether a document passes the `filter` of `search_fields`. Unlike in Python, `True` differs from 1."""
-    own = {**metadata, "source": source}
-    return all(
-        any(each == own.get(key) and isinstance(each, bool) == isinstance(own[key], bool) for each in values)
-        for key, values in allowed.items()
-    )
-
-
 def passages(results: list[Any]) -> list[Passage]:
     return [Passage.model_validate(each) for each in results]

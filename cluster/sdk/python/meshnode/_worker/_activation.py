@@ -14,7 +14,6 @@ from typing import Any, NamedTuple
 from pydantic import TypeAdapter
 
 from .. import _threads, _tracing
-from .._actors._calls import FEATURE
 from .._actors._context import ActorContext
 from .._actors._reads import write_in_read
 from .._actors._state import Changes
@@ -55,12 +54,8 @@ class Activation:
         self, connection: Connection, frame: Frame, definition: ActorDefinition, on_end: Callable[[int], None]
     ) -> None:
         self._connection, self._id, self._definition, self._on_end = connection, frame["id"], definition, on_end
-        self._context = ActorContext(
-            frame["path"],
-            definition.params(frame["path"]),
-            has_methods=definition.typed is not None,
-            is_node_old=FEATURE not in connection.features,
-        )
+        path = frame["path"]
+        self._context = ActorContext(path, definition.params(path), has_methods=definition.typed is not None)
         self._newer_versions: Sequence[str] = frame.get("newer_versions") or ()
         self._turns: list[Frame] = []
         """Those that have not begun. A node sends at most 64 ahead."""

@@ -67,7 +67,7 @@ class RestartBudget:
 
 @dataclass(frozen=True)
 class ActorOptions:
-    """The options of `@mesh.actor` that only a node with the feature `actor_methods` knows."""
+    """The options of `@mesh.actor` that the node enforces."""
 
     version: str | None = None
     timeout: Seconds | None = None
@@ -130,7 +130,6 @@ class ActorDefinition:
             other = "or the base class Actor and a @method"
             raise TypeError(f"the actor {cls.__name__} needs a method on_receive(self, message, ctx), {other}")
         self.contract = given(name=self.name, path=path, mailbox_limit=mailbox_limit) | added
-        self.needs_new_node = bool(added)
         self.has_deadline = self.typed is not None or options.timeout is not None
         # Where the node counts the attempts, a crash of the activation would count against the next message too.
         is_retried = self.typed is not None or options.retry is not None

@@ -164,10 +164,6 @@ class Runner(Execution):
     async def _execute(self, context: Context) -> bytes | None:
         handler = self.handler
         self.enter(Scope(handler.package, self.timeouts))
-        if handler.spec.undo_on_failure:
-            self.require("undo_on_failure", "undo_on_failure")
-        if handler.spec.rate or handler.spec.concurrency_key:
-            self.require("flow_control", "rate and concurrency_key")
         value = handler.parse_input(self.frame.get("input"))
         if not handler.streaming:
             output = await handler(value, context, self._ending)

@@ -13,7 +13,7 @@ from typing import Any
 import aiohttp
 
 from .._actors import _calls
-from .._errors import ConnectionDenied, ConnectionFailed, MeshError, from_wire, node_too_old
+from .._errors import ConnectionDenied, ConnectionFailed, MeshError, from_wire
 from .._network._address import Address
 from .._network._connection import Connection, Frame, clock
 from .._network._http import NETWORK_ERRORS, Transport, backoff, unreachable
@@ -30,6 +30,7 @@ from ._runner import Runner
 
 PROTOCOL = 1
 _SILENCE_SECONDS = 10
+_NEW_MESH_SECONDS = 5
 _CONNECTED = "/readyz?connected=true"
 _CONNECTED_PERIOD_SECONDS = 10
 log = logging.getLogger("meshnode")
@@ -62,6 +63,8 @@ class Worker:
         self._transport, self._instance, self._slots = transport, instance, slots
         self._inactive = {name for name, each in agents.items() if each.active_when and not each.active_when.initial}
         self._attachments: set[_Attachment] = set()
+        self._lacking_since: float | None = None
+        """When a `welcome` first lacked the feature that this SDK needs, unless a later one had it."""
         self._features = prepare_loop(asyncio.get_running_loop())
         self.task = asyncio.create_task(self._run())
         """Ends only with an error that another attempt cannot fix."""
@@ -118,8 +121,7 @@ class Worker:
             connection = Connection(await self._transport.websocket(node, "/v1/workers/connect"))
         except aiohttp.WSServerHandshakeError as error:
             if error.status not in (401, 403):
-                hint = "its version may be too old for workers" if error.status == 404 else None
-                return ConnectionFailed(f"the node at {node} answered {error.status} to a worker", hint=hint)
+                return ConnectionFailed(f"the node at {node} answered {error.status} to a worker")
             reason = "it is missing, unknown, revoked or expired" if error.status == 401 else "its role may not serve"
             hint = "set MESHNODE_API_KEY to a key with the role worker"
             denied = ConnectionDenied(f"the node at {node} refused the token: {reason}", hint=hint)
@@ -133,6 +135,16 @@ class Worker:
         self._attachments.add(attachment)
         attachment.task.add_done_callback(lambda _: self._attachments.discard(attachment))
         return await asyncio.shield(attachment.ending)
+
+    def check_node(self, node: Address, welcome: Frame) -> MeshError | None:
+        """Why the worker cannot serve through this node. A new mesh lacks the feature for a moment, so it waits."""
+        if _calls.FEATURE in welcome.get("features", ()):
+            self._lacking_since = None
+            return None
+        self._lacking_since = self._lacking_since or time.monotonic()
+        if time.monotonic() - self._lacking_since < _NEW_MESH_SECONDS:
+            return ConnectionFailed(f"the mesh of the node at {node} has not turned its features on")
+        return MeshError("unsupported", "this SDK needs meshnode 0.7.0 or later", hint="upgrade every node of the mesh")
 
     async def wait_until_frozen(self, node: Address, connection: Connection) -> None:
         """Returns when the node has stopped responding while its machine keeps the connection, if there is another."""
@@ -251,15 +263,8 @@ class _Attachment:
                 self._begin(frame, Activation(self.connection, frame, self._worker.actors[frame["actor"]], self._ended))
             elif kind == "welcome":
                 self._welcome_timer.cancel()
-                self.connection.features = frame.get("features", [])
-                has_triggers = any(each.has_triggers for each in self._worker.agents.values())
-                if has_triggers and "triggers" not in self.connection.features:
-                    self._end(node_too_old("an agent's schedule or channels"), is_final=True)
-                    return
-                new = next((each.name for each in self._worker.actors.values() if each.needs_new_node), None)
-                if new is not None and _calls.FEATURE not in self.connection.features:
-                    what = f"the methods, version, timeout, retry or watchable of the actor '{new}'"
-                    self._end(node_too_old(what), is_final=True)
+                if refusal := self._worker.check_node(self._node, frame):
+                    self._end(refusal, is_final=refusal.code == "unsupported")
                     return
                 self._worker.set_standby(frame.get("standby", False))
                 self._worker.attached.set()

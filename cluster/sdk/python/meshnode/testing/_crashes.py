@@ -108,7 +108,7 @@ async def crash_at_every_step(
             varied = trial(Boundary(boundaries[0].run, "finish", "before"), pacing)
             if is_strict:
                 trials.append(await varied)
-            else:  # A test written for 0.2.0 may count the trials, or have no answer for another order.
+            else:  # A test of an `AgentMesh` may count the trials, or have no answer for another order.
                 with contextlib.suppress(Exception):
                     if (difference := (await varied).difference) and trials[0].difference is None:
                         logging.getLogger("meshnode").warning("%s; %s", difference, _FIX)

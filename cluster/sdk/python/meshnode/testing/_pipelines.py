@@ -7,11 +7,11 @@ import json
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping
+from typing import Any
 
 from aiohttp import web
 
 from .._network._connection import Frame
-from .._values._passages import is_allowed
 
 Texts = Mapping[str, Mapping[str, str]]
 """By pipeline and source."""
@@ -45,7 +45,7 @@ class FakePipelines:
             (each, wanted & _words(each["content"]))
             for parts in self._stored[name].values()
             for each in parts
-            if is_allowed(each["source"], each["metadata"], request.get("filter", {}))
+            if _is_allowed(each["source"], each["metadata"], request.get("filter", {}))
         ]
         counts = Counter(word for _, shared in found for word in shared)
         # As on a node, an identifier outweighs other words, and a rare word a frequent one.
@@ -77,3 +77,12 @@ class FakePipelines:
             raise self._lacking("extractors for files other than plain text in UTF-8")
         metadata = json.loads(request.query.get("metadata", "{}"))
         return web.json_response(self._store(request.match_info["name"], text, source, metadata))
+
+
+def _is_allowed(source: str, metadata: Mapping[str, Any], allowed: Mapping[str, list[Any]]) -> bool:
+    """Whether a document passes the `filter` of `search_fields`. Unlike in Python, `True` differs from 1."""
+    own = {**metadata, "source": source}
+    return all(
+        any(each == own.get(key) and isinstance(each, bool) == isinstance(own[key], bool) for each in values)
+        for key, values in allowed.items()
+    )
