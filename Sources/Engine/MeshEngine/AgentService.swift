@@ -112,7 +112,7 @@ public struct AgentService: Sendable {
         (request.actor, request.callbacks) = (start.actor, start.callbacks)
         request.traceparent = self.trace.isEmpty ? nil : self.trace
         // The start may still wait in a mailbox when a backup is taken. An ephemeral run may have used its keys already.
-        if direct == nil { request.identify(as: start.identity ?? randomID(), in: self.engine.mesh) }
+        if direct == nil { request.identify(as: start.identity ?? randomID()) }
         var isSent = false
         defer { if !isSent { request.blobs.forEach(self.actors.discard) } }
         let mayRepeat = start.id ?? start.idempotencyKey != nil
@@ -191,10 +191,7 @@ public struct AgentService: Sendable {
         let input = start.input
         let variables = start.variables
         let session = self.permissions.session(of: start)
-        if let draft = start.draft {
-            try self.engine.mesh.require(.drafts)
-            try draft.checkPlacement(of: name, in: self.namespaces.mesh)
-        }
+        try start.draft?.checkPlacement(of: name, in: self.namespaces.mesh)
         let own = start.draft?.stored ?? start.spec.map { StoredAgent(kind: "Agent", spec: $0) }
         let (agent, stored) = try own.map { (try self.catalog.load($0), $0) } ?? self.definition(of: name)
         guard agent.contract.invocable else {
@@ -208,10 +205,7 @@ public struct AgentService: Sendable {
             throw MeshError(.tooLarge, error.message, hint: error.hint)
         }
         try start.checkFiles(for: agent.contract)
-        if start.base != nil {
-            try self.engine.mesh.require(.bases)
-            try agent.checkTakesBases()
-        }
+        if start.base != nil { try agent.checkTakesBases() }
         if checksInput, let violations = agent.inputSchema?.violations(in: input), !violations.isEmpty {
             throw MeshError(
                 .invalidArgument,
@@ -224,30 +218,21 @@ public struct AgentService: Sendable {
         request.tags = try RunTags.of(start)
         request.code = agent.deployment?.code
         if agent.deployment?.waits == true { request.waitsForVersion = true }
-        if agent.undoesOnFailure, !self.settings.isEphemeral {
-            try self.engine.mesh.require(.undoOnFailure)
-            request.undo = .onFailure
-        }
-        if request.tags != nil || start.onBusy != .queue {
-            try self.engine.mesh.require(.tags)
-        }
+        if agent.undoesOnFailure, !self.settings.isEphemeral { request.undo = .onFailure }
         request.tags = try self.permissions.completing(request.tags, of: start, for: agent)
-        if start.failsFast { request.failFast(in: self.engine.mesh) }
+        if start.failsFast { request.failFast() }
         if let session {
             // A team's draft may have a name that its namespace does not have yet.
             if start.draft == nil { try self.permissions.checkMayUse(name) }
             let path = try Self.path(ofSession: session, agent: name, owner: self.caller.id).description
             request.gates.append(Gate(path: path, capacity: 1, rejects: start.onBusy == .reject ? true : nil))
-            if start.onBusy == .steer { try self.engine.mesh.require(.conversations) }
             if start.canSteer { request.gates[0].steers = true }
         } else if start.onBusy != .queue {
             throw MeshError(.invalidArgument, "'on_busy' applies to a session", hint: "name one, or leave it out")
         }
         // No agent's name has a tilde.
         request.gates += try agent.gates(at: start.draft == nil ? name : name + "~draft", in: self.engine)
-        if start.delay != nil { try self.engine.mesh.require(.flowControl) }
-        request.setOwnTimeout(agent.timeout?.wholeMilliseconds, in: self.engine)
-        if start.budget?.counts == true { try self.engine.mesh.require(.countedBudgets) }
+        request.ownTimeout = agent.timeout?.wholeMilliseconds
         if self.settings.isEphemeral { try self.engine.refuseIfPaused(name) }
         request.delay = start.delay
         request.budget = start.budget

@@ -76,8 +76,8 @@ public final class Engine: Sendable {
         self.service(for: self.caller(ownerOf: record))
     }
 
-    /// Throws `unavailable` until every member can run agents.
-    public func checkAvailable() async throws { try await self.mesh.requireExtensions() }
+    /// Waits a moment for a node that has not joined its mesh yet, and then throws `unavailable`.
+    public func checkAvailable() async throws { try await self.mesh.awaitMesh() }
 
     /// The actors and the services that the node must install.
     public var meshExtension: MeshExtension {
@@ -85,9 +85,6 @@ public final class Engine: Sendable {
             HandlerKind(
                 name: path.rawValue, execution: .inline(actor), mailboxLimit: 1_000_000, idleTimeout: .seconds(20))
         }
-        let mayUsePages: @Sendable () -> Bool = { [mesh = self.mesh] in mesh.supports(.gatePages) }
-        var sessions = GateActor.session(mayUsePages: mayUsePages)
-        sessions.keepsUse = { [mesh = self.mesh] in mesh.supports(.sessionExpiry) }
         var services: [any MeshService] = [
             self.live, self.providerKeys, self.dispatcher, self.executor, QueryService<RunIndex>(mesh: self.mesh),
             QueryService<UsageSums>(mesh: self.mesh), QueryService<RunIDs>(mesh: self.mesh),
@@ -100,9 +97,8 @@ public final class Engine: Sendable {
         if let telemetry = self.telemetry { services.append(telemetry.service) }
         var installed = MeshExtension(
             handlers: [
-                inline(.run, RunActor(engine: self)), inline(.session, sessions),
-                inline(.limit, GateActor.limit(mayUsePages: mayUsePages)),
-                inline(.files, GateActor.session(mayUsePages: mayUsePages)), self.settings.chunks.kind,
+                inline(.run, RunActor(engine: self)), inline(.session, GateActor.session),
+                inline(.limit, GateActor.limit), inline(.files, GateActor.files), self.settings.chunks.kind,
                 inline(.segment, SegmentActor()), inline(.usage, UsageActor()), inline(.budget, BudgetActor()),
                 inline(.rate, RateActor()), inline(.index, IndexActor()), inline(.indexPage, IndexPageActor()),
                 AttemptActor(engine: self).kind,

@@ -9,37 +9,6 @@ import Testing
 @testable import MeshStore
 
 @Suite struct AgentReaderTests {
-    @Test func fieldsThatAnOlderMemberLacksAreFound() {
-        func field(_ spec: JSONValue, _ kind: String = "Agent") -> String? {
-            NewerFields.first(in: ["spec": spec], ofKind: kind)
-        }
-        let group: JSONValue = ["candidates": [["model": "a"], ["token": ["command": ["true"]]]]]
-        #expect(field(["model": ["roles": ["judge": group]]]) == "spec.model.roles.*.candidates.*.token")
-        #expect(field(["retrieval": ["mode": "words"]], "RAGPipeline") == "spec.retrieval.mode")
-        #expect(field(["tools": [["oauth": ["resource": false]]]]) == "spec.tools.*.oauth.resource")
-        #expect(field(["tools": [["headers": ["A": "b"], "oauth": ["scope": "a"]]]]) == nil)
-    }
-
-    @Test func rerankersAndContentClassifiersWaitForEveryMember() {
-        func waits(_ section: JSONValue, _ version: JSONValue) -> Bool {
-            NewerFields.hasReranker(["apiVersion": version, "spec": ["reranking": section]])
-        }
-        let hosted: JSONValue = ["enabled": true, "provider": "cohere", "model": "m"]
-        #expect(waits(hosted, "meshnode/v1") && !waits(hosted, "astromesh/v1"))
-        #expect(waits(["enabled": true, "provider": "mesh", "model": "m"], "astromesh/v1"))
-        #expect(!waits(["enabled": false], "meshnode/v1"))
-        func classifies(_ type: JSONValue) -> Bool {
-            let rule: JSONValue = ["type": type, "classifier": "judge"]
-            return NewerFields.hasContentClassifier(["spec": ["guardrails": ["output": [rule]]]])
-        }
-        #expect(classifies("content_filter") && !classifies("topic_filter"))
-    }
-
-    @Test func onlyAListOfSkillsWaitsForEveryMember() {
-        #expect(NewerFields.hasCardSkills(["spec": ["skills": ["refunds"]]]))
-        #expect(!NewerFields.hasCardSkills(["spec": ["skills": "stored-1"]]))
-    }
-
     /// `field` is on line 6.
     static func read(_ field: String, name: String = "a") throws -> (
         spec: AgentSpec, compiled: [UInt8], placement: ActorPlacement

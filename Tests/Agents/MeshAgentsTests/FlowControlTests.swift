@@ -56,7 +56,7 @@ private struct Actors {
             try RunActor(engine: self.engine).handle(JSON.decode(from: body), in: &turn)
             self.runs[turn.runID] = try turn.load(RunActor.recordKey, as: RunRecord.self)
         } else if path.segments[1] == "limit" {
-            try GateActor.limit { true }.handle(self.change(JSON.decode(from: body)), in: &turn)
+            try GateActor.limit.handle(self.change(JSON.decode(from: body)), in: &turn)
         }
         self.states[path] = turn.state
         self.letters += turn.answer.sendings.map { (path, $0.path, $0.body) }

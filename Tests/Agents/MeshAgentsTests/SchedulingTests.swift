@@ -174,7 +174,7 @@ struct SchedulingTests {
 
     @Test("a long queue at a gate keeps its order through cancels, and its record stays small")
     func longQueue() throws {
-        let (gate, ids) = (GateActor.limit { true }, (0..<700).map { "r\($0)" })
+        let (gate, ids) = (GateActor.limit, (0..<700).map { "r\($0)" })
         var turn = ActorTurn(path: SystemPath.limit("a"), now: 0, state: ActorState())
         for id in ids + ["r699"] { try gate.handle(.enter(run: id, capacity: 1), in: &turn) }
         #expect(turn.state["gate"]?.count ?? .max < 400)
@@ -189,7 +189,7 @@ struct SchedulingTests {
 
     @Test("runs that return to a limit keep their order, and do not change the limit")
     func returning() throws {
-        let gate = GateActor.limit { true }
+        let gate = GateActor.limit
         var turn = ActorTurn(path: SystemPath.limit("a"), now: 0, state: ActorState())
         for id in ["holder", "new"] { try gate.handle(.enter(run: id, capacity: 1), in: &turn) }
         for id in ["r1", "r2", "r3"] { try gate.handle(.enter(run: id, capacity: 10, returns: true), in: &turn) }
@@ -284,31 +284,6 @@ struct SchedulingTests {
         try await TestMesh.with([agent]) { service, _ async throws in
             let id = try await service.start("a")
             try await eventually { try await service.run(id).view.waitingFor == "250 steps (sleep) (parked)" }
-        }
-    }
-
-    @Test("runs from before the last member's upgrade continue after it, and are listed after the new ones")
-    func upgrade() async throws {
-        let parent = Agent("parent") { try await $0.call("asker", .null) }
-        try await TestMesh.with([parent, Self.asker, RunTests.echo]) { service, mesh async throws in
-            mesh.isUpgraded.store(false, ordering: .relaxed)
-            let finished = try await service.finish("echo", session: "s").id
-            let open = try await service.start("parent")
-            let child = try #require(try await service.endOrQuestion(of: open).questions.first?.run)
-            for id in [open, child] { try await Self.untilParked(id, service) }
-            #expect(mesh.memory.contents.partitionKeys.isEmpty)
-
-            mesh.isUpgraded.store(true, ordering: .relaxed)
-            let new = try await service.finish("echo", session: "s")
-            #expect(new.output == ["hi"])
-            _ = try await service.questions.resume(open, with: Answer("yes"))
-            #expect(try await service.end(of: open).view.output == "yes")
-            var (listed, next) = ([String](), String?.none)
-            repeat {
-                let page = try await service.search.runs(RunFilter(), after: next, limit: 1)
-                (listed, next) = (listed + page.runs.map(\.id), page.next)
-            } while next != nil
-            #expect(listed.first == new.id && listed.dropFirst().sorted() == [finished, open, child].sorted())
         }
     }
 }

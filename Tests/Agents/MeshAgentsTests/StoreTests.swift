@@ -18,9 +18,9 @@ private final class LossyMesh: MeshClient {
     var members: [NodeID] { self.memory.members }
     var isDraining: Bool { false }
     func name(of node: NodeID) -> String { "alpha" }
-    var meshVersion: UInt16 { MeshVersion.entries }
+    var meshVersion: UInt16 { self.memory.meshVersion }
     func leads(actor path: ActorPath) -> Bool { true }
-    func requireExtensions() {}
+    func awaitMesh() {}
     func definition(named name: String) -> ActorDefinition? { nil }
     func definitions(ofKind kind: String) -> [ActorDefinition] { [] }
 

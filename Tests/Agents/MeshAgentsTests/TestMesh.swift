@@ -49,8 +49,6 @@ final class TestMesh: PartitionedMesh {
 
     let memory: InMemoryMesh
     let draining = Atomic(false)
-    /// False stands for a mesh that still has members of protocol 7.
-    let isUpgraded = Atomic(true)
     /// How many claims and commands attempts have sent.
     let commands = Atomic(0)
     /// Can hold up a call to an actor, so that something else happens first.
@@ -81,7 +79,7 @@ final class TestMesh: PartitionedMesh {
 
     static func with(
         _ agents: [Agent], seed: UInt64 = 0, settings: AgentSettings = TestMesh.settings,
-        faults: Faults = Faults { _ in nil },
+        faults: Faults = Faults { _ in nil }, replacing handlers: [(Engine) -> HandlerKind] = [],
         _ body: (AgentService, TestMesh) async throws -> Void
     ) async throws {
         let mesh = TestMesh(seed: seed, faults: faults)
@@ -93,7 +91,9 @@ final class TestMesh: PartitionedMesh {
         let engine = Engine(mesh: mesh, catalog: catalog, settings: settings, logger: logger)
         let dispatching = Task { await engine.run() }
         defer { dispatching.cancel() }
-        try await mesh.memory.running(engine.meshExtension) { try await body(engine.service(for: .admin), mesh) }
+        var installed = engine.meshExtension
+        installed.handlers += handlers.map { $0(engine) }
+        try await mesh.memory.running(installed) { try await body(engine.service(for: .admin), mesh) }
     }
 
     /// The paths of the actors of one kind that have state, once no message is on its way.
@@ -135,11 +135,11 @@ final class TestMesh: PartitionedMesh {
     var isDraining: Bool { self.draining.load(ordering: .relaxed) }
     func name(of node: NodeID) -> String { self.memory.name(of: node) }
     var placement: Placement { self.memory.placement }
-    var meshVersion: UInt16 { self.isUpgraded.load(ordering: .relaxed) ? MeshVersion.entries : MeshVersion.extensions }
+    var meshVersion: UInt16 { self.memory.meshVersion }
     var leaderships: [Partition: UInt64] { self.memory.leaderships }
     func leads(actor path: ActorPath) -> Bool { true }
     func hosts(for path: ActorPath, _ placement: ActorPlacement) -> [NodeID] { self.members }
-    func requireExtensions() {}
+    func awaitMesh() {}
     func definition(named name: String) -> ActorDefinition? { self.memory.definition(named: name) }
     func definitions(ofKind kind: String) -> [ActorDefinition] { [] }
 

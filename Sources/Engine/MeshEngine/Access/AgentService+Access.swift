@@ -78,11 +78,9 @@ extension AgentService {
 
     func endUser(_ name: String?) -> EndUser? { name.map { EndUser($0, owner: self.caller.id) } }
 
-    /// `RunStart.user` for a protocol that has always accepted any text there, and must not begin to refuse some.
-    ///
-    /// Nil during an upgrade, because older members would drop it.
+    /// `RunStart.user` for a protocol that accepts any text there.
     public func user(_ text: String?) -> String? {
-        guard let text, !text.isEmpty, self.engine.mesh.supports(.tags) else { return nil }
+        guard let text, !text.isEmpty else { return nil }
         return EndUser.shortened(text)
     }
 }

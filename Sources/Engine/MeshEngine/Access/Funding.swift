@@ -53,14 +53,12 @@ package struct Funding: Sendable {
     }
 
     /// For a request of the same owner.
-    package func apply(to request: inout RunRequest, in engine: Engine) {
+    package func apply(to request: inout RunRequest) {
         var tags = request.tags ?? RunTags()
         request.tokensPerDay = self.owner?.tokensPerDay
         tags.userTokensPerDay = self.owner?.userTokensPerDay
-        if engine.mesh.supports(.payers) {
-            if tags.payer?.id != self.payer?.id { tags.firstPayer = tags.firstPayer ?? tags.payer?.id }
-            tags.payer = self.payer
-        }
+        if tags.payer?.id != self.payer?.id { tags.firstPayer = tags.firstPayer ?? tags.payer?.id }
+        tags.payer = self.payer
         request.tags = tags == RunTags() ? nil : tags
     }
 

@@ -31,9 +31,7 @@ extension Namespaces {
     }
 
     /// How many names teams may have brought the table to, with the deleted ones.
-    private var teamsEntriesMax: Int {
-        (self.mesh.supports(.deletedNames) ? DefinitionTable.capacityMax : DefinitionTable.countMax) - Self.adminsNames
-    }
+    private var teamsEntriesMax: Int { DefinitionTable.capacityMax - Self.adminsNames }
 
     /// Throws if the definitions would take more names into use than the mesh or the namespace may have.
     package func checkHasRoom(for definitions: [ActorDefinition], in namespace: String? = nil) throws(MeshError) {

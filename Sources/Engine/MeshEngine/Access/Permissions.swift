@@ -45,7 +45,7 @@ package struct Permissions: CallerService {
         return models.allSatisfy { self.service.namespaces.isOpen($0, to: team) }
     }
 
-    /// A row that names none, like those of 0.2.0, is in the namespace of its owner, or else in that of its agent.
+    /// A row that names none is in the namespace of its owner, or else in that of its agent.
     package func namespace(ofUsage row: UsageRow) -> String? {
         row.namespace ?? row.key.flatMap(self.service.namespaces.namespace(ofOwner:))
             ?? row.agent.flatMap(self.namespace(of:))
@@ -80,12 +80,11 @@ package struct Permissions: CallerService {
         var tags = given ?? RunTags()
         tags.userTokensPerDay = self.caller.userTokensPerDay
         tags.payer = start.payer
-        if start.starter != nil { try self.engine.mesh.require(.otherOwners) }
         tags.starter = start.starter
         tags.namespace = self.caller.namespace ?? agent.contract.namespace
         tags.reach = definition?.team ?? self.caller.namespace
-        if agent.isGuarded, self.engine.mesh.supports(.guardedRuns) { tags.isGuarded = true }
-        if self.caller.browser != nil, self.engine.mesh.supports(.uninvitedNames) {
+        if agent.isGuarded { tags.isGuarded = true }
+        if self.caller.browser != nil {
             tags.uninvited = UninvitedNames(in: start.input, beside: agent.inputSchema)
         }
         if let origin = self.caller.run?.namespace, start.variables[ReservedNames.routeVariable] != nil,

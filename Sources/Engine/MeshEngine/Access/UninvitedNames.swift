@@ -37,13 +37,13 @@ package struct UninvitedNames: Codable, Equatable, Sendable {
 
 extension RunRequest {
     /// For a child that has inherited its caller's tags. A token may also have answered the caller's questions.
-    mutating func addUninvitedNames(below caller: RunHistory, in mesh: any MeshClient) {
+    mutating func addUninvitedNames(below caller: RunHistory) {
         var answered: Set<String> = []
         for question in caller.asked.values where question.isForEndUser == true && question.run == caller.id {
             guard let answer = caller.steps[question.step]?.end?.result?.value["input"] else { continue }
             answered.formUnion(UninvitedNames.names(in: answer, beside: try? JSONSchema(question.schema)))
         }
-        if !answered.isEmpty, self.tags?.uninvited == nil, mesh.supports(.uninvitedNames) {
+        if !answered.isEmpty, self.tags?.uninvited == nil {
             self.tags = self.tags ?? RunTags()
             self.tags?.uninvited = UninvitedNames()
         }

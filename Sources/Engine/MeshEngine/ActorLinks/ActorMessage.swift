@@ -4,7 +4,7 @@ internal import MeshMailboxes
 internal import MeshRuns
 internal import MeshStore
 
-/// What a run actor sends for a step of the kind `actor`. It needs `MeshFeature.actorSteps`.
+/// What a run actor sends for a step of the kind `actor`.
 package struct ActorMessage: Codable, Sendable {
     /// The callback with which the outcome returns. It waits in mailboxes, so it is a stored format.
     package struct Ticket: Codable, Sendable {

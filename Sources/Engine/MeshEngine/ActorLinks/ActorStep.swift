@@ -38,8 +38,8 @@ struct ActorStep {
         if let end = try await attempt.substitute(for: start, step) { return try Attempt.recorded(end).value }
         start.markOnce()
         attempt.state.withLock { $0.mayHaveEffects = true }
-        let end = try await attempt.placeAndWait(start, .once) { start in
-            let hasBegun = attempt.record.lineage?.hasBegun(start) == true || attempt.twin(of: start) != nil
+        let end = try await attempt.placeAndWait(start, isOnce: true) { start in
+            let hasBegun = attempt.record.lineage?.hasBegun(start) == true
             guard !hasBegun || start.facts?.isSettled == true else {
                 throw attempt.outcomeUnknown(start, wasRetried: true)
             }
@@ -86,7 +86,6 @@ struct ActorStep {
             throw AgentError(
                 .notDurable, "an ephemeral run cannot call an actor as a step", hint: "make a durable call")
         }
-        try engine.mesh.require(.actorSteps)
         guard !self.isOfLimitedWorker else {
             throw AgentError(
                 .notPermitted, "a worker whose key is limited to agents may not send to actors",

@@ -80,7 +80,7 @@ public struct AgentContract: Codable, Sendable {
     @Nullable public var workers: Int?
     /// Only while its queue is paused.
     public var paused: Bool?
-    /// Not encoded, since released SDKs derive `skills` from the other fields.
+    /// Not encoded, since the SDKs derive `skills` from the other fields.
     package var cardSkills: [CardSkill] = []
 
     public init(name: String) { self.name = name }

@@ -64,7 +64,6 @@ extension Agent {
             throw MeshError(
                 .invalidArgument, "an ephemeral run cannot wait for the rate of \(name)", hint: "make a durable call")
         }
-        if rate != nil || key != nil { try engine.mesh.require(.flowControl) }
         let limit = self.concurrencyMax.map {
             Gate(path: SystemPath.limit(name).description, capacity: $0, isKept: self.holdsSlot ? true : nil, key: key)
         }

@@ -30,7 +30,7 @@ package struct AgentBases: Sendable {
     /// A hidden definition marks the agents that have had a base, and spares the runs of other agents a read.
     static func mayExist(of agent: String, in mesh: any MeshClient) -> Bool {
         if mesh.definition(named: Self.markKey(of: agent)) != nil { return true }
-        return mesh.mayLackDefinitions && mesh.supports(.bases) && SystemPath.isSegment(agent)
+        return mesh.mayLackDefinitions && SystemPath.isSegment(agent)
     }
 
     /// What the members must have before the agent gets a base.
@@ -60,8 +60,6 @@ package struct AgentBases: Sendable {
     /// The base with which a session's workspace must begin now. Nil if it has begun, or if it begins empty.
     package func base(named name: String?, forSessionAt gate: ActorPath) async throws -> Base? {
         guard name != Self.noBase else { return nil }
-        guard name != nil || self.actors.mesh.supports(.bases) || Self.mayExist(of: self.agent, in: self.actors.mesh)
-        else { return nil }
         let table = try await FileTable.read(at: gate, using: self.actors)
         if table.takesBase { return try await self.baseOfNewWorkspace(named: name) }
         guard let name, name != table.base else { return nil }
@@ -81,7 +79,7 @@ package struct AgentBases: Sendable {
     package func files(of base: Base, in store: String) async throws -> Manifest {
         var snapshot = base.snapshot
         snapshot.store = store
-        if self.actors.mesh.supports(.overlays) { snapshot.base = snapshot.root }
+        snapshot.base = snapshot.root
         let files = try await Manifest(loading: snapshot, using: self.actors)
         try await self.actors.lease(files, in: base.snapshot.store, to: store)
         return files

@@ -29,16 +29,14 @@ struct MeshCapacity: ProviderCapacity, MeshService {
 
     func receive(notice: [UInt8]) { self.change(String(decoding: notice, as: UTF8.self)) { $0.needsPermits = true } }
 
-    func call(_ request: ProviderRequest) -> (any ProviderCall)? {
-        self.engine.mesh.supports(.providerWaits) ? PacedCall(request, in: self) : nil
-    }
+    func call(_ request: ProviderRequest) -> any ProviderCall { PacedCall(request, in: self) }
 
     func count(_ usage: Usage, of model: String, isPriced: Bool) {
         let caller = ModelCaller.current
         let name = model.clipped(to: AgentLimits.modelNameLengthMax)
         var row = UsageRow(agent: caller.agent, model: name, key: caller.key, usage: usage)
-        if self.engine.mesh.supports(.namespaceBudgets) { row.namespace = caller.namespace }
-        if !isPriced, self.engine.mesh.supports(.unknownPrices) { row.unpriced = true }
+        row.namespace = caller.namespace
+        if !isPriced { row.unpriced = true }
         self.engine.settings.telemetry?.usage.add([row])
     }
 

@@ -107,7 +107,7 @@ struct PacedCall: ProviderCall {
         var wait = ProviderWaits.Call(
             budget: self.request.budget, gate: self.gate, model: self.request.label, reason: reason,
             limit: self.call.wait, history: self.history)
-        if self.capacity.engine.mesh.supports(.conversations) { wait.words = self.failure?.trouble.words }
+        wait.words = self.failure?.trouble.words
         let admission: ProviderBudget.Admission
         do {
             defer { self.leaving = step.leave() }

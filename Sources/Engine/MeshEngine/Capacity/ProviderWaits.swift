@@ -56,7 +56,6 @@ package struct ProviderWaits: Codable, Sendable {
         let path = SystemPath.provider(call.budget)
         let outage = try? await client.call(path, ProviderActor.Command.readOutage, as: String?.self)
         if let reason = outage?.answer { record.open?.providers?.calls[key]?.reason = reason }
-        guard actors.mesh.supports(.conversations) else { return }
         let trouble = try? await client.call(path, ProviderActor.Command.readTrouble, as: ProviderTrouble?.self)
         if let words = trouble?.answer?.words(for: record) { record.open?.providers?.calls[key]?.words = words }
     }

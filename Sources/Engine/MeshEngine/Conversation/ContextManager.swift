@@ -88,7 +88,7 @@ package struct ContextManager: Sendable {
     {
         var cuts = self.sessionRun.replayCuts(below: step.key, in: &transcript)
         let mayRecall =
-            self.mayRecall && self.sessionRun.isUpgraded && 1..<Self.toolsMax ~= template.tools.count
+            self.mayRecall && 1..<Self.toolsMax ~= template.tools.count
             && !template.tools.contains { $0.name == RecallTool.name }
         let learned = transcript.refusedWeight.map { Self.room(afterRefusalOf: $0) }
         var view = Transcript.View(room: self.model.room(for: template) ?? learned, mayRecall: mayRecall)
@@ -112,7 +112,7 @@ package struct ContextManager: Sendable {
                     self.model, template, about: transcript, in: view, step)
                 var reply = try ModelStep.Reply(checking: answer)
                 if let repair { self.sessionRun.apply(repair, to: &transcript) }
-                if self.sessionRun.recordsRepairs { reply.repair = repair } else { reply.reasoning?.binding = nil }
+                reply.repair = repair
                 reply.calls = reply.calls.map {
                     transcript.withUniqueIDs($0, step: step.key, run: self.sessionRun.attempt.id)
                 }

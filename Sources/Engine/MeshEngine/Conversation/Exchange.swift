@@ -18,7 +18,7 @@ package struct Exchange: Codable, Sendable {
     /// The size limit for the questions and answers that a large exchange also keeps in its entry.
     private static let outlineBytesMax = 16 << 10
 
-    /// Nil in an entry of 0.3.0, and in the note of a rewind.
+    /// The id of its run. Nil in an entry that is a plain list of messages, and in the note of a rewind.
     package var run: String?
     package var messages: [ExchangeMessage]
     /// The latest cut of that run.
@@ -36,7 +36,7 @@ package struct Exchange: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey { case run, messages, cut, omitted, isWorkers, body, files }
 
-    /// Reads an entry in either format. One of 0.3.0 is a list of chat messages, and one that was emptied an empty list.
+    /// Reads an entry, which is an exchange or a plain list of chat messages. One that was emptied is an empty list.
     init(entry: [UInt8], at position: Int) throws {
         if entry.first == UInt8(ascii: "[") {
             let messages = try JSON.decode([ChatMessage].self, from: entry)

@@ -44,9 +44,7 @@ extension SessionRun {
     /// Executes `body` as a step. Nil says that there is no cut.
     func record(cutOf transcript: Transcript, key: String, _ body: (RunStep) async throws -> Cut?) async throws -> Cut?
     {
-        var start = StepStart(key: key, kind: .cut, digest: Self.digest(of: transcript))
-        // Members of 0.3.0 would take a step of an unknown kind for one that a worker must ask for.
-        if !self.isUpgraded { start.kind = .patch }
+        let start = StepStart(key: key, kind: .cut, digest: Self.digest(of: transcript))
         let end = try await self.attempt.executeBeside(start) { JSONValue(encoding: try await body($0)) }
         if let error = end.error { throw error == .canceled ? CancellationError() : error }
         return try JSON.decode(Cut?.self, from: (end.result ?? RawJSON.null).bytes)

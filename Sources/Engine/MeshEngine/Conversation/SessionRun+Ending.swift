@@ -33,14 +33,6 @@ extension SessionRun {
             return nil
         }
         var exchange = Exchange(run: self.attempt.id, messages: opening + rounds.flatMap(\.messages) + ending)
-        guard self.isUpgraded || history.record.open?.closing != nil else {
-            guard final.status != .failed else { return nil }
-            // Another node may have seen the upgrade first.
-            _ = try await WorkspaceHandover(of: self.attempt, to: path).add(to: &end)
-            let kept = exchange.messages.filter { $0.mark != .unchecked && (notes.style != .chats || $0.isTalk) }
-            guard kept.contains(where: { $0.chat.role == .user }) || notes.style == .remembered else { return nil }
-            return try await self.finished(kept, in: 0, at: &end).map(\.chat).thirdFormatEntry
-        }
         var change = EntryChange(body: nil)
         var position = history.record.open?.gates.history ?? 0
         var followsHistory = true

@@ -67,14 +67,11 @@ extension SessionRun {
 
     /// What the run's exchange stores of its repairs. An attempt that only closes the run has them in the journal.
     func omissions(beside messages: [ExchangeMessage], in history: RunHistory) -> [Omission]? {
-        guard self.recordsRepairs else { return nil }
         let repairs = history.orderedSteps.compactMap { $0.reply?.repair } + self.notes.repairs
         var seen = Set<Omission>()
         let omissions = repairs.flatMap { $0.omissions(beside: messages) }.filter { seen.insert($0).inserted }
         return omissions.isEmpty ? nil : omissions
     }
-
-    var recordsRepairs: Bool { self.attempt.actors.mesh.supports(.repairs) }
 
     /// A refusal that names no cause is blamed on the conversation only if the session's previous run was refused too.
     private func isRefusedAgain(_ transcript: Transcript) -> Bool {

@@ -65,9 +65,6 @@ package struct SessionRun: Sendable {
         self.attempt = attempt
     }
 
-    /// Until then there is no steering and no `recall`, and exchanges have the format of 0.3.0.
-    var isUpgraded: Bool { self.attempt.actors.mesh.supports(.conversations) }
-
     var path: ActorPath? { self.attempt.session == nil ? nil : self.attempt.record.open?.gates.all.first?.actor }
 
     var cacheKey: String? { self.path.map { String(digest("cache", $0.description).prefix(32)) } }
@@ -162,7 +159,7 @@ package struct SessionRun: Sendable {
         func isUsable(_ cut: Cut) -> Bool { cut.floor == floor }
         func cut(of entry: Conversation.Entry) -> Cut? {
             if let cut = entry.exchange.cut { return isUsable(cut) ? cut : nil }
-            // In the format of 0.3.0, a summary is a system message that covers all but the last exchanges before it.
+            // In a plain list of messages, a system message summarizes all but the last exchanges before it.
             guard let kept = keptBySummary,
                 let summary = entry.exchange.messages.last(where: { $0.chat.role == .system })
             else { return nil }
@@ -186,7 +183,7 @@ package struct SessionRun: Sendable {
             let isUnchecked = entry.exchange.messages.contains { $0.mark == .unchecked }
             entries[index].exchange = try await conversation.load(entry, withWork: needsWork || isUnchecked)
         }
-        if transcript.cut == nil, first > 0, self.isUpgraded {
+        if transcript.cut == nil, first > 0 {
             let cut = try await self.cut(before: first, floor: floor, of: conversation, window: entries)
             transcript.cut = cut
             self.note { $0.cut = $0.cut ?? (cut, []) }
@@ -235,7 +232,7 @@ package struct SessionRun: Sendable {
         return messages
     }
 
-    /// The messages of the last exchanges, as released functions get them: without cuts and notes, and of a worker's
+    /// The messages of the last exchanges, as a function gets them: without cuts and notes, and of a worker's
     /// exchange only the input and the output.
     func messages(ofLast count: Int) async throws -> [ChatMessage] {
         guard let end = self.attempt.record.open?.gates.history, end > 0, count > 0,

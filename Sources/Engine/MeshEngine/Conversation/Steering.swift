@@ -45,7 +45,7 @@ struct Steering {
 
     /// Returns the ids of the runs whose messages the transcript has got.
     func take(into transcript: inout Transcript, _ check: ContextManager.SteeringCheck) async throws -> [String] {
-        guard let path = self.sessionRun.path, self.sessionRun.isUpgraded else { return [] }
+        guard let path = self.sessionRun.path else { return [] }
         let queue = try await self.attempt.actors.call(path, GateActor.Command.readQueue, as: [String].self).answer
         // A fork adds nothing to its session, so it would lose the messages.
         for run in queue.prefix(Self.runsMax) where self.attempt.record.isAside != true {

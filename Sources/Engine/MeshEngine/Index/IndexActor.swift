@@ -2,12 +2,13 @@ internal import MeshAPI
 package import MeshCore
 internal import MeshStore
 
-/// The root of the index of runs that began while the mesh had members of protocol 7. It gives each such run the next
-/// slot, and knows which pages still have runs.
+/// The root of the slot index, which lists the runs whose record has a `slot` and no `order`. It knows which pages
+/// still have runs. A new run is listed by `RunIndex` instead.
 ///
 /// A run keeps its own entry up to date in the `IndexPageActor` of its slot.
 package struct IndexActor: CommandActor {
     package enum Command: Codable, Sendable {
+        /// Gives a run the next slot. Nothing sends it, but a stored mailbox may hold it.
         case add(run: String)
         case pageEmptied(Int)
         /// Answers the numbers of the pages up to this one, newest first.

@@ -44,7 +44,7 @@ public struct RunFilter: Codable, Equatable, Sendable {
             + IndexEntry.terms(labels: self.labels, user: self.user, namespace: self.namespace)
     }
 
-    /// For the old index. An open entry may have any status, since that index lags behind its runs.
+    /// The filter of the slot index. An open entry may have any status, since that index lags behind its runs.
     func mayMatch(_ entry: IndexEntry) -> Bool {
         entry.agent == self.agent ?? entry.agent && entry.session == self.session ?? entry.session
             && (self.owner == nil || entry.owner == self.owner)
@@ -69,7 +69,7 @@ public struct RunFilter: Codable, Equatable, Sendable {
 
     package func matches(_ run: RunHistory) -> Bool {
         guard self.matches(run.record.indexEntry(of: run.id), terms: self.terms) else { return false }
-        // The newer index has applied the times, with a clock that may differ from the creator's.
+        // `RunIndex` has applied the times, with a clock that may differ from the creator's.
         if run.record.order == nil, run.record.created < self.since ?? 0 || run.record.created >= self.until ?? .max {
             return false
         }

@@ -12,7 +12,7 @@ package struct IndexEntry: Codable, Equatable, Sendable {
     /// Nil while the run is open.
     var end: RunStatus?
     var owner: String?
-    /// The rest is missing from the old index. The status is that of an open run.
+    /// The rest is missing from the slot index. The status is that of an open run.
     var status: RunStatus?
     var version: String?
     /// Only of an open run.
@@ -23,7 +23,7 @@ package struct IndexEntry: Codable, Equatable, Sendable {
     var changed: UInt64?
     /// It continues a run, or is a later turn of a protocol's task.
     var isSequel: Bool?
-    /// As in `RunFilter`. Nil in an entry that 0.2.0 has written.
+    /// The parent, as in `RunFilter`. Nil if the entry does not say whether the run has one.
     var parent: String?
     /// Only of an open run; see `RunParent`.
     var above: [String]?
@@ -186,7 +186,7 @@ extension RunRecord {
     var shelf: RunIndex.Shelf { self.parent != nil && self.summary != nil ? .children : .main }
 
     func indexEntry(of run: String) -> IndexEntry {
-        var entry = self.oldIndexEntry(of: run)
+        var entry = self.slotEntry(of: run)
         entry.status = self.open.map { self.attempts == 0 ? .pending : $0.questions == nil ? .running : .inputRequired }
         entry.version = self.code?.name
         if self.open != nil { entry.release = self.release?.whole }
@@ -209,7 +209,8 @@ extension RunRecord {
             && self.isSequel == later.isSequel
     }
 
-    func oldIndexEntry(of run: String) -> IndexEntry {
+    /// Its entry in the slot index; see `IndexActor`.
+    func slotEntry(of run: String) -> IndexEntry {
         IndexEntry(
             run: run, agent: self.agent, session: self.session, end: self.status.isFinal ? self.status : nil,
             owner: self.owner)

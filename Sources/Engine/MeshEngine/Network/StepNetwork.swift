@@ -1,6 +1,5 @@
 internal import MeshAPI
 package import MeshRuns
-internal import MeshWorkspaces
 internal import Synchronization
 
 /// Keeps the account of what one step's sandbox sends.
@@ -101,9 +100,8 @@ package final class StepNetwork: Sendable {
     }
 
     private func commit(_ write: NetworkWrite) async throws {
-        if write.status != nil || PlantedBug.current != .lateWriteRecord {
-            try await self.attempt.commit(.write(attempt: self.attempt.number, step: self.key, write: write))
-        }
+        if planted(.lateWriteRecord), write.status == nil { return self.state.withLock { $0.writes.add(write) } }
+        try await self.attempt.commit(.write(attempt: self.attempt.number, step: self.key, write: write))
         self.state.withLock { $0.writes.add(write) }
     }
 

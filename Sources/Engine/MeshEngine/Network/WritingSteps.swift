@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshRuns
-internal import MeshWorkspaces
 internal import Synchronization
 
 // A step becomes a `once` step with its first write to the network. Unlike one, it is not tried again if it has failed.
@@ -73,7 +72,8 @@ extension AttemptState {
 extension Attempt {
     /// Nil unless executing the step could repeat a write of an earlier attempt or run.
     func errorForEarlierWrites(of start: StepStart, known: RunHistory.Step?) -> AgentError? {
-        if let known, known.hasWritten, PlantedBug.current != .repeatedWrite { return known.interruption }
+        if planted(.repeatedWrite), known?.hasWritten == true { return nil }
+        if let known, known.hasWritten { return known.interruption }
         guard start.kind == .tool, start.work == nil else { return nil }
         let begun = self.state.withLock { state -> [String] in
             let copied = state.copiedWriters(unknownAt: start.key).map { Lineage.marks(ofWriting: $0.start) }

@@ -68,9 +68,7 @@ final class StepObserver: Sendable {
         let notes = activity.notes
         if end.usage != nil { end.model = notes.model?.clipped(to: AgentLimits.modelNameLengthMax) }
         // A worker that calls a model itself may count tokens without a cost.
-        if let usage = end.usage, notes.isUnpriced || (notes.provider == nil && usage.cost == 0 && usage != Usage()),
-            attempt.service.engine.mesh.supports(.unknownPrices)
-        {
+        if let usage = end.usage, notes.isUnpriced || (notes.provider == nil && usage.cost == 0 && usage != Usage()) {
             end.isUnpriced = true
         }
         if start.undo == true, end.error == nil { end.undo = true }

@@ -107,7 +107,7 @@ extension Gate {
 extension Engine {
     /// The gates of the agent's applied definition. Nil if its runs keep those that they have.
     func limits(of agent: String) -> [Gate]? {
-        guard !self.settings.isEphemeral, self.mesh.supports(.currentLimits) else { return nil }
+        guard !self.settings.isEphemeral else { return nil }
         return try? self.agent(agent)?.gates(at: agent, in: self)
     }
 }

@@ -1,4 +1,4 @@
-// The stored format is one flat object. Older releases read it too, and leave out the keys that they do not know.
+// The stored format is one flat object. A reader ignores the keys that it does not know.
 extension OpenRun: Codable {
     private enum CodingKeys: String, CodingKey {
         case providers, throttled, closing, joined, hasNewGates, formerGate, wasPaused

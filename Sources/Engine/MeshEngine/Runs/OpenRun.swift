@@ -59,7 +59,7 @@ package struct OpenRun: Sendable {
         /// The code on which the run has stalled so far, and the code that its next attempt tries.
         var tried: [WorkerVersion] = []
         var trial: WorkerVersion?
-        /// Nil while the mesh has an older member.
+        /// The details of the stall, if its attempt has reported any.
         @Boxed var report: RunStall? = nil
     }
 
@@ -115,7 +115,8 @@ package struct OpenRun: Sendable {
     var dispatch = 0
     /// Attempts in a row that recorded nothing.
     var failures = 0
-    /// The dispatcher of its partition's leader finds its attempts. Otherwise `AttemptActor` does.
+    /// Whether the dispatcher of its partition's leader knows the run. A stored run may lack the flag until its next
+    /// dispatch, which precedes any attempt; see `AttemptActor`.
     var isScheduled = false
     package var needsWorker = false
     /// Without a worker of its version, the run waits.

@@ -18,7 +18,7 @@ package struct RunActor: CommandActor {
         case answer(StepEnd, audit: AuditEntry? = nil)
         /// An entry follows the answer if the run has not ended at once.
         case cancel
-        /// Like `cancel`, and the session keeps the message of a run that has not begun. It needs `MeshFeature.conversations`.
+        /// Like `cancel`, and the session keeps the message of a run that has not begun.
         case interrupt
         /// Stops the run like a cancel, but with an error.
         case fail(AgentError)
@@ -35,9 +35,9 @@ package struct RunActor: CommandActor {
         case handOver(to: String, progress: Int)
         /// Lets a retry begin. The signals that wait for it follow as an entry.
         case takeOver
-        /// Also for a run that has ended. It needs `MeshFeature.runWarnings`.
+        /// Also for a run that has ended.
         case warn(RunWarning)
-        /// It needs `MeshFeature.largeRuns`.
+        /// The latest value that the attempt's function has reported.
         case progress(attempt: Int, RawJSON)
 
         // From attempts. These answer a `Verdict`.
@@ -54,13 +54,13 @@ package struct RunActor: CommandActor {
         case end(attempt: Int, step: StepEnd)
         /// Ends a step, and begins it first unless `begin` has arrived. It has lasted for `milliseconds`.
         case record(attempt: Int, ordinal: Int, start: StepStart, end: StepEnd, milliseconds: UInt64)
-        /// Adds a retry's parting, or a question with an earlier answer. It needs `MeshFeature.stepTables`.
+        /// Adds a retry's parting, or a question with an earlier answer.
         case append(attempt: Int, ordinal: Int, [JournalEntry])
-        /// Gives a run without a session the files of its base. It needs `MeshFeature.bases`.
+        /// Gives a run without a session the files of its base.
         case beginWorkspace(attempt: Int, SnapshotHold)
         /// Records a network write of a step in progress, or its answer. A run that is stopping declines a new write.
         case write(attempt: Int, step: String, write: NetworkWrite)
-        /// An `end` or a `record`, and the next command, whose verdict it answers. It needs `MeshFeature.joinedCommits`.
+        /// An `end` or a `record`, and the next command, whose verdict it answers.
         case joined(end: Command, next: Command)
         case cancelWait(attempt: Int, key: String)
         /// Nil ends the step's wait.
@@ -136,7 +136,7 @@ package struct RunActor: CommandActor {
         case silent
     }
 
-    /// On the wire it is a Boolean, which nodes of protocol 7 expect, or null.
+    /// On the wire it is a Boolean that says whether the run is new, or null.
     package enum Admission: Codable, Sendable {
         case started, repeated, backlogIsFull
 

@@ -53,17 +53,11 @@ extension OpenRun {
 }
 
 extension RunRequest {
-    mutating func applyTimeout(of call: ChildCall, by parent: RunRecord, in engine: Engine) {
+    mutating func applyTimeout(of call: ChildCall, by parent: RunRecord) {
         self.timeout = [self.timeout, call.timeout?.timerMilliseconds].compactMap(\.self).min()
-        guard engine.mesh.supports(.providerWaits) else { return }
         if call.isTimeoutDefault { self.parent?.hasDefaultTimeout = true }
         if parent.open?.clock != nil || parent.parent?.hasDefaultTimeout ?? parent.parent?.isTimed == true {
             self.parent?.isTimed = true
         }
-    }
-
-    /// An older member knows only `timeout`.
-    mutating func setOwnTimeout(_ limit: UInt64?, in engine: Engine) {
-        if engine.mesh.supports(.flowControl) { self.ownTimeout = limit } else { self.timeout = limit }
     }
 }

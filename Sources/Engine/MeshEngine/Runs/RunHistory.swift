@@ -281,7 +281,7 @@ public struct RunHistory: Sendable {
 
     /// In seconds since 1970.
     package var createdAt: Int { Int(clamping: self.record.created / 1_000) }
-    /// When its status last changed. A run of the old index has only the times of its start, its steps and its end.
+    /// When its status last changed. A run of the slot index has only the times of its start, its steps and its end.
     package var changed: UInt64 {
         self.record.changed ?? self.end?.at ?? self.steps.values.map { $0.end?.at ?? $0.start.at }.max()
             ?? self.record.created

@@ -131,7 +131,7 @@ extension RunMachine {
         self.record.open?.stall = OpenRun.Stall(
             reason: reason, step: step, since: open.claim?.at, tried: tried.suffix(RunWork.triesMax))
         // Another node may run the code that wrote the journal. A new worker is tried at once, by the dispatcher.
-        let pause = self.settings.stallPause * (open.needsWorker && open.isScheduled ? Self.workerStallFactor : 1)
+        let pause = self.settings.stallPause * (open.needsWorker ? Self.workerStallFactor : 1)
         self.turn.setTimer("stall", after: pause.wholeMilliseconds, RunActor.Command.retryStalled)
     }
 
@@ -146,11 +146,8 @@ extension RunMachine {
         case .held, .delayed, .gated, .parked: return .stale
         case .queued(_, let wasParked): start.wasParked = wasParked ? true : nil
         case .executing(let previous):
-            // Nodes of 0.2.0 claim with the token of an offer, which two of them may have received.
-            guard previous.token != claim.token || previous.host != claim.host else { return self.accepted }
-            // Only a repeated turn of the attempt actor replaces an attempt, which may be alive on a node that was cut off.
-            guard !open.isScheduled else { return .stale }
-            self.turn.notify(previous.host, of: .attempt(self.turn.runID))
+            // Only a repeat of the claim gets the attempt that executes.
+            return previous.token == claim.token && previous.host == claim.host ? self.accepted : .stale
         }
         guard open.failures < self.settings.attemptsMax || open.closing != nil else {
             let error = AgentError(
@@ -329,8 +326,7 @@ extension RunMachine {
         if let canceled = self.record.open?.waits.canceled, canceled.contains(step.key) {
             self.record.open?.waits.canceled = canceled.filter { $0 != step.key }
             let (effects, hasEffect, outline) = (step.effects, step.hasEffect, step.outline)
-            let hasNoEffect = step.error == nil && self.engine.mesh.supports(.callRecords)
-            let account = step.account ?? (hasNoEffect ? EffectAccount.empty : nil)
+            let account = step.account ?? (step.error == nil ? EffectAccount.empty : nil)
             self.turn.release(step.blob)
             self.turn.release(step.findings?.attachments?.blob)
             step = StepEnd(key: step.key, error: .canceled, usage: step.usage)

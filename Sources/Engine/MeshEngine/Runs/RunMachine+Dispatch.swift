@@ -51,9 +51,7 @@ extension RunMachine {
         if open.awaitedGate?.isSession == false, self.record.attempts == 0, self.reviewLimits() == .enterGate { return }
         let visible = min(history, self.record.history ?? history)
         if open.gates.admitted == 0 { self.record.open?.gates.history = visible }
-        if open.gates.admitted == 0, history > visible, self.record.isAside != true,
-            self.engine.mesh.supports(.callRecords)
-        {
+        if open.gates.admitted == 0, history > visible, self.record.isAside != true {
             self.record.lineage?.position = history
         }
         self.record.open?.gates.admitted += 1
@@ -104,9 +102,8 @@ extension RunMachine {
         case .held, .delayed, .gated, .executing:
             open.phase = open.gates.next == nil ? .queued(due: due, wasParked: false) : .gated
         }
-        if self.engine.mesh.supports(.dispatcher) { open.isScheduled = true }
+        open.isScheduled = true
         self.record.open = open
-        if !open.isScheduled { self.askAttemptActor(after: milliseconds) }
     }
 
     /// After an attempt that was interrupted. The pause grows while attempts record nothing.
@@ -122,7 +119,7 @@ extension RunMachine {
         switch open.phase {
         case .held, .delayed, .gated, .queued: break
         case .executing(let claim):
-            let lines = end.flatMap { open.isScheduled && $0.blob == nil ? [JSON.encode($0)] : nil }
+            let lines = end.flatMap { $0.blob == nil ? [JSON.encode($0)] : nil }
             self.turn.notify(claim.host, of: .attempt(self.turn.runID), lines: lines ?? [])
         case .parked:
             // A run that is stopping executes no step, and needs no slot.

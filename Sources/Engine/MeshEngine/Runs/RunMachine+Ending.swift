@@ -18,7 +18,7 @@ extension RunMachine {
     mutating func stop(_ end: RunEnd) {
         guard let open = self.record.open, open.ending == nil, open.closing == nil else { return }
         var end = end
-        if self.engine.mesh.supports(.conversations) { end.stopIndex = self.record.journal.count }
+        end.stopIndex = self.record.journal.count
         self.record.open?.ending = .stopping(end)
         guard open.hold == nil else { return }
         // A run whose message a turn has taken ends with that turn.
@@ -86,7 +86,7 @@ extension RunMachine {
         // The exchange also has the messages of the runs that have steered this one.
         let callers = open.joined?.isEmpty == false ? nil : self.record.tags?.callers
         for gate in self.enteredGates {
-            // An attempt of 0.3.0 also sends the exchange of a run that has failed.
+            // The session keeps the exchange of a failed run only if it comes with a `change`.
             let keeps = gate.isSession && (end.status != .failed || end.change != nil) && self.record.isAside != true
             self.turn.leave(
                 gate, exchange: keeps ? exchange : [], files: keeps ? end.files : nil,
@@ -136,7 +136,7 @@ extension RunMachine {
         if self.record.parent != nil, end.status != .completed { self.record.timeout = open.timeout?.limit }
         if self.record.session != nil, open.gates.admitted > 0 { self.record.history = open.gates.history }
         self.record.open = nil
-        if let slot = self.record.slot { self.turn.updateIndex(slot, self.record.oldIndexEntry(of: self.turn.runID)) }
+        if let slot = self.record.slot { self.turn.updateIndex(slot, self.record.slotEntry(of: self.turn.runID)) }
     }
 
     /// The gates in which the run has a place, or waits for one.
@@ -154,7 +154,7 @@ extension RunMachine {
         guard let parent = self.record.parent else { return }
         var step = StepEnd(key: parent.step, error: end.error, usage: costs.usage)
         step.isUnpriced = costs.isUnpriced
-        if self.record.undo != nil || self.engine.mesh.supports(.undoOnFailure) { step.effects = effects }
+        step.effects = effects
         switch end.status {
         case .completed:
             step.result = end.output
@@ -174,11 +174,7 @@ extension RunMachine {
         }
         step = step.inheriting(findings)
         // Otherwise the parent must assume that a run which ends without its attempt has had effects.
-        if end.status != .completed, step.account == nil, self.record.hasNoSteps,
-            self.engine.mesh.supports(.callRecords)
-        {
-            step.account = .empty
-        }
+        if end.status != .completed, step.account == nil, self.record.hasNoSteps { step.account = .empty }
         var isKnown = end.status == .completed ? end.isHandedOver : nil
         if let claim, let host = claim.callerHost, end.status == .completed, step.blob == nil,
             case let line = JSON.encode(step), line.count <= ActorTurn.noticeBytesMax

@@ -29,7 +29,7 @@ package struct RunFork: Codable, Sendable {
     /// See `RunRecord`.
     package var history: Int?
     package var isAside: Bool?
-    /// Those of the request's `workspace`, which the earlier run may be the last to hold. It needs `MeshFeature.bases`.
+    /// Those of the request's `workspace`, which the earlier run may be the last to hold.
     package var packs: [String]?
 
     package init(code: WorkerVersion? = nil) { self.code = code }
@@ -159,10 +159,7 @@ extension RunMachine {
         var request = request
         request.lineage = Lineage(origin: self.record.lineage?.origin ?? run, continuedFrom: run)
         request.lineage?.identity = digest(self.record.identity(of: run), "next")
-        if self.engine.mesh.supports(.continuedUndo) {
-            request.lineage?.undoable =
-                open.hasUndo || !open.unsettled.keys.isEmpty ? run : self.record.lineage?.undoable
-        }
+        request.lineage?.undoable = open.hasUndo || !open.unsettled.keys.isEmpty ? run : self.record.lineage?.undoable
         if self.record.parent != nil { request.undo = request.undo ?? self.record.undo }
         request.parent = self.record.parent
         request.actor = self.record.actor

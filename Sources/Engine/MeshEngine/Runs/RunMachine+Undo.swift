@@ -8,7 +8,7 @@ extension RunMachine {
     private static let closingTimeout: UInt64 = 300_000
 
     mutating func noteEffects(of entry: JournalEntry) {
-        if case .began(let start) = entry, start.undo != true || !self.engine.mesh.supports(.undoOnFailure) { return }
+        if case .began(let start) = entry, start.undo != true { return }
         self.record.open?.unsettled.note(entry)
         guard case .ended(let end) = entry else { return }
         if end.undo == true || self.record.undo != nil && end.effects ?? .undone != .undone {
@@ -85,11 +85,9 @@ extension RunMachine {
             return open.undoing == nil && self.record.lineage?.undone == nil ? nil : .undone
         }
         let message = "not every step was undone: " + problems.joined(separator: "; ")
-        if self.engine.mesh.supports(.runWarnings) {
-            for key in open.unsettled.keys {
-                RunWarning(at: key, "step \(key) was interrupted and not undone; it may have taken effect")
-                    .add(to: &self.record.warnings)
-            }
+        for key in open.unsettled.keys {
+            RunWarning(at: key, "step \(key) was interrupted and not undone; it may have taken effect")
+                .add(to: &self.record.warnings)
         }
         if failure == nil, cause.error != nil {
             // Callers still get the code that they catch.
@@ -141,7 +139,6 @@ extension RunMachine {
     private var mayClose: Bool {
         guard let open = self.record.open, open.closing == nil, open.hold == nil, open.isScheduled else { return false }
         return self.record.session != nil && self.record.isAside != true && self.record.lineage?.next == nil
-            && self.engine.mesh.supports(.conversations)
     }
 
     private mutating func close(as end: RunEnd) {

@@ -41,8 +41,6 @@ package struct RunMachine {
         guard turn.path.segments.count == 3, SystemPath.isSegment(request.agent) else {
             throw MeshError(.invalidArgument, "\(turn.path) cannot run this agent", accepted: .yes)
         }
-        // A claim proves that the sender has seen every member upgraded.
-        let isScheduled = engine.mesh.supports(.dispatcher) || request.claim != nil
         // What a run starts belongs to work that was accepted.
         if request.claim == nil, request.parent == nil, request.isDetached != true,
             request.lineage?.continuedFrom == nil,
@@ -53,7 +51,7 @@ package struct RunMachine {
             turn.reply(RunActor.Admission.backlogIsFull)
             return turn
         }
-        var open = OpenRun(gates: .init(all: request.gates), watchers: request.watchers, isScheduled: isScheduled)
+        var open = OpenRun(gates: .init(all: request.gates), watchers: request.watchers, isScheduled: true)
         open.timeout = request.timeout.map { OpenRun.Timeout(limit: $0) }
         open.clock = request.ownTimeout.map(RunClock.init(limit:))
         open.delayEnd = request.delay.map { turn.now + $0 }
@@ -76,17 +74,15 @@ package struct RunMachine {
         record.undo = request.undo
         record.inheritsCode = request.inheritsCode
         record.workspace = request.workspace
-        record.hasChildList = engine.mesh.supports(.largeRuns) ? true : request.hasChildList
+        record.hasChildList = true
         record.trace = RunTrace(
             run: turn.runID, created: created, continuing: request.traceparent,
             sampler: engine.settings.telemetry?.sampler)
         record.owner = request.owner
         record.tokensPerDay = request.tokensPerDay
-        if isScheduled, !engine.settings.isEphemeral { record.order = RunIndex.order(at: turn.now) }
-        if engine.mesh.supports(.summaries) || request.budget?.counts == true {
-            record.summary = RunSummary(
-                bytes: request.attachments?.blob?.size ?? 0, earlierUsage: request.usage, begun: request.begun)
-        }
+        if !engine.settings.isEphemeral { record.order = RunIndex.order(at: turn.now) }
+        record.summary = RunSummary(
+            bytes: request.attachments?.blob?.size ?? 0, earlierUsage: request.usage, begun: request.begun)
         var run = RunMachine(record, turn, engine, isNew: true)
         run.isForeseen = isForeseen
         if !isForeseen { run.turn.store(request.definition, as: RunActor.definitionKey) }
@@ -94,7 +90,6 @@ package struct RunMachine {
         run.turn.own(request.attachments?.blob)
         for webhook in request.webhooks ?? [] { try run.changeWebhooks(put: webhook, remove: nil) }
         run.append(.accepted(input: request.input, variables: request.variables, blob: request.large?.blob))
-        if !isScheduled { run.turn.tell(IndexActor.path, IndexActor.Command.add(run: turn.runID)) }
         if let fork = request.fork { run.hold(for: fork) } else { run.open() }
         // A child or an ephemeral call that has a time of creation is executing already.
         guard let claim = request.claim, request.created != nil || !run.isHeldBack,
@@ -177,8 +172,8 @@ package struct RunMachine {
         case .claim, .claimClosing:
             let verdict = self.handleAttempt(command)
             let definition = verdict == .stale ? nil : self.turn.state[RunActor.definitionKey]
-            self.repliesWithSnapshot = definition != nil && self.record.open?.isScheduled == true
-            self.turn.reply(verdict, entries: definition.flatMap { self.repliesWithSnapshot ? [$0] : nil } ?? [])
+            self.repliesWithSnapshot = definition != nil
+            self.turn.reply(verdict, entries: definition.map { [$0] } ?? [])
         case .renew, .release, .begin, .end, .record, .cancelWait, .awaitProvider, .returnSignal, .park, .finish,
             .beginWorkspace, .write, .append:
             let verdict = self.handleAttempt(command)
@@ -204,7 +199,7 @@ package struct RunMachine {
             self.finish(RunEnd(status: .failed, error: error))
         case .indexed(let slot):
             self.record.slot = slot
-            self.turn.updateIndex(slot, self.record.oldIndexEntry(of: self.turn.runID))
+            self.turn.updateIndex(slot, self.record.slotEntry(of: self.turn.runID))
         case .waitEnded(let step, let isKnown):
             self.endWait(step)
             self.turn.answer.isDeferrable = isKnown == true && self.record.open?.claim != nil
@@ -286,7 +281,7 @@ package struct RunMachine {
         if hasSettled { self.notifyWebhooks() }
         if hasSettled, self.record.open != nil { self.tellOrigin(isOpen: true) }
         // Only the caller of a root waits for its status.
-        let bringsEnd = self.record.open == nil && self.record.parent == nil && before.open?.isScheduled == true
+        let bringsEnd = self.record.open == nil && self.record.parent == nil
         for (index, node) in (before.open?.watchers ?? []).enumerated() {
             self.turn.notify(node, of: .journal(self.turn.runID))
             guard hasSettled else { continue }

@@ -11,7 +11,7 @@ package struct RunRecord: Boxable, Codable, Sendable {
         case child(String)
         /// A sleep, a question or a signal.
         case timer
-        /// The outcome of a message. It needs `MeshFeature.actorSteps`.
+        /// The outcome of a message.
         case actor
 
         package var child: String? { if case .child(let id) = self { id } else { nil } }
@@ -108,12 +108,12 @@ package struct RunRecord: Boxable, Codable, Sendable {
 
     // MARK: The index
 
-    /// The run's place in `RunIndex`, or in the old index.
+    /// The run's place in `RunIndex`, or in the slot index.
     var order: String?
     var slot: Int?
-    /// When its status last changed. Nil for a run of the old index.
+    /// When its status last changed. Nil for a run of the slot index.
     var changed: UInt64?
-    /// `RunIndex` lists it under its parent, and all of its children under it. Runs of 0.2.0 have no such lists.
+    /// Whether `RunIndex` lists it under its parent, and all of its children under it. A stored run may lack these lists.
     package var hasChildList: Bool?
 
     // MARK: Versions
@@ -167,7 +167,7 @@ package struct RunRecord: Boxable, Codable, Sendable {
     func child(at step: String, of run: String) -> String { digest(run, String(self.created), step) }
 
     func isRepeated(by request: RunRequest) -> Bool {
-        // Older releases have no digest of the digits.
+        // The digits are compared only if both sides have their digest.
         let digits = Set([request.digitsDigest, self.digitsDigest].compactMap(\.self))
         let users = Set([request.tags?.user, self.tags?.user].compactMap(\.self))
         return request.fingerprint == self.fingerprint && digits.count < 2 && users.count < 2

@@ -63,6 +63,7 @@ package struct RunRequest: Codable, Sendable {
     package var waitsForVersion: Bool?
     /// See `RunRecord`.
     var inheritsCode: Bool?
+    /// The parent's `hasChildList`. Only a node of 0.7.0 reads it, until that node has learned the mesh's version.
     var hasChildList: Bool?
     @Boxed package var lineage: Lineage? = nil
     package var undo: UndoMode?
@@ -175,7 +176,7 @@ package struct RunParent: Codable, Hashable, Sendable {
     var counters: [String]?
     /// The starts of the ids of the ancestors above `run`.
     var above: [String]?
-    /// The parent undoes its children, so all runs of the call are undone together. It needs `MeshFeature.continuedUndo`.
+    /// The parent undoes its children, so all runs of the call are undone together.
     var undoesChildren: Bool?
 
     package init(run: String, agent: String, step: String, depth: Int, gates: [String], budgets: [String]? = nil) {
@@ -195,8 +196,7 @@ package struct RunParent: Codable, Hashable, Sendable {
     static func mark(ofAncestor run: String) -> String { String(run.prefix(12)) }
 
     /// Takes over what a child must know of the runs above it, from its parent's `parent` and budget.
-    package mutating func descend(from parent: RunParent?, budget: Budget?, in mesh: any MeshClient) {
-        guard mesh.supports(.summaries) else { return }
+    package mutating func descend(from parent: RunParent?, budget: Budget?) {
         let counters = (parent?.counters ?? []) + (budget?.counts == true ? [self.run] : [])
         self.counters = counters.isEmpty ? nil : counters
         self.above = parent.map { ($0.above ?? []) + [Self.mark(ofAncestor: $0.run)] }

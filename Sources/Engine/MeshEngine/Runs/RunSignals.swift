@@ -152,11 +152,6 @@ extension RunMachine {
     mutating func noteUnreceivedSignals() {
         let counts = Dictionary(self.signals.waiting.map { ($0.name, 1) }, uniquingKeysWith: +)
         guard !counts.isEmpty else { return }
-        guard self.engine.mesh.supports(.runWarnings) else {
-            return self.engine.logger.warning(
-                "a run has a warning",
-                metadata: ["run": "\(self.turn.runID)", "warning": "\(RunWarning(unreceived: counts).message)"])
-        }
         self.record.unreceived = counts
     }
 
@@ -188,7 +183,6 @@ extension AgentService {
     {
         try self.caller.checkMayChange()
         try RunSignal.check(name: name)
-        try self.engine.mesh.require(.signals)
         let signal = RunSignal(name: name, input: RawJSON(input))
         guard input.depth <= AgentLimits.valueDepthMax, signal.input.bytes.count <= RunSignal.bytesMax else {
             throw MeshError(

@@ -4,7 +4,7 @@ internal import MeshStore
 
 /// What a run's record says of its journal, so that a list or a page need not read all of that.
 ///
-/// A stored format, like `JournalEntry`. A run that began before `MeshFeature.summaries` has none.
+/// A stored format, like `JournalEntry`. A stored run may have none, and is then read from its journal.
 struct RunSummary: Codable, Sendable {
     struct End: Codable, Sendable {
         var usage: Usage?

@@ -97,8 +97,7 @@ extension RunRequest {
         self.tags?.isSuspect = wasBlamed ? true : nil
     }
 
-    mutating func failFast(in mesh: any MeshClient) {
-        guard mesh.supports(.providerWaits) else { return }
+    mutating func failFast() {
         self.tags = self.tags ?? RunTags()
         self.tags?.failsFast = true
     }

@@ -64,13 +64,11 @@ public struct RunView: Boxable, Codable, Sendable {
     @Nullable public var version: String?
     /// `PROJECT@VERSION`, if its agent was deployed with a project.
     public var deploy: String?
-    /// These two are nil only in the answer of an older node.
     public var labels: [String: String]?
     public var priority: Int?
     @Nullable public var user: String?
     /// The latest value that its function has reported, if any.
     @Nullable public var progress: JSONValue?
-    /// Nil only in the answer of an older node.
     public var children: ChildCounts? = ChildCounts()
     @Nullable public var forkedFrom: String?
     @Nullable public var stalled: RunStall?
@@ -149,7 +147,7 @@ public struct RunView: Boxable, Codable, Sendable {
 }
 
 extension KeyedDecodingContainer {
-    /// The answer of an older node lacks the newer fields.
+    /// Reads a missing key as null.
     func decode<Value>(_ type: Nullable<Value>.Type, forKey key: Key) throws -> Nullable<Value> {
         Nullable(wrappedValue: try self.decodeIfPresent(Value.self, forKey: key))
     }

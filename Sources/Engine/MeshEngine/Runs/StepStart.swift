@@ -95,7 +95,7 @@ package struct StepStart: Boxable, Sendable {
     var slot: String?
     /// The node that has executed the step, if a retry has copied it.
     package var ranOn: String?
-    /// Nil if an older node or SDK has taken the step.
+    /// What a retry matches the step by. A stored step may have none.
     @Boxed var facts: StepFacts? = nil
 
     // MARK: What readers see

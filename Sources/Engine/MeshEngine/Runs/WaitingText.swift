@@ -19,6 +19,9 @@ struct WaitingText {
         if let stall = open.stall?.report, stall.unsettled != nil {
             return "a person's decision: \(stall.reason); \(stall.hint ?? "")"
         }
+        if open.stall != nil, let stall = self.run.record.stallOfRetryByPosition {
+            return "a cancel: \(stall.reason); \(stall.hint ?? "")"
+        }
         if let stall = open.stall?.reason {
             let code = self.run.record.writer?.name.map { "a worker of version \($0)" } ?? "the code that began it"
             let other =

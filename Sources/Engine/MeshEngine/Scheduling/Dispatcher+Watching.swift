@@ -19,7 +19,7 @@ extension Dispatcher {
         while (try? await SharedTimer.sleep(atMost: period / 4)) != nil {
             let leaderships = self.engine.mesh.leaderships
             self.engine.leases.follow(leaderships)
-            guard self.engine.mesh.supports(.dispatcher) else { continue }
+            guard self.engine.mesh.knowsMesh else { continue }
             await self.follow(leaderships)
             let watched = self.shared.state.withLock { state in
                 state.backlog.watched.compactMap { run in state.backlog.entries[run].map { (run: run, entry: $0) } }

@@ -15,8 +15,7 @@ extension Executor {
     func distantHost(for run: String, _ request: RunRequest) -> NodeID? {
         let engine = self.engine
         let needsWorker = request.needsWorker && self.engine.workers != nil
-        guard engine.mesh.supports(.distantChildren), !engine.settings.isEphemeral, self.mayBeginAtOnce(request)
-        else { return nil }
+        guard !engine.settings.isEphemeral, self.mayBeginAtOnce(request) else { return nil }
         return self.hosts(for: run, of: request.agent, route: needsWorker ? engine.route(for: request) : nil)
             .first { $0 != engine.mesh.localNode }
     }

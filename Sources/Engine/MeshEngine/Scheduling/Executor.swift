@@ -20,7 +20,7 @@ struct Executor: MeshService {
         var needsWorker: Bool
         var need: RunWork.Need?
         var priority: Int?
-        /// Names the offer in `missing` until a claim has replaced it. A node of 0.2.0 also claims with it.
+        /// Names the offer in `missing` until a claim has replaced it.
         var token = randomID()
         /// For room, or for a worker.
         var waits = false
@@ -31,7 +31,7 @@ struct Executor: MeshService {
         case offer(Offer)
         /// Answers those of the tokens that have no attempt here.
         case missing([String])
-        /// Answers the claim of a slot that waits for this child, or null. It needs `MeshFeature.distantChildren`.
+        /// Answers the claim of a slot that waits for this child, or null.
         case reserve(run: String, RunRequest)
         case withdraw(token: String)
     }
@@ -178,7 +178,7 @@ struct Executor: MeshService {
         let agent = request.agent
         let needsWorker = request.needsWorker && self.engine.workers != nil
         let route = needsWorker ? self.engine.route(for: request) : nil
-        guard self.mesh.supports(.dispatcher), self.takesRuns, self.mayBeginAtOnce(request),
+        guard self.takesRuns, self.mayBeginAtOnce(request),
             needsWorker
                 || self.placement(of: agent).isEmpty && self.engine.agent(agent)?.callees.isEmpty != false
                     && !self.mesh.takesOnlyAskedWork(self.mesh.localNode)
@@ -289,7 +289,7 @@ struct Executor: MeshService {
     }
 
     /// Returns when the attempt has ended.
-    func attempt(in slot: Slot, on channel: WorkerChannel?, _ launch: () async throws -> Launch?) async {
+    private func attempt(in slot: Slot, on channel: WorkerChannel?, _ launch: () async throws -> Launch?) async {
         let actors = self.engine.actors.persistent
         var release = RunActor.Release?.some(.interrupted)
         let room = ValueRoom(bytes: self.engine.settings.keptValueBytes)
@@ -319,15 +319,13 @@ struct Executor: MeshService {
             }
             let version = self.engine.release(of: history.record)
             release = try await Secrets.within(version) { try await attempt.run(function) }
-            // The answer of the attempt actor says so.
-            if history.record.open?.isScheduled != true { return }
         } catch {
             guard !Task.isCancelled else { return }
             self.engine.logger.warning(
                 "an attempt ended early", metadata: ["run": "\(slot.run)", "reason": "\(error)"])
         }
         // If this is lost, the run's leader finds the attempt missing.
-        guard let release, self.mesh.supports(.dispatcher) else { return }
+        guard let release else { return }
         let command = RunActor.Command.release(token: slot.claim.token, release)
         _ = try? await self.engine.actors.call(SystemPath.run(slot.run), command, as: Ignored.self)
     }

@@ -7,7 +7,7 @@ internal import MeshStore
 /// A client puts it before its own random keys, so that the node that executes their runs also leads them. The id
 /// depends on the key alone, so a repeat finds its run wherever the leaders are by then. This is a stored format.
 enum KeyPrefix {
-    /// The random digits make it unlikely that a key of 0.2.0 begins like this. Such a key would get a second run.
+    /// The random digits make it unlikely that a caller's own key begins like this.
     private static let marker = "near-7c41e9b05d2a-"
     private static let partitionsMax = 8
 
@@ -33,8 +33,7 @@ enum KeyPrefix {
 extension AgentService {
     /// For a client's next keys. Nil if their runs would gain nothing from being led by this node.
     package func keyPrefix(for agent: String) -> String? {
-        guard self.engine.mesh.supports(.keyPrefixes),
-            case let partitions = self.engine.dispatcher.partitionsToSuggest(for: agent), !partitions.isEmpty,
+        guard case let partitions = self.engine.dispatcher.partitionsToSuggest(for: agent), !partitions.isEmpty,
             self.engine.executor.isHome(of: agent)
         else { return nil }
         return KeyPrefix.naming(partitions)

@@ -29,7 +29,7 @@ package struct LimitReview: Sendable {
     package static func awaitCount(for keys: [String], in mesh: any MeshClient) async {
         let agents = keys.filter { $0 == AgentCatalog.key(of: ActorDefinition.name(inKey: $0)) }
             .map(ActorDefinition.name(inKey:))
-        guard !agents.isEmpty, mesh.supports(.currentLimits) else { return }
+        guard !agents.isEmpty else { return }
         _ = try? await mesh.request(
             JSON.encode(Request.applied(agents: agents)), of: Dispatcher.name, on: mesh.localNode,
             timeout: Self.countWaitMax)
@@ -53,7 +53,7 @@ package struct LimitReview: Sendable {
             guard let gates = self.engine.limits(of: agent), case let current = Gate.signature(of: gates),
                 reviewed[agent] != .some(current)
             else { continue }
-            // The work of a run of 0.3.0 does not say which limits it has, so each that waits at a gate is told.
+            // A stored `RunWork` may not name its limits, so every run that waits at a gate is told.
             let hasChanged = reviewed[agent] != nil
             self.shared.state.withLock { $0.reviewed[agent] = .some(current) }
             guard hasChanged || counts.keys.contains(where: { $0 != current && $0 != RunWork.ownLimits }) else {

@@ -170,22 +170,19 @@ extension Attempt {
     private func writesToWorkspace(of table: FileTable) async throws -> Bool {
         guard self.session != nil else { return false }
         guard table.snapshot == nil, !self.hasUsedWorkspace else { return true }
-        guard self.actors.mesh.supports(.workspaces) else { return false }
         try await self.refreshOrAbandon()
         return try await !ToolWrites(of: self).unapplied().isEmpty
     }
 
     /// Checks the files that the function has changed, and stores the large ones. The run commits them when it completes.
-    func prepareFiles(_ writes: [String: FileWrite], bytesMax: Int = AgentLimits.valueBytesMax) async throws
-        -> [FileChange]
-    {
+    func prepareFiles(_ writes: [String: FileWrite]) async throws -> [FileChange] {
         guard !writes.isEmpty, !self.service.settings.isEphemeral, let owner = self.record.filesOwner else { return [] }
         for (path, write) in writes {
             guard write.data == nil || 1...FileTable.pathBytesMax ~= path.utf8.count else {
                 throw AgentError(.invalidOutput, "a path below /state has 1 to \(FileTable.pathBytesMax) bytes")
             }
-            guard write.data?.count ?? 0 <= bytesMax else {
-                throw AgentError(.tooLarge, "/state/\(path) has more than \(bytesMax >> 20) MiB")
+            guard write.data?.count ?? 0 <= AgentLimits.valueBytesMax else {
+                throw AgentError(.tooLarge, "/state/\(path) has more than \(AgentLimits.valueBytesMax >> 20) MiB")
             }
         }
         if let lent = LentWorkspace(of: self) {
@@ -218,7 +215,7 @@ extension Attempt {
             changes.append(FileChange(path: path, content: content))
         }
         guard JSON.encode(changes).count <= Self.changesMax.bytes else { throw tooMany }
-        if self.record.session == nil, !changes.isEmpty, self.actors.mesh.supports(.expectedFiles) {
+        if self.record.session == nil, !changes.isEmpty {
             _ = try await self.actors.call(owner, GateActor.Command.expectFiles(run: self.id), as: Bool.self)
         }
         return changes

@@ -47,7 +47,7 @@ extension GateActor {
         try FileTable.load(turn).release(in: &turn)
         // Logs of episodes have the same commands.
         if gate.hasEpisodes == true { turn.tell(SystemPath.episodes(ofSession: turn.path), Command.clear) }
-        if gate.hasEpisodes == true, sharedEpisodes, self.mayUsePages(), let session = SessionPath(turn.path) {
+        if gate.hasEpisodes == true, sharedEpisodes, let session = SessionPath(turn.path) {
             let command = SegmentActor.Command.forget(member: "session", value: session.name, since: gate.episodesSince)
             for log in session.sharedEpisodes(of: gate.user) { turn.tell(log, command) }
         }

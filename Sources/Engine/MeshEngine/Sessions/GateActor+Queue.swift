@@ -43,7 +43,7 @@ extension GateActor {
             gate.user = user
             turn.trace(user: user.key)
         }
-        if !arrival.returns, self.mayUsePages() { gate.markUsed(by: arrival.owner, in: &turn) }
+        if !arrival.returns { gate.markUsed(by: arrival.owner, in: &turn) }
         // A run that returns may have the limit of an older definition.
         if !arrival.returns || gate.running.isEmpty { gate.capacity = max(1, arrival.capacity) }
         if let rate = arrival.rate {
@@ -58,12 +58,12 @@ extension GateActor {
         if arrival.rejects, let other = gate.running.first {
             return AgentError(wrapping: MeshError.sessionIsBusy(with: other))
         }
-        let limit = self.mayUsePages() ? self.waitingMax : Self.sessionWaitingMax
         let length =
             gate.waiting.count + (gate.pages?.length(pageSize: self.pageSize) ?? 0)
             + (gate.lanes?.length(pageSize: self.pageSize) ?? 0)
-        guard length >= limit + (arrival.returns ? Self.returningMax : 0) else { return nil }
-        return AgentError(.overloaded, "\(limit) runs already wait at \(path)", hint: "try again when some have ended")
+        guard length >= self.waitingMax + (arrival.returns ? Self.returningMax : 0) else { return nil }
+        return AgentError(
+            .overloaded, "\(self.waitingMax) runs already wait at \(path)", hint: "try again when some have ended")
     }
 
     private func place(_ arrival: Arrival, at gate: inout Record, in turn: inout ActorTurn) {
@@ -71,9 +71,9 @@ extension GateActor {
         if arrival.returns, case let count = gate.returning ?? 0, count < Self.returningMax {
             gate.waiting.insert(run, at: min(count, gate.waiting.count))
             gate.returning = count + 1
-        } else if let rank = arrival.rank, self.mayUsePages(), self.addToLane(run, rank: rank, of: &gate, in: &turn) {
+        } else if let rank = arrival.rank, self.addToLane(run, rank: rank, of: &gate, in: &turn) {
             return
-        } else if gate.pages == nil, gate.waiting.count < Self.frontMax || !self.mayUsePages() {
+        } else if gate.pages == nil, gate.waiting.count < Self.frontMax {
             gate.waiting.append(run)
         } else {
             gate.pages = (gate.pages ?? QueuePages()).appending(run, pageSize: self.pageSize, in: &turn)

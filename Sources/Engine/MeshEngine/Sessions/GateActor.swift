@@ -32,7 +32,7 @@ package struct GateActor: CommandActor {
         case rewind(from: Int, count: Int, EntryChange, snapshot: SnapshotHold? = nil, origin: SnapshotHold? = nil)
         /// Gives an idle session these files, if it still has that snapshot and `count` entries.
         case putFiles(SnapshotHold, origin: SnapshotHold, replacing: Snapshot?, count: Int, owner: String?)
-        /// The run that holds a session without files gives it those of a base. It needs `MeshFeature.bases`.
+        /// The run that holds a session without files gives it those of a base.
         case beginFiles(run: String, SnapshotHold, callers: [SessionTrace]?)
         case rename(title: String?)
         /// Answers the `Record` and the conversation from an index.
@@ -42,7 +42,7 @@ package struct GateActor: CommandActor {
         case clear
         /// The changes of a `run` end the wait for it.
         case writeFiles([FileChange], run: String? = nil)
-        /// A run without a session is about to complete with changes. It needs `MeshFeature.expectedFiles`.
+        /// A run without a session is about to complete with changes.
         /// Without a run, it only forgets those whose changes have not come.
         case expectFiles(run: String?)
         /// Answers the `FileTable`.
@@ -108,21 +108,15 @@ package struct GateActor: CommandActor {
     static let sessionWaitingMax = 4_096
     static let key = "gate"
 
+    static let session = GateActor(waitingMax: GateActor.sessionWaitingMax, pageSize: 640, keepsUse: true)
+    static let files = GateActor(waitingMax: GateActor.sessionWaitingMax, pageSize: 640, keepsUse: false)
+    static let limit = GateActor(waitingMax: 125_000, pageSize: 128, keepsUse: false)
+
     /// The pages must fit into the keys that the actor has left: 8 in a session, and 1,000 in a limit.
     let waitingMax: Int
     let pageSize: Int
-    /// False while a leader of protocol 7 could take over, which knows no pages.
-    let mayUsePages: @Sendable () -> Bool
     /// Whether it keeps a `SessionUse`.
-    var keepsUse: @Sendable () -> Bool = { false }
-
-    static func session(mayUsePages: @escaping @Sendable () -> Bool) -> GateActor {
-        GateActor(waitingMax: Self.sessionWaitingMax, pageSize: 640, mayUsePages: mayUsePages)
-    }
-
-    static func limit(mayUsePages: @escaping @Sendable () -> Bool) -> GateActor {
-        GateActor(waitingMax: 125_000, pageSize: 128, mayUsePages: mayUsePages)
-    }
+    let keepsUse: Bool
 
     package func isRead(_ command: Command) -> Bool {
         switch command {
@@ -149,7 +143,7 @@ package struct GateActor: CommandActor {
         let refill: UInt64? = if case .refill = command { nil } else { gate.window?.due }
         turn.reply(true)
         guard try self.perform(command, on: &gate, in: &turn) else { return }
-        if self.keepsUse() {
+        if self.keepsUse {
             var use = gate.use ?? SessionUse()
             try use.note(command, in: turn)
             gate.use = use

@@ -42,7 +42,7 @@ struct IdleSessionStart: MeshService {
         -> Outcome
     {
         let mesh = self.engine.mesh
-        guard mesh.supports(.joinedCommits), mesh.members.count > 1, run.blobs.isEmpty,
+        guard mesh.members.count > 1, run.blobs.isEmpty,
             run.input.bytes.count + (run.variables?.bytes.count ?? 0) <= AgentLimits.inlineBytesMax / 2,
             mesh.placement.partition(of: session) == mesh.placement.partition(of: SystemPath.run(id)),
             let leader = self.engine.settings.leader(session)

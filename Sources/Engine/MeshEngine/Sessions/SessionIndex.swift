@@ -17,7 +17,7 @@ package struct SessionEntry: Codable, Sendable {
     /// Its runs that execute or wait.
     var open: Int
     var usage: Usage
-    /// About as many as its messages and files take. Nil if no run has added to it since 0.3.0.
+    /// About as many as its messages and files take. Nil if its record has no `SessionUse`.
     var bytes: Int?
 
     private enum CodingKeys: String, CodingKey {
@@ -108,7 +108,7 @@ package struct SessionIndex: PartitionQuery {
 }
 
 extension GateActor.Record {
-    /// Moves a session to the front of the list. A message of an older node does not name the owner, and moves nothing.
+    /// Moves a session to the front of the list. A message that does not name the session's owner moves nothing.
     mutating func markUsed(by owner: String?, in turn: inout ActorTurn) {
         guard let session = SessionPath(turn.path),
             (try? AgentService.path(ofSession: session.name, agent: session.agent, owner: owner)) == turn.path

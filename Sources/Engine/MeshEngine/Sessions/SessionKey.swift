@@ -6,7 +6,7 @@ internal import MeshSupport
 /// The key's run lies beside that session. The name comes from the key and not from the request, so the same key with
 /// another session still finds that run and is refused. This is a stored format.
 enum SessionKey {
-    /// The random digits make it unlikely that a key of 0.4.0 begins like this. Such a key would get a second run.
+    /// The random digits make it unlikely that a caller's own key begins like this.
     static let prefix = "in-3f86d1c7a95e-"
 
     static func session(namedBy key: String) -> String? {
@@ -16,9 +16,9 @@ enum SessionKey {
 }
 
 extension AgentService {
-    /// Nil while an older member would derive another id from such a key. The runs of workers and flows gain more from
-    /// staying near their workers.
+    /// The prefix for a client's next keys. Nil for workers and flows, whose runs gain more from staying near their
+    /// workers.
     package func sessionKeyPrefix(for agent: String) -> String? {
-        self.engine.mesh.supports(.joinedCommits) && self.engine.agent(agent)?.model != nil ? SessionKey.prefix : nil
+        self.engine.agent(agent)?.model != nil ? SessionKey.prefix : nil
     }
 }

@@ -66,10 +66,9 @@ package struct SessionQueue: CallerService {
             run: id, capacity: 1, user: self.service.endUser(start.user), owner: self.caller.id)
         _ = try await self.actors.call(session, command, as: Ignored.self)
         guard start.onBusy == .interrupt else { return }
-        let stop: RunActor.Command = self.engine.mesh.supports(.conversations) ? .interrupt : .cancel
         // Newest first, so that none of them begins.
         for run in try await self.runs(aheadOf: id, in: session).reversed() {
-            _ = try await self.actors.call(SystemPath.run(run), stop, as: Ignored.self)
+            _ = try await self.actors.call(SystemPath.run(run), RunActor.Command.interrupt, as: Ignored.self)
         }
     }
 

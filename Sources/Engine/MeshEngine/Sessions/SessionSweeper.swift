@@ -32,7 +32,7 @@ package struct SessionSweeper: Sendable {
         var keptCount = 0
         while (try? await SharedTimer.sleep(atMost: Self.periods.lowerBound)) != nil {
             self.readDefinitions()
-            guard self.engine.mesh.supports(.sessionExpiry), !self.engine.mesh.isPaused, MeshTime.deletionHold == 0,
+            guard self.engine.mesh.knowsMesh, !self.engine.mesh.isPaused, MeshTime.deletionHold == 0,
                 let shortest = ([self.engine.settings.sessionRetention].compactMap(\.self) + self.retentions.values)
                     .min(),
                 case let pause = max(shortest / Self.sweepsPerRetention, Self.pausePerSession * keptCount),

@@ -43,9 +43,8 @@ extension GateActor.Record {
 
 extension RunRequest {
     /// For a run that the given one starts, after it has inherited that run's tags.
-    mutating func noteCaller(_ record: RunRecord, in mesh: any MeshClient) {
-        guard record.session != nil, let session = record.open?.gates.all.first?.actor, mesh.supports(.sessionTraces)
-        else { return }
+    mutating func noteCaller(_ record: RunRecord) {
+        guard record.session != nil, let session = record.open?.gates.all.first?.actor else { return }
         var tags = self.tags ?? RunTags()
         let trace = SessionTrace(of: session)
         tags.callers = (tags.callers ?? []).filter { $0 != trace } + [trace]

@@ -13,7 +13,7 @@ extension RunMachine {
         var rows = self.record.open?.costs.unreported ?? []
         let key = self.record.tags?.payer?.id ?? self.record.owner
         var row = UsageRow(agent: self.record.agent, model: model, key: key, usage: usage)
-        if self.engine.mesh.supports(.namespaceBudgets) { row.namespace = self.record.tags?.namespace }
+        row.namespace = self.record.tags?.namespace
         row.unpriced = isUnpriced
         if let index = rows.firstIndex(where: { $0.model == model }) {
             rows[index].add(row)
@@ -31,9 +31,7 @@ extension RunMachine {
         guard !self.settings.isEphemeral else { return self.report(.usage(rows)) }
         let hour = UsageHour(milliseconds: self.turn.now)
         let placement = self.engine.mesh.placement
-        let ledger =
-            self.engine.mesh.supports(.partitionKeys)
-            ? hour.ledger(in: placement.partition(of: self.turn.path), of: placement) : hour.ledger
+        let ledger = hour.ledger(in: placement.partition(of: self.turn.path), of: placement)
         self.turn.tell(ledger, UsageActor.Command.add(rows, hour: hour.ofDay, batch: nil))
     }
 

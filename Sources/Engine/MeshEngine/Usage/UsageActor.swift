@@ -6,7 +6,7 @@ internal import MeshStore
 /// A page of the usage ledger: the sums of one day by agent, model, key and hour.
 ///
 /// Each partition has a ledger for its own runs, whose groups are also keys of the partition: `u/DATE/PAGE/GROUP`. The
-/// ledger that is named by the date alone has the usage of ephemeral runs, and of nodes of protocol 7.
+/// ledger that is named by the date alone has the usage of ephemeral runs, and may hold stored usage of any run.
 ///
 /// A day begins with one page. A full page passes new groups on to up to 16 further pages, chosen by the group's digest.
 package struct UsageActor: CommandActor {

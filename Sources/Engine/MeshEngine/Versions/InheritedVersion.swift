@@ -10,7 +10,7 @@ struct InheritedVersion {
 
     /// Nil if the child goes where any new run goes.
     init?(of agent: String, from worker: WorkerChannel?, in engine: Engine) {
-        guard let code = worker?.versions[agent], code.name != nil, engine.mesh.supports(.inheritedVersions),
+        guard let code = worker?.versions[agent], code.name != nil,
             let deployment = engine.deployment(of: agent), let attached = engine.workers?.versions(of: agent),
             attached.contains(code) || engine.workers?.retiredVersions(of: agent).contains(code) == true
         else { return nil }
@@ -35,6 +35,6 @@ struct InheritedVersion {
         spec.chunkSchema = own.chunkSchema
         if own.recordsSteps == false { spec.recordsSteps = false }
         request.definition.spec = String(decoding: JSON.encode(spec), as: UTF8.self)
-        request.setOwnTimeout(own.timeout.map { UInt64($0) }, in: engine)
+        request.ownTimeout = own.timeout.map { UInt64($0) }
     }
 }

@@ -24,11 +24,6 @@ extension WorkerRegistry {
         let declared = try Self.decode(Declaration.self, from: json)
         let contract = try Self.decode(ActorContract.self, from: json)
         try contract.check(of: declared.name)
-        guard self.hub.knowsActorMethods || !contract.hasRules else {
-            throw MeshError(
-                .unavailable, "the actor '\(declared.name.prefix(64))' needs features that older members lack",
-                hint: "upgrade all members; 'meshnode status' shows their versions")
-        }
         let name = declared.name.lowercased().split { !$0.isASCII || !$0.isLetter && !$0.isNumber }.joined(
             separator: "-")
         let path: PathPattern
@@ -38,7 +33,7 @@ extension WorkerRegistry {
         let key = self.key(ofActor: name, at: path, worker: worker, in: namespace)
         var spec = WorkerActorSpec(name: declared.name, worker: worker ?? self.owner(of: key))
         spec.namespace = namespace ?? self.mesh.definition(named: key)?.team
-        if self.hub.knowsActorMethods, contract != ActorContract() { spec.contract = contract }
+        if contract != ActorContract() { spec.contract = contract }
         return ActorDefinition(
             name: key, path: path, handler: .named(kind: WorkerActorSpec.kind, spec: JSON.encode(spec)),
             mailboxLimit: declared.mailboxLimit ?? ActorDefinition.mailboxLimitDefault, retry: contract.retryPolicy,
@@ -48,7 +43,6 @@ extension WorkerRegistry {
     /// Two programs may give one name to classes with different paths. The second then gets a key of its own.
     private func key(ofActor name: String, at path: PathPattern, worker: String?, in namespace: String?) -> String {
         let second = "\(name.prefix(54))-\(digest(path.shapeText).prefix(8))"
-        guard self.hub.knowsActorMethods else { return name }
         if self.mesh.definition(named: second) != nil { return second }
         guard let first = self.mesh.definition(named: name), let spec = self.hub.spec(of: first),
             first.path.shape != path.shape, namespace == nil || namespace == spec.namespace

@@ -5,7 +5,8 @@ package import MeshRuns
 internal import MeshStore
 package import MeshWorkspaces
 
-/// Files that are in no snapshot yet: those of a session's `FileTable`, of a run's input, and of the steps of 0.3.0.
+/// Files that are in no snapshot yet: those of a session's `FileTable`, of a run's input, and of recorded steps that
+/// have whole files instead of a snapshot.
 struct LooseFiles: Sendable {
     enum Source: Sendable {
         case session(size: Int)
@@ -19,8 +20,6 @@ struct LooseFiles: Sendable {
             }
         }
     }
-
-    static let limits = "\(FileTable.countMax) files or \(ListedFiles.bytesMax >> 20) MiB"
 
     private let gate: ActorPath?
     /// The session's files cannot change while a run holds it.
@@ -37,17 +36,22 @@ struct LooseFiles: Sendable {
 
     var isChanged: Bool { self.files.count != self.stored.count || self.files.values.contains { $0.file != nil } }
 
-    /// False if it does not fit.
-    mutating func add(_ input: ChatFile, isLimited: Bool) -> Bool {
-        var next = self
-        next.files = self.files.filter { !$0.key.hasPrefix(input.name + "/") }
-        next.files[input.name] = .input(input)
-        guard !isLimited || next.fits else { return false }
-        self = next
-        return true
+    mutating func add(_ input: ChatFile) {
+        self.files = self.files.filter { !$0.key.hasPrefix(input.name + "/") }
+        self.files[input.name] = .input(input)
     }
 
-    /// A table has no modes, and the sandbox of 0.3.0 made every file executable.
+    /// Applies a recorded step without a snapshot. Its attachments are new content, and its `files` are deletions and
+    /// empty entries.
+    mutating func apply(_ end: StepEnd) {
+        guard let writes = end.files else { return }
+        for (path, write) in writes {
+            self.files[path] = write.data.map { .step(ChatFile(name: path, mediaType: "", bytes: Array($0))) }
+        }
+        for file in end.findings?.attachments?.files ?? [] { self.files[file.name] = .step(file) }
+    }
+
+    /// Writes the session's files. A table has no modes and may hold programs, so every file is executable.
     func addSessions(to draft: SnapshotDraft, using actors: ActorClient) async throws {
         guard let gate = self.gate else { return }
         try await forEach(self.stored.keys.sorted(), atOnce: 16) { path -> (String, [UInt8]) in
@@ -68,7 +72,7 @@ struct LooseFiles: Sendable {
         }
     }
 
-    func runsFiles(using actors: ActorClient) async throws -> [(path: String, bytes: [UInt8])] {
+    private func runsFiles(using actors: ActorClient) async throws -> [(path: String, bytes: [UInt8])] {
         var files = [(path: String, bytes: [UInt8])]()
         var byBlob = [String: [(path: String, range: Range<Int>)]]()
         for (path, file) in self.files.compactMapValues(\.file) {

@@ -88,7 +88,7 @@ package struct RecordedFiles {
             return Findings(workspace: WorkspaceChange(before: start, after: last, packs: packs))
         }
         let files = self.listed.map(\.file)
-        guard let parent = self.history.record.parent, !files.isEmpty, engine.mesh.supports(.workspaces),
+        guard let parent = self.history.record.parent, !files.isEmpty,
             engine.agent(parent.agent)?.contract.kind != "Agent",
             try await actors.record(of: parent.run)?.rows == nil
         else { return Findings() }

@@ -35,9 +35,7 @@ extension Workspace {
     package func scratchOwner() async throws -> ScratchOwner { try await ScratchOwner(of: self.attempt) }
 
     /// For a scratch space on this node.
-    package func newScratchMark() async throws -> ScratchMark {
-        let mesh = self.attempt.actors.mesh
-        try await mesh.awaitSupport(of: .scratchSpace)
-        return ScratchMark(node: mesh.localNode.description, id: randomID())
+    package func newScratchMark() -> ScratchMark {
+        ScratchMark(node: self.attempt.actors.mesh.localNode.description, id: randomID())
     }
 }

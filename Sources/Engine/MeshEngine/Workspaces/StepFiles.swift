@@ -23,9 +23,7 @@ struct StepFiles {
     /// first, and then those nearest to the top.
     ///
     /// - Returns: also the value of `WorkspaceChange.ignored`.
-    func listing(marksIgnored: Bool, mediaType: Workspace.MediaTypes) async throws -> (
-        files: [ChatFile], ignored: [Int]?
-    ) {
+    func listing(mediaType: Workspace.MediaTypes) async throws -> (files: [ChatFile], ignored: [Int]?) {
         let ignored = try await self.ignoredPaths()
         let ranked = self.candidates.map { file in
             (rank: (ignored.contains(file.path) ? 1 : 0, file.path.text.names.count, file.path), file: file)
@@ -45,7 +43,7 @@ struct StepFiles {
             files.append(ChatFile(name: path.text, mediaType: type, size: entry.size, blob: entry.reference))
         }
         let positions = chosen.indices.filter { ignored.contains(chosen[$0].path) }
-        return (files, marksIgnored && !positions.isEmpty ? positions : nil)
+        return (files, positions.isEmpty ? nil : positions)
     }
 
     private func ignoredPaths() async throws -> Set<WorkPath> {

@@ -40,7 +40,7 @@ struct ToolWrites {
         }
         for step in ended where step.start.kind == .files && step.start.name == Workspace.applyName {
             guard let end = try await self.end(of: step), end.error == nil else { continue }
-            // A step of 0.4.0 does not list its paths.
+            // A step whose result lists no paths has applied all earlier writes.
             for path in end.result?.value.array?.map(\.text) ?? Array(latest.keys)
             where latest[path]?.position ?? .max < step.index {
                 latest[path] = nil
@@ -73,7 +73,8 @@ struct ToolWrites {
 extension Workspace {
     fileprivate static let applyName = "state"
 
-    /// Takes the step that applies a worker's writes, and returns its result: their paths, or `true` in a step of 0.4.0.
+    /// Takes the step that applies a worker's writes, and returns its result: their paths. A recorded step may
+    /// have `true` instead.
     ///
     /// A replay may offer other writes, since those of a step beside the chat are held back.
     package func apply(_ writes: [String: FileWrite], key: String) async throws -> JSONValue {
@@ -81,8 +82,7 @@ extension Workspace {
             try WorkPath.check(tablePaths: writes.keys)
             try await SecretLosses(by: writes, in: self.attempt).refuse()
             try await draft.apply(writes)
-            return self.attempt.actors.mesh.supports(.appliedWrites)
-                ? .array(writes.keys.sorted().map(JSONValue.string)) : true
+            return .array(writes.keys.sorted().map(JSONValue.string))
         }
     }
 }

@@ -129,11 +129,6 @@ package struct Workspace: Sendable {
 
     package var namespace: String? { self.attempt.record.tags?.namespace }
 
-    package func supports(_ feature: MeshFeature) -> Bool { self.attempt.actors.mesh.supports(feature) }
-
-    /// False while an older member limits it to loose files.
-    package var hasSnapshots: Bool { self.shared.state.withLock { $0 }.isUpgraded(in: self.attempt.actors.mesh) }
-
     /// Whether a worker's function sees these files as its `/state`.
     package var isWorkersState: Bool { self.attempt.session != nil || self.attempt.record.hasLentWorkspace }
 
@@ -141,7 +136,6 @@ package struct Workspace: Sendable {
     package func waiting<Value>(because reason: String, at key: String, _ wait: () async -> Value?) async throws
         -> Value?
     {
-        guard self.attempt.actors.mesh.supports(.workspaces) else { return await wait() }
         var start = StepStart(key: key, kind: StepKind("queue"), name: reason)
         var outcome = Value??.none
         start.isInner = true
@@ -172,12 +166,9 @@ package struct Workspace: Sendable {
         let written = changed.filter { path in
             after[path].map { !$0.isDirectory && !$0.hasContent(of: before[path]) } ?? false
         }
-        if !state.isUpgraded(in: actors.mesh) {
-            changes = try await state.loose.changes(leaving: draft, since: before, mediaType: self.mediaType, actors)
-        } else if !changed.isEmpty || start != nil || after.snapshot.scratch != before.snapshot.scratch {
+        if !changed.isEmpty || start != nil || after.snapshot.scratch != before.snapshot.scratch {
             if state.changes % Self.changesPerCheck == 0 { try await self.checkRoom(in: after.snapshot.store) }
-            let (files, ignored) = try await StepFiles(written, in: draft).listing(
-                marksIgnored: actors.mesh.supports(.ignoredFiles), mediaType: self.mediaType)
+            let (files, ignored) = try await StepFiles(written, in: draft).listing(mediaType: self.mediaType)
             let names = Set(files.map(\.name))
             let rewritten = Set(written)
             let removed = changed.filter { path in
@@ -220,9 +211,7 @@ extension Workspace.State {
         let store = gate.map(FileTable.store) ?? history.ownStore
         let start = history.record.workspace ?? table.snapshot ?? Snapshot(emptyIn: store)
         self.init(start: start, loose: LooseFiles(table, at: gate))
-        for input in inputs where !self.loose.add(input, isLimited: !self.isUpgraded(in: attempt.actors.mesh)) {
-            await attempt.warn("a file of the input is not in the sandbox, which holds at most \(LooseFiles.limits)")
-        }
+        for input in inputs { self.loose.add(input) }
         // In the journal's order, since a replay may reach parallel steps in another. A worker's own steps have a node.
         for step in history.steps.values.sorted(by: { $0.position ?? 0 < $1.position ?? 0 })
         where step.start.kind != .agent && step.start.node == nil {
@@ -231,11 +220,6 @@ extension Workspace.State {
             self.apply(mayHaveFiles ? try await attempt.values.whole(end, of: step) : end)
         }
         self.changes = 0
-    }
-
-    /// A node may learn the mesh's version later than the one that has written a snapshot.
-    func isUpgraded(in mesh: any MeshClient) -> Bool {
-        self.snapshot != nil || self.start.root != nil || mesh.supports(.workspaces)
     }
 
     /// A draft without changes. Until a step has recorded a snapshot, it also returns what the run began with.

@@ -31,13 +31,12 @@ struct WorkspaceHandover {
             inputs = self.attempt.inputFiles.filter { $0.blob != nil }
             for index in inputs.indices { inputs[index].name = Workspace.name(of: inputs[index], avoiding: &taken) }
         }
-        guard self.attempt.interceptor == nil, PlantedBug.current != .canceledFiles || end.status == .completed,
+        if planted(.canceledFiles), end.status != .completed { return nil }
+        guard self.attempt.interceptor == nil,
             history.record.workspace != nil || shared != nil || notes.hasWorkspace || !writes.isEmpty
         else { return nil }
         let state = try await Workspace.State(of: self.attempt, inputs: inputs)
-        guard state.isUpgraded(in: self.attempt.actors.mesh),
-            history.record.workspace != nil || state.loose.isChanged || !writes.isEmpty
-        else { return nil }
+        guard history.record.workspace != nil || state.loose.isChanged || !writes.isEmpty else { return nil }
         do { return try await self.add(state, history, writes: writes, to: &end) } catch let error as MeshError
             where [.tooLarge, .notFound].contains(error.code)
         {
@@ -86,7 +85,7 @@ struct WorkspaceHandover {
             }
             head = try await session.save()
             packs = packs.union(head.packs)
-            if actors.mesh.supports(.callRecords) { files.merged = head.snapshot }
+            files.merged = head.snapshot
         }
         end.workspace = WorkspaceChange(
             start: first?.snapshot, before: before.snapshot, after: own.snapshot,
