@@ -50,7 +50,7 @@ final class ScriptedNode: FrameSink {
         let setup = WorkerSetup(
             hello: [:], agents: [agent.name: agent], actors: [:], client: try WithNode.client, drainTimeout: .zero,
             logger: quiet)
-        let run = WorkerRun(1, start, features: ["deploys"], writer: self, setup: setup)
+        let run = WorkerRun(1, start, writer: self, setup: setup)
         async let _: Void = run.serve()
         for note in notes { run.receive(JSON.encode(note), type: "") }
         try await self.serve(run, seed: seed)

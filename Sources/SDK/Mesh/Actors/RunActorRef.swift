@@ -62,9 +62,6 @@ public struct RunActorRef<Actor>: Sendable {
         guard let worker = self.run.worker else {
             throw AgentError(.unsupported, "only a run on a mesh can call \(self.path)", hint: "use a MeshWorker")
         }
-        guard worker.features.contains(ServedActor.feature) else {
-            throw AgentError.nodesTooOld(for: "a run's call of an actor")
-        }
         try arguments.checkSize(as: "the message to \(self.path)")
         let name = method ?? "actor"
         let key = self.run.key(name)

@@ -37,7 +37,6 @@ extension NodeClient {
     ) async throws -> Run<Output> {
         var body: [String: ExactJSON] = ["accept_changes": .bool(acceptChanges)]
         body["from"] = step.map(ExactJSON.string)
-        // An older node refuses these fields.
         if !settlements.isEmpty { body["settle"] = .object(try settlements.mapValues { try $0.json() }) }
         if matchByInput { body["match_by_input"] = .bool(true) }
         // A repeat would fork the run a second time.

@@ -102,7 +102,7 @@ public final class NodeClient: Sendable {
         return self.attach(to: try await self.start(agent.name, body: body, key: key))
     }
 
-    /// What starts a run, without the defaults, which an older node would not know.
+    /// The body that starts a run. It omits the fields that have their defaults.
     static func body<Root: Agent>(
         of agent: Root, _ input: Root.Input, session: String?, budget: Budget?, labels: [String: String], priority: Int,
         user: String?

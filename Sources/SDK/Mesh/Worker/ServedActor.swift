@@ -20,9 +20,6 @@ struct ServedActor: Sendable {
     let contract: Frame
     let activate: @Sendable (_ path: String, _ newerVersions: [String]) throws -> any Activation
 
-    /// An older node would ignore these parts of the contract.
-    var needsFeature: Bool { ["methods", "timeout_ms", "retry"].contains { self.contract[$0] != nil } }
-
     init(virtual actor: AnyVirtualActor) throws {
         self.name = actor.name
         self.contract = try Self.contract(actor.name, actor.path, actor.mailboxLimit, actor.turnPolicy)
@@ -73,11 +70,5 @@ extension AnyVirtualActor.Activation: Activation {
 
     mutating func answer(turn frame: [UInt8]) async throws -> [UInt8] {
         try await self.answer(frame) { TurnError($0, code: $1) }
-    }
-}
-
-extension AgentError {
-    static func nodesTooOld(for what: String) -> AgentError {
-        AgentError(.unsupported, "the mesh is too old for \(what)", hint: "upgrade all its nodes")
     }
 }

@@ -27,10 +27,12 @@ final class WorkerConnection: Sendable {
         var isDenied: Bool { ["unauthenticated", "forbidden"].contains(self.reason.code) }
     }
 
+    /// The welcome lacks a feature that this SDK needs.
+    private struct NodeTooOld: Error {}
+
     private struct State {
         var work: [Int: (work: any Work, task: Task<Void, Never>)] = [:]
         var welcomed: ContinuousClock.Instant?
-        var features: [String] = []
         var isDraining = false
         /// No step may begin without asking, since a drain has been announced.
         var mustAsk = false
@@ -54,6 +56,18 @@ final class WorkerConnection: Sendable {
     static func serve(_ address: NodeAddress, after pause: Duration, _ setup: WorkerSetup, _ endings: Inbox<Ending>)
         async
     {
+        // A new mesh lacks the feature for a moment, so only a second welcome without it is final.
+        for pause in [pause, .seconds(1)] {
+            do { return try await self.connect(to: address, after: pause, setup, endings) } catch {}
+        }
+        let error = AgentError(.unsupported, "this SDK needs meshnode 0.7.0 or later", hint: "upgrade all nodes")
+        endings.add(Ending(reason: error, isFinal: true))
+    }
+
+    /// Adds one ending, unless it throws `NodeTooOld`.
+    private static func connect(
+        to address: NodeAddress, after pause: Duration, _ setup: WorkerSetup, _ endings: Inbox<Ending>
+    ) async throws {
         let connection: WebSocket
         do {
             connection = try await cancelWhenGracefulShutdown {
@@ -66,26 +80,27 @@ final class WorkerConnection: Sendable {
         var hello = setup.hello
         hello["clock"] = .integer(Int(HeldGrant.clock))
         do { try worker.writer.send(hello) } catch { return worker.end(error, isFinal: true) }
-        await withGracefulShutdownHandler {
-            await worker.serve()
+        try await withGracefulShutdownHandler {
+            try await worker.serve()
         } onGracefulShutdown: {
             try? worker.writer.send(["type": "drain"])
             worker.drain()
         }
     }
 
-    private func serve() async {
+    private func serve() async throws {
         let unwelcome = self.connection.channel.eventLoop.scheduleTask(in: .seconds(30)) {
             if self.state.withLock({ $0.welcomed == nil }) { self.connection.close() }
         }
         let watch = Task { try await self.leaveCutOffNode() }
+        var tooOld: NodeTooOld?
         do {
             while true {
                 for line in try await self.connection.take().flatMap({ $0.readableBytesView.split(separator: 0x0A) }) {
                     try self.handle(Array(line))
                 }
             }
-        } catch { self.end(AgentError(thrown: error)) }
+        } catch let error as NodeTooOld { tooOld = error } catch { self.end(AgentError(thrown: error)) }
         unwelcome.cancel()
         watch.cancel()
         self.connection.close()
@@ -96,6 +111,7 @@ final class WorkerConnection: Sendable {
             entry.task.cancel()
         }
         for entry in open { await entry.task.value }
+        if let tooOld { throw tooOld }
     }
 
     private func leaveCutOffNode() async throws {
@@ -140,9 +156,8 @@ final class WorkerConnection: Sendable {
         }
         if header.type == "run" {
             let start = try JSON.decode(NodeFrame.Run.self, from: line)
-            let features = self.state.withLock { $0.features }
             let run = WorkerRun(
-                id, start, features: features, derivesKeys: header.derivesKeys == true, writer: self.writer,
+                id, start, derivesKeys: header.derivesKeys == true, writer: self.writer,
                 setup: self.setup)
             run.state.withLock { $0.grant.term = term }
             return self.begin(id, run)
@@ -151,15 +166,9 @@ final class WorkerConnection: Sendable {
         switch header.type {
         case "activate": self.begin(id, WorkerActivation(frame, writer: self.writer, setup: self.setup))
         case "welcome":
-            let features = frame["features"]?.array?.map(\.text) ?? []
-            self.state.withLock { ($0.welcomed, $0.features) = (.now, features) }
+            guard frame["features"]?.array?.contains(.string(ServedActor.feature)) == true else { throw NodeTooOld() }
+            self.state.withLock { $0.welcomed = .now }
             guard self.setup.checks == nil else { break }
-            if !features.contains(ServedActor.feature),
-                let actor = self.setup.actors.values.first(where: \.needsFeature)
-            {
-                self.end(.nodesTooOld(for: "the methods or the turn policy of \(actor.name)"), isFinal: true)
-                return self.connection.close()
-            }
             let names = (self.setup.agents.keys.sorted() + self.setup.actors.keys.sorted()).joined(separator: ", ")
             self.setup.logger.info("serving \(names) through the node \(frame["node"]?.text ?? "")")
         case "checked": self.setup.checks?.add(try JSON.decode(from: line))

@@ -18,11 +18,10 @@ extension WorkerRun: ReplayingHost {
     func skip(_ scope: String) {
         self.sequencer?.skip(scope)
         // The node would end the whole worker for a longer key, and no step can have one.
-        if self.hasDeploys, scope.utf8.count <= WorkerFrame.keyBytesMax { try? self.send(.skip(key: scope)) }
+        if scope.utf8.count <= WorkerFrame.keyBytesMax { try? self.send(.skip(key: scope)) }
     }
 
     func stall(at key: String, because reason: String) async throws {
-        guard self.hasDeploys else { return }
         try self.send(.stall(key: key, reason: reason.clipped(to: 1_024)))
         self.stop()
         // The node's `stop` cancels this task.
@@ -41,8 +40,7 @@ extension WorkerRun: ReplayingHost {
     }
 
     func patched(_ name: String) async throws -> Bool {
-        try self.requireDeploys(for: "patched")
-        return try await self.lookUp { try await self.answer(toPatch: name) }
+        try await self.lookUp { try await self.answer(toPatch: name) }
     }
 
     private func answer(toPatch name: String) async throws -> Bool {
@@ -60,11 +58,6 @@ extension WorkerRun: ReplayingHost {
             state.patches[name] = (task, nil)
         }
         return try await self.wait { $0.patches[name]?.answer }.get()
-    }
-
-    func requireDeploys(for feature: String) throws(AgentError) {
-        guard !self.hasDeploys else { return }
-        throw AgentError(.unsupported, "the node is too old for \(feature)", hint: "upgrade it")
     }
 
     // MARK: Undo

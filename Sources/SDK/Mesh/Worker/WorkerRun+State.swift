@@ -71,7 +71,7 @@ extension WorkerRun {
 
     private func stateRoute(_ rest: String) -> String {
         let hasOwnFiles = self.start.user != nil && !self.start.ephemeral || self.start.workspace == true
-        // An empty owner is the admin token. An older node knows neither users nor the parameter `run`.
+        // An empty owner is the admin token. With `run`, the node finds the files of its user or workspace.
         let query: KeyValuePairs<String, String?> = [
             "session": self.session, "owner": self.start.owner ?? "",
             "run": hasOwnFiles ? self.id : nil,

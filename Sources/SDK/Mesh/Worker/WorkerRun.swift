@@ -32,24 +32,21 @@ final class WorkerRun: AgentHost, StepOutput, Work {
 
     let start: NodeFrame.Run
     let setup: WorkerSetup
-    /// What the node knows beyond the first version of the protocol.
-    let features: [String]
     let state = Mutex(State())
     /// Fires when a patch has its answer, or a step to undo has been passed.
     let progressed = Signal(period: .seconds(60))
-    /// Nil if the node gives no order: it is too old, or the run is ephemeral or has continued without one.
+    /// Nil if the node gives no order, because the run is ephemeral or has continued without one.
     let sequencer: Sequencer?
     private let derivesKeys: Bool
     private let number: Int
     private let writer: any FrameSink
 
     init(
-        _ number: Int, _ frame: NodeFrame.Run, features: [String], derivesKeys: Bool = false, writer: any FrameSink,
+        _ number: Int, _ frame: NodeFrame.Run, derivesKeys: Bool = false, writer: any FrameSink,
         setup: WorkerSetup
     ) {
         self.start = frame
         self.number = number
-        self.features = features
         self.derivesKeys = derivesKeys
         self.writer = writer
         self.setup = setup
@@ -64,7 +61,6 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     var input: ExactJSON { self.start.input }
     var variables: [String: ExactJSON] { self.start.context }
     var worker: WorkerRun? { self }
-    var hasDeploys: Bool { self.features.contains("deploys") }
     var isOver: Bool { self.state.withLock { $0.isStopped } }
 
     func serve() async {
@@ -98,12 +94,6 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         guard let agent = self.setup.agents[self.agent] else {
             throw AgentError(.notFound, "this worker has no agent '\(self.agent)'")
         }
-        guard !agent.undoesOnFailure || self.features.contains("undo_on_failure") else {
-            throw AgentError(.unsupported, "the node is too old for undoesOnFailure", hint: "upgrade it")
-        }
-        if agent.runLimits.rate ?? agent.runLimits.concurrencyKey != nil, !self.features.contains("flow_control") {
-            throw AgentError(.unsupported, "the node is too old for rate and concurrencyKey", hint: "upgrade it")
-        }
         var outcome = WorkerFrame.Outcome()
         do {
             func function() async throws -> Payload {
@@ -113,7 +103,6 @@ final class WorkerRun: AgentHost, StepOutput, Work {
                 if let sequencer = self.sequencer { try await sequencer.run(function) } else { try await function() }
             outcome.output = try Self.checked(output, as: "the output of \(self.agent)")
         } catch let next as ContinueAsNew {
-            try self.requireDeploys(for: "continueAsNew")
             outcome.next = .init(input: try Self.checked(next.input, as: "the next input of \(self.agent)"))
         }
         if let failure = self.state.withLock({ $0.failure }) { throw failure }
@@ -154,7 +143,6 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         async throws -> RunContext.Recorded<Value>
     {
         let what = "the result of step \(step.key)"
-        if options.isUndoable { try self.requireDeploys(for: "undo") }
         var start = WorkerFrame.Step(step, once: options.once)
         start.of = options.firstTry
         start.undo = options.isUndoable ? true : nil
@@ -221,7 +209,6 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     }
 
     func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> ExactJSON {
-        try self.requireDeploys(for: "signals")
         let input = try await self.result(of: .receive(WorkerFrame.Receive(name, timeout: timeout)), key: step.key)
         self.state.withLock { $0.received.append(step.key) }
         return input ?? .null
@@ -242,13 +229,6 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     func ask(_ prompt: String, schema: ExactJSON, timeout: Duration?, approvers: Approvers?, as step: StepIdentity)
         async throws -> Answer
     {
-        // An older node would let anyone answer.
-        guard approvers == nil || self.features.contains("approvers") else {
-            throw AgentError(.unsupported, "the node is too old for approvers", hint: "upgrade it")
-        }
-        guard approvers?.endUser == nil || self.features.contains("end_user") else {
-            throw AgentError(.unsupported, "the node is too old for questions to the end user", hint: "upgrade it")
-        }
         var frame = WorkerFrame.Ask(prompt, schema: schema, timeout: timeout)
         frame.isForEndUser = approvers?.endUser
         frame.approvers = approvers?.names
